@@ -71,6 +71,7 @@ import {
   status,
   type WaitingRun,
 } from './views.js'
+import { ActorWaits, EXPLAINED_MAX, type QueuePlace, type QueueState, WhyView } from './waits.js'
 
 const ms = (description: string) => described(integer, description)
 const filter = {
@@ -97,6 +98,7 @@ const beforeSeq = ms('Only entries before this one.')
 const afterName = (what: string) => described(string, `The last item of the previous page: ${what}.`)
 
 const address = string
+const addresses = described(array(string), `Ids of actors or children; at most ${EXPLAINED_MAX}.`)
 const command = {
   /** Idempotency key of the command; generated when absent. */
   id: string,
@@ -516,6 +518,43 @@ export const contract = {
     http: get(ACTOR, { reply: 'actor', ...withChild }),
     mayBeMissing: true,
     servedBy: 'owner',
+    isRead: true,
+  },
+  why: {
+    summary: 'One sentence on why the actor waits, followed through children, linked actors and queues.',
+    role: 'view',
+    input: object({ address }),
+    response: WhyView,
+    http: get(`${ACTOR}/why`, { reply: 'why', ...withChild }),
+    mayBeMissing: true,
+    servedBy: 'shards',
+    isRead: true,
+  },
+  whyEach: {
+    summary: 'As `why`, for a list of actors. Those that do not exist are left out. Changes nothing.',
+    role: 'view',
+    input: object({ addresses }),
+    response: array(WhyView),
+    http: post('/actors/why', { reply: 'actors', ...body('whyBody', ['addresses']) }),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  waits: {
+    summary: 'What actors and their children wait for, without following links.',
+    role: 'view',
+    input: object({ addresses }),
+    response: array(ActorWaits),
+    http: post('/actors/waits', { reply: 'actors', ...body('waitsBody', ['addresses']), open: 'local' }),
+    servedBy: 'shards',
+    isRead: true,
+  },
+  queueState: {
+    summary: 'What one shard knows of queues without workers, and of the attempts ahead of these places.',
+    role: 'operate',
+    input: object({ places: array(typed<QueuePlace>({ type: 'object' })) }),
+    response: typed<QueueState>({ type: 'object' }),
+    http: post('/queues/state', { reply: 'queues', ...body('queueStateBody', ['places']), open: 'local' }),
+    servedBy: 'shards',
     isRead: true,
   },
   /** An empty page is the end. Pages with large entries are shorter; with `last` they lack the oldest. */

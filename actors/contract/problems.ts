@@ -2,6 +2,7 @@
 
 import type { TracedErrorValue } from '../errors/errors.js'
 import { array, boolean, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
+import { UnservedQueue } from './waits.js'
 
 /** An actor or a dead letter that has a problem. */
 export const ProblemMember = object(
@@ -70,6 +71,8 @@ export const ProblemsReply = object(
   {
     /** A shard of a cluster has left out groups, so counts may be too low. Ask for one type. */
     isPartial: typed<true>({ const: true }),
+    /** Queues without a worker in which attempts wait, largest first. Only a running runtime knows them. */
+    queues: array(UnservedQueue),
   },
 )
 export type ProblemsReply = Described<typeof ProblemsReply>

@@ -6,12 +6,14 @@
 declare const value: unique symbol
 
 export const NO_USER_DATA = Symbol('no user data')
+export const FROM_USER_DATA = Symbol('computed from user data')
 
 /** A JSON Schema of values of one type. */
 export interface Schema<Value = unknown> {
   /** Only for the compiler. */
   readonly [value]?: Value
   readonly [NO_USER_DATA]?: true
+  readonly [FROM_USER_DATA]?: true
   readonly type?: string
   /** Name of its component in the OpenAPI document. */
   readonly title?: string
@@ -80,6 +82,11 @@ export function described<Of extends Schema>(schema: Of, description: string): O
 /** Exempts a value from `redact`: it comes from a definition, whose names of states and fields may be among the hidden ones. */
 export function withoutUserData<Of extends Schema>(schema: Of): Of {
   return { ...schema, [NO_USER_DATA]: true }
+}
+
+/** Hides a value whenever `redact` is set: code has computed it, from fields that cannot be told. */
+export function computedFromUserData<Of extends Schema>(schema: Of): Of {
+  return { ...schema, [FROM_USER_DATA]: true }
 }
 
 export const string: Schema<string> = { type: 'string' }

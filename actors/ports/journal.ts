@@ -300,6 +300,9 @@ export interface Compacted {
 
 /**
  * `rare`: held commands, poison commands and unreadable messages, which have an index. Or the events that a consumer group has given up,
- * by the hashes of their actors.
+ * by the hashes of their actors. Or those of one actor.
  */
-export type LetterFilter = 'rare' | { readonly group: Address; readonly actors: readonly number[] }
+export type LetterFilter =
+  | 'rare'
+  | { readonly group: Address; readonly actors: readonly number[] }
+  | { readonly address: Address }

@@ -17,12 +17,15 @@ import { historyPage, lastSeqOf, withStacks } from '../views/history-window.js'
 import { assertTakesAddress } from '../views/parameters.js'
 import { publishedPage } from '../views/published-page.js'
 import { actorView, letterView, typeView } from '../views/views.js'
+import { whyVerbs } from '../views/why.js'
 import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './changing-verbs.js'
 import { journalVerbs } from './journal-verbs.js'
 import { withProblemsOfFormat } from './legacy-problems.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
 import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
+import { queueProblems, withQueues } from './waits/queue-waits.js'
+import { waitsOf } from './waits/tree-waits.js'
 
 export interface LiveDeps extends PauseDeps {
   readonly about: About
@@ -66,6 +69,7 @@ export function liveApi(deps: LiveDeps): Api {
     ...operationVerbs(deps, retries),
     ...workerVerbs(deps),
     ...pauseVerbs(deps),
+    ...waitVerbs(deps, fromJournal),
     async timeline(request) {
       assertKnown(service, request.address)
       return fromJournal.timeline(request)
@@ -148,6 +152,33 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
       ]
     },
   }
+}
+
+/** In a cluster, the one who asks adds what all shards know of queues. */
+function waitVerbs(deps: LiveDeps, stored: Pick<Api, 'problems'>) {
+  const { service } = deps
+  const isOnlyShard = deps.owners === undefined
+  const stateOf = (places: Input<'queueState'>['places']) => deps.shard().host.queues.state(places)
+  const waits: Api['waits'] = async ({ addresses }) => {
+    const { host } = deps.shard()
+    const source = {
+      journal: () => service.journal,
+      bindings: service.bindings,
+      isPaused: host.isPaused,
+      host,
+    }
+    const actors = await waitsOf(addresses, source, service.scan)
+    return isOnlyShard ? withQueues(actors, async places => [stateOf(places)]) : actors
+  }
+  return {
+    ...whyVerbs(waits),
+    waits,
+    queueState: async ({ places }) => stateOf(places),
+    problems: async (request = {}) => ({
+      ...(await stored.problems(request)),
+      ...(isOnlyShard && queueProblems([stateOf([])], request.type)),
+    }),
+  } satisfies Partial<Api>
 }
 
 /** About one actor, or the events of one type. */

@@ -22,10 +22,12 @@ import { historyPage, lastSeqOf, withStacks } from '../views/history-window.js'
 import { offlineView } from '../views/offline-view.js'
 import { publishedPage } from '../views/published-page.js'
 import { assertHistoryAfter, letterView, typeView } from '../views/views.js'
+import { whyVerbs } from '../views/why.js'
 import { journalVerbs } from './journal-verbs.js'
 import type { ListingDeps } from './listing.js'
 import { FILES_NOT_CHECKED, findingsOf, pauseFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
+import { waitsOf } from './waits/tree-waits.js'
 
 export interface OfflineDeps {
   readonly journal: Journal
@@ -49,7 +51,15 @@ export function offlineApi(deps: OfflineDeps): Api {
   // No other work needs the event loop.
   const listing: ListingDeps = { ...deps, scan: async slices => runToCompletion(slices) }
   const stored = storedSystem({ journal: () => journal, now: () => deps.clock.now(), scan: listing.scan })
+  const waits: Api['waits'] = ({ addresses }) =>
+    waitsOf(
+      addresses,
+      { journal: () => journal, bindings, isPaused: readPause(path) !== undefined },
+      listing.scan,
+    )
   const reads: Partial<Api> = {
+    waits,
+    ...whyVerbs(waits),
     ...journalVerbs(listing),
     system: async () => {
       const view = await stored()

@@ -38,6 +38,7 @@ import { systemCommand } from './commands/system.js'
 import { timelineCommand } from './commands/timeline.js'
 import { verifyCommand } from './commands/verify.js'
 import { watchCommand } from './commands/watch.js'
+import { whyCommand } from './commands/why.js'
 import { exitCodesHelp } from './output/exit-codes.js'
 import { commanderOutput } from './output/output.js'
 
@@ -61,6 +62,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
   'Inspect:': () => [
     consoleCommand(),
     getCommand(),
+    whyCommand(),
     listCommand(),
     problemsCommand(),
     historyCommand(),

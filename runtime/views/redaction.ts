@@ -9,7 +9,7 @@ import { toErrorValue } from '../../actors/codec/codec.js'
 import { AuditView } from '../../actors/contract/audit.js'
 import { type Api, type VerbName, verbOf } from '../../actors/contract/contract.js'
 import { ProblemView } from '../../actors/contract/problems.js'
-import { NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
+import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
 import { STATE_FIELD } from '../../actors/contract/views.js'
 import { type ErrorValue, PerdureError } from '../../actors/errors/errors.js'
 import { AccessError, errorOf } from '../../actors/errors/wire-error.js'
@@ -96,6 +96,7 @@ function redactedError(error: unknown, names: Names): unknown {
 function along(schema: Schema, value: unknown, names: Names): unknown {
   const { items, properties, additionalProperties: others } = schema
   if (schema[NO_USER_DATA]) return value
+  if (schema[FROM_USER_DATA] && value !== undefined) return REDACTED
   if (items !== undefined && Array.isArray(value)) return value.map(item => along(items, item, names))
   if (!isPlain(value) || (properties === undefined && typeof others !== 'object'))
     return redacted(value, names)

@@ -289,6 +289,15 @@ const operators = {
       repeatsToActor,
     ),
   },
+  why: {
+    weight: 0.5,
+    async run(scene, { actor }) {
+      const addresses = [`${actor.type}/${actor.key}`]
+      const reply = scene.http<{ actors: { kind: string }[] }>('/actors/why', { addresses })
+      const [why] = (await scene.host.awaited(reply)).actors
+      return why && `an operator asks why ${addresses[0]} waits: ${why.kind}`
+    },
+  },
   retryWaiting: retryAll(0.5, 'retrying'),
   retryDeadLetters: retryAll(1, 'deadLetter'),
   reset: {

@@ -35,7 +35,11 @@ export class Letters {
     const memTables = this.#memTables()
     for (const letter of lettersBetween(this.#db, after, memTables.firstNumber, only))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
-    for (const letter of memTables.deadLetters())
+    const address = typeof only === 'object' && 'address' in only ? only.address : undefined
+    const recent = memTables
+      .deadLetters()
+      .filter(({ command }) => (address ?? command.target) === command.target)
+    for (const letter of recent)
       if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
   }
 
@@ -86,11 +90,17 @@ export function* lettersBetween(
 ): IterableIterator<StoredDeadLetter> {
   const location = after === undefined ? START : deadLetterLocation(after)
   if (location === undefined) return
-  const condition = only === undefined ? 'TRUE' : only === 'rare' ? IS_RARE_LETTER : OF_GROUP
+  const [condition, values] = conditionOf(only)
   const sql = `${SELECT} WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
     AND (${condition}) ORDER BY segment, ordinal`
-  const ofGroup = typeof only === 'object' && { group: only.group, actors: JSON.stringify(only.actors) }
-  for (const row of db.iterate<LetterRow>(sql, { ...location, before, ...ofGroup })) yield letterOf(row)
+  for (const row of db.iterate<LetterRow>(sql, { ...location, before, ...values })) yield letterOf(row)
+}
+
+function conditionOf(only: LetterFilter | undefined): readonly [sql: string, values?: object] {
+  if (only === undefined) return ['TRUE']
+  if (only === 'rare') return [IS_RARE_LETTER]
+  if ('address' in only) return ['address = @address', only]
+  return [OF_GROUP, { group: only.group, actors: JSON.stringify(only.actors) }]
 }
 
 export function insertLetter(db: Connection, { id, ...letter }: StoredDeadLetter): void {

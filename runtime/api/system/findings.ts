@@ -4,9 +4,11 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import type { Pause, TypeView } from '../../../actors/contract/views.js'
+import { OlderOwnerError } from '../../../actors/errors/errors.js'
 import { isOfTasks, type ProblemGroup } from '../../../actors/model/problem.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../actors/ports/journal.js'
+import { unservedText } from '../../views/wait-sentence.js'
 
 /** How many actors a finding names. */
 export const NAMED_MAX = 3
@@ -68,6 +70,7 @@ export async function findingsOf(
         failed,
         problems,
       }),
+      ...(await queueFindingsOf(api)),
       ...(await groupFindingsOf(api)),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
     ]
@@ -160,6 +163,26 @@ export async function expiryFindingsOf(api: Pick<Api, 'stats'>): Promise<Finding
   } catch (error) {
     const found = `not checked: ${toErrorValue(error).message}`
     return [{ about: 'old dead letters', verdict: STORED_NAME.warning, found }]
+  }
+}
+
+export const QUEUES = 'queues'
+
+/** Names the queues without a worker. Never rejects. */
+export async function queueFindingsOf(api: Pick<Api, 'problems'>): Promise<Finding[]> {
+  const warning = { about: QUEUES, verdict: STORED_NAME.warning }
+  try {
+    const { queues = [] } = await api.problems({})
+    // The text of a finding is not redacted, so it has no name that was computed from an input.
+    return queues.map(queue => ({
+      ...warning,
+      found: unservedText({ ...queue, computedQueue: '(computed)' }),
+      advice: `start a worker that runs '${queue.activity}'; 'perdure why ${queue.example}' shows an actor that waits`,
+    }))
+  } catch (error) {
+    return error instanceof OlderOwnerError
+      ? []
+      : [{ ...warning, found: `not checked: ${toErrorValue(error).message}` }]
   }
 }
 

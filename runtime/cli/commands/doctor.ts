@@ -71,14 +71,19 @@ function goneFindings(error: unknown): readonly Finding[] {
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const { clusterOf } = await import('../sources/cluster.js')
   const { clusterFindings } = await import('../../member/doctor/cluster-findings.js')
-  const { expiryFindingsOf, groupFindingsOf } = await import('../../api/system/findings.js')
+  const { expiryFindingsOf, groupFindingsOf, queueFindingsOf } = await import('../../api/system/findings.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
     // Only the owners of shards know their dead letters, and a request would wait for a missing one.
     const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
     return hasOwners
-      ? [...findings, ...(await expiryFindingsOf(cluster.api)), ...(await groupFindingsOf(cluster.api))]
+      ? [
+          ...findings,
+          ...(await expiryFindingsOf(cluster.api)),
+          ...(await queueFindingsOf(cluster.api)),
+          ...(await groupFindingsOf(cluster.api)),
+        ]
       : findings
   }).catch(goneFindings)
 }

@@ -3,6 +3,7 @@
 import { Command, Option } from 'commander'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { ListedView } from '../../../actors/contract/views.js'
+import { EXPLAINED_MAX } from '../../../actors/contract/waits.js'
 import type { Attributes } from '../../../actors/model/attributes.js'
 import { positionOf } from '../../../actors/model/list.js'
 import { parseInteger } from '../input/arguments.js'
@@ -24,6 +25,7 @@ interface Flags extends SourceFlags, FilterFlags {
   readonly longest?: boolean
   readonly limit?: number
   readonly count?: boolean
+  readonly why?: boolean
 }
 
 export function listCommand(): Command {
@@ -45,9 +47,10 @@ export function listCommand(): Command {
     )
     .option('--limit <n>', `maximum number to show (${defaultRows}; with --json all)`, parseInteger)
     .option('--count', 'print only the number of actors')
+    .addOption(new Option('--why', 'say why each active actor waits').conflicts('count'))
     .action(list)
   return withHelp(withSourceOptions(command), [
-    'list order --in approval --idle 1h',
+    'list order --in approval --idle 1h --why',
     'list order --status error --count',
     "list order --where 'customer=ann' --where 'total>100'",
     'list order --retrying',
@@ -65,18 +68,38 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
       const count = await api.count(filter)
       return flags.json ? printJson({ count }) : printLine(String(count))
     }
-    if (!flags.json) return printRows(api, asked, flags.limit ?? defaultRows)
-    for await (const one of listed(api, asked, flags.limit)) printJson(one)
+    if (!flags.json) return printRows(api, asked, flags)
+    for await (const one of listed(api, asked, flags)) printJson(one)
   })
 }
 
-function listed(api: Api, asked: Input<'list'>, limit: number | undefined): AsyncGenerator<ListedView> {
+type Row = ListedView & { readonly why?: string | undefined }
+
+function listed(
+  api: Api,
+  asked: Input<'list'>,
+  { limit, why }: Pick<Flags, 'limit' | 'why'>,
+): AsyncGenerator<Row> {
   const after = (last?: ListedView) => last && positionOf({ ...last, address: last.id }, asked)
-  return pagesOf<ListedView>(last => api.list({ ...asked, after: after(last) }), limit)
+  const page = (request: Input<'list'>) => (why ? explainedPage(api, request) : api.list(request))
+  return pagesOf<Row>(last => page({ ...asked, after: after(last) }), limit)
 }
 
-async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise<void> {
-  const rows = await all(listed(api, asked, limit + 1))
+async function explainedPage(api: Api, request: Input<'list'>): Promise<readonly Row[]> {
+  const rows = await api.list({ ...request, limit: EXPLAINED_MAX })
+  const views = await api.whyEach({
+    addresses: rows.flatMap(({ id, status }) => (status === 'active' ? id : [])),
+  })
+  const sentences = new Map(views.map(({ id, sentence }) => [id, sentence]))
+  return rows.map(row => (sentences.has(row.id) ? { ...row, why: sentences.get(row.id) } : row))
+}
+
+async function printRows(
+  api: Api,
+  asked: Input<'list'>,
+  { limit = defaultRows, why = false }: Flags,
+): Promise<void> {
+  const rows = await all(listed(api, asked, { limit: limit + 1, why }))
   if (rows.length === 0) return printNone(api, asked)
   const shown = rows.slice(0, limit)
   const isByAge = (asked.order ?? asked.olderThanMs ?? asked.newerThanMs) !== undefined
@@ -94,6 +117,7 @@ async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise
       last: one => formatTime(one.at),
       attributes:
         shown.some(one => one.attributes !== undefined) && (one => formatAttributes(one.attributes)),
+      why: why && (one => one.why),
     },
     ['entries'],
   )

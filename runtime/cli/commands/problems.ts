@@ -9,6 +9,7 @@ import { addressOf, typeOf } from '../../../actors/model/address.js'
 import { isOfTasks, kindOfProblem, memberPositionOf } from '../../../actors/model/problem.js'
 import { BATCH_TYPE, type BatchInput } from '../../features/batches/batch-workflow.js'
 import { ownFramesFirst } from '../../util/stack-frames.js'
+import { unservedText } from '../../views/wait-sentence.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import {
@@ -71,10 +72,15 @@ export function problemsCommand(): Command {
 }
 
 async function listProblems(flags: Flags): Promise<void> {
-  const { problems, more, isPartial } = await withApi(flags, api => api.problems({ type: flags.type }))
+  const {
+    problems,
+    more,
+    isPartial,
+    queues = [],
+  } = await withApi(flags, api => api.problems({ type: flags.type }))
   if (flags.json) for (const problem of problems) printJson(problem)
-  else if (problems.length === 0) printLine('no problems')
-  else
+  else if (problems.length + queues.length === 0) printLine('no problems')
+  else if (problems.length > 0)
     printTable(
       problems,
       {
@@ -85,6 +91,9 @@ async function listProblems(flags: Flags): Promise<void> {
       },
       ['count'],
     )
+  // Scripts pass each line of JSON to 'problems retry', which cannot help a queue.
+  const print = flags.json ? printError : printLine
+  for (const queue of queues) print(`the queue ${unservedText(queue)}`)
   if (more > 0)
     printError(
       `${more} smaller problems are left out${isPartial ? ', and counts may be too low' : ''}: use --type`,

@@ -21,6 +21,7 @@ import {
   NAMED_MAX,
   named,
   pauseFindings,
+  QUEUES,
   REPLICA,
   versionFindings,
 } from '../../api/system/findings.js'
@@ -68,7 +69,7 @@ export async function directoryFindings(path: string, actors: string | undefined
   return [
     finding,
     ...pauseFindings(readPause(path)),
-    ...(isEmbedded && running !== undefined ? await liveReplicaFindings(path) : []),
+    ...(isEmbedded && running !== undefined ? await liveFindings(path) : []),
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
@@ -76,11 +77,12 @@ export async function directoryFindings(path: string, actors: string | undefined
   ]
 }
 
-async function liveReplicaFindings(path: string): Promise<Finding[]> {
+/** What only the running runtime knows. */
+async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) => about === REPLICA)
+    return findings.filter(({ about }) => about === REPLICA || about === QUEUES)
   } catch (error) {
     return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
   }

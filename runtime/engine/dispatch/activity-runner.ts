@@ -151,7 +151,7 @@ export class ActivityRunner {
       lock: options.suspectsLock ?? new PoisonLock(),
       submit: command => host.submit(command),
       isPending: token => this.#findCurrent(token) !== undefined,
-      isQueued: token => this.#pools.of(token.actor).isQueued(token),
+      isQueued: token => this.waitsForSlot(token),
     })
     this.#attemptDeps = {
       clock,
@@ -193,6 +193,10 @@ export class ActivityRunner {
   /** Attempts waiting for a slot. */
   get waiting(): number {
     return this.#pools.all().reduce((sum, pool) => sum + pool.waiting, 0)
+  }
+
+  waitsForSlot(token: InvocationToken): boolean {
+    return this.#pools.of(token.actor).isQueued(token)
   }
 
   /** Whether the runner accepts attempts of further actors. Results that wait to be stepped are bounded too. */

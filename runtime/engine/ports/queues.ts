@@ -2,11 +2,12 @@
 
 import type { LeasedTask, QueueOptions, Throttle } from '../../../actors/contract/queues.js'
 import type { QueueView } from '../../../actors/contract/system.js'
+import type { QueuePlace, QueueState, Wait } from '../../../actors/contract/waits.js'
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
-import type { InvocationChange } from '../../../actors/model/record.js'
+import type { Invocation, InvocationChange } from '../../../actors/model/record.js'
 import type { Delivery } from '../../../actors/ports/inbox.js'
 import type { ActorWork } from '../step/lost-attempts.js'
 
@@ -138,6 +139,9 @@ export interface Queues {
   backlogs(): readonly Backlog[]
   /** For the verb `system`; also the queues that have no work. */
   views(): QueueView[]
+  /** Why that offered task has not begun. Undefined if its route cannot be computed. */
+  waitOf(actor: ActorWork, invocation: Invocation, task: number): Omit<Wait, 'actor' | 'path'> | undefined
+  state(places: readonly QueuePlace[]): QueueState
   /** Whether only workers may run the activity with that input. */
   isElsewhere(policy: ActivityPolicy, input: unknown): boolean
   /** Called when an attempt is offered. */

@@ -10,6 +10,7 @@
 
 import TinyQueue from 'tinyqueue'
 import type { LeasedTask } from '../../../actors/contract/queues.js'
+import type { QueueState } from '../../../actors/contract/waits.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type {
@@ -121,6 +122,22 @@ export class Coordinator {
   served(): (readonly [queue: string, src: string])[] {
     const activities = this.#shards.flatMap(({ reply }) => reply?.backlogs.map(one => one.activity) ?? [])
     return activities.flatMap(({ queue, src }) => (queue === undefined ? [] : [[queue, src] as const]))
+  }
+
+  /** The activities whose attempts wait for workers, and have none. Before its own start it knows of no worker. */
+  unserved(): QueueState['unserved'] {
+    const now = this.#deps.clock.elapsed()
+    const backlogs = this.#shards.flatMap(({ reply }) => reply?.backlogs ?? [])
+    const skipped = new Set(backlogs.flatMap(({ activity, leased }) => (leased > 0 ? activity.id : [])))
+    return backlogs.flatMap(({ activity: { id, queue, src, queueOptions }, waiting }) => {
+      if (queue === undefined || queueOptions.elsewhere !== true || waiting === 0 || skipped.has(id))
+        return []
+      skipped.add(id)
+      const until = this.#workers.connectedUntil(queue, src)
+      return until > now
+        ? []
+        : { group: id, forMs: Math.round(now - Math.max(this.#startedAt, until - WORKER_IDLE_MS)) }
+    })
   }
 
   poll(request: PollRequest): Promise<readonly LeasedTask[]> {

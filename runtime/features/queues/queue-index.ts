@@ -10,6 +10,7 @@
 
 import { encodedLength } from '../../../actors/codec/codec.js'
 import { isQueued, queueOptions } from '../../../actors/contract/queues.js'
+import type { Ahead, QueuePlace, QueueState } from '../../../actors/contract/waits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Failure, InvocationToken } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
@@ -32,6 +33,8 @@ import { ByTask } from '../../util/by-task.js'
 import { Queue } from '../../util/queue.js'
 import { KeyedOffers, type Offer } from './keyed-offers.js'
 import { limitScopes } from './limit-scopes.js'
+import { countAhead } from './places.js'
+import { queueNameOf } from './queue-views.js'
 import { type Route, routeOf } from './route.js'
 
 /** Records read in one turn of the event loop. */
@@ -43,6 +46,7 @@ type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
 export interface IndexedAttempt extends Offer, Route {
   readonly group: Group
+  readonly type: string
   /** Of the definition that its route comes from. */
   readonly version: string
   /** Of the last record in which it was found. Beyond the journal's while its offer is not committed. */
@@ -64,6 +68,7 @@ interface Group {
   /** The same attempts by key, if keys take turns. */
   readonly keyed: KeyedOffers<IndexedAttempt> | undefined
   readonly counts: Record<State, number>
+  readonly waitingByType: Map<string, number>
   /** Whether an attempt was left out since the last scan began. */
   hasOverflowed: boolean
   cursor: WorkCursor | undefined
@@ -146,6 +151,47 @@ export class QueueIndex {
         this.#lastGroups.clear()
       }
     return backlogs
+  }
+
+  /** An offered task as it is indexed, or as it would be. */
+  offerOf(actor: ActorWork, invocation: Invocation, task: number): IndexedAttempt | undefined {
+    const found = this.#actors.get(actor.record.address)?.get(invocation.epoch, task)
+    const policy = policyOf(actor, invocation)
+    if (found !== undefined || policy === undefined) return found
+    const route = routeOf(invocation.src, policy, taskAt(invocation, task)?.input)
+    return 'status' in route ? undefined : this.#create(actor, invocation, task, policy, route)
+  }
+
+  ahead(places: readonly QueuePlace[]): Ahead[] {
+    const counts = new Map(
+      [...new Set(places.map(({ group }) => group))].flatMap(id => [
+        ...countAhead(
+          places.filter(({ group }) => group === id),
+          this.#groups.get(id)?.offers.toArray() ?? [],
+        ),
+      ]),
+    )
+    return places.map(place => {
+      const group = this.#groups.get(place.group)
+      return {
+        count: counts.get(place) ?? 0,
+        types: [...(group?.waitingByType.keys() ?? [])],
+        isPartial: !this.isComplete || (group !== undefined && this.#partial.has(group)),
+      }
+    })
+  }
+
+  /** What waits for workers, by activity and type. */
+  forWorkers(): QueueState['backlogs'] {
+    return [...this.#groups.values()].flatMap(({ activity, offers, waitingByType }) =>
+      [...waitingByType].flatMap(([type, count]) => {
+        if (count === 0 || activity.queueOptions.elsewhere !== true) return []
+        const example = offers.toArray().find(one => one.state === 'waiting' && one.type === type)
+          ?.token.actor
+        if (example === undefined) return []
+        return { group: activity.id, type, activity: activity.src, count, example, ...queueNameOf(activity) }
+      }),
+    )
   }
 
   /** The next waiting attempt of an activity, or of one of its keys. It counts as running from now on. */
@@ -322,6 +368,7 @@ export class QueueIndex {
     return {
       token: tokenOf(actor, invocation, index),
       group: this.#groupOf(src, policy, queue),
+      type: actor.binding.behavior.type,
       version: actor.record.version,
       position: actor.record.position,
       queue,
@@ -337,10 +384,12 @@ export class QueueIndex {
   }
 
   #set(attempt: IndexedAttempt, state: State | undefined): void {
-    const { counts, offers, keyed } = attempt.group
+    const { counts, offers, keyed, waitingByType } = attempt.group
     const before = attempt.state
     recount(counts, before, state)
     recount(this.#counts, before, state)
+    const change = Number(state === 'waiting') - Number(before === 'waiting')
+    if (change !== 0) waitingByType.set(attempt.type, (waitingByType.get(attempt.type) ?? 0) + change)
     attempt.state = state
     this.revision++
     keyed?.update(attempt, before)
@@ -381,6 +430,7 @@ export class QueueIndex {
         offers: new Queue(),
         keyed: order.takesTurns && new KeyedOffers(hasPriorities, this.#options.limits.queueOffersMax),
         counts: noAttempts(),
+        waitingByType: new Map(),
         hasOverflowed: false,
         cursor: undefined,
       }

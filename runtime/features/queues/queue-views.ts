@@ -1,4 +1,4 @@
-/** Queues and limited activities as the verb `system` shows them: one row for each queue and activity. */
+/** Queues and limited activities as clients see them: one row of `system` for each queue and activity, and the wait of one attempt. */
 
 import {
   type QueueOptions,
@@ -7,10 +7,13 @@ import {
   type Throttle,
 } from '../../../actors/contract/queues.js'
 import type { QueueView } from '../../../actors/contract/system.js'
+import type { Wait } from '../../../actors/contract/waits.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { defined } from '../../../actors/util/defined.js'
-import type { Backlog } from '../../engine/ports/queues.js'
+import type { Backlog, QueuedActivity } from '../../engine/ports/queues.js'
 import { activitiesOf } from '../../engine/step/activity-names.js'
+import type { Offer } from './keyed-offers.js'
+import { rankOfOffer } from './places.js'
 
 interface ShardQueueState {
   readonly backlogs: readonly Backlog[]
@@ -77,6 +80,30 @@ export function mergeQueues(rows: readonly QueueView[]): QueueView[] {
     })
   }
   return [...merged].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row)
+}
+
+export function queuedWait(activity: QueuedActivity, offer: Offer): Omit<Wait, 'actor' | 'path'> {
+  const { id: group, queueOptions: options, throttle } = activity
+  const { key } = offer
+  const limits = defined({
+    'at once': lower(options.concurrency, throttle?.concurrency),
+    'per second': lower(options.perSecond, throttle?.perSecond),
+  })
+  const names = Object.entries(limits).map(([unit, limit]) => `${limit} ${unit}`)
+  return {
+    kind: names.length > 0 ? 'limit' : 'queue',
+    names,
+    place: { group, key, rank: rankOfOffer(offer) },
+    ...queueNameOf(activity),
+    ...(key !== '' && { key }),
+  }
+}
+
+export function queueNameOf({
+  queue,
+  isQueueComputed,
+}: QueuedActivity): Pick<Wait, 'queue' | 'computedQueue'> {
+  return isQueueComputed ? { computedQueue: queue } : defined({ queue })
 }
 
 function lower(a: number | undefined, b: number | undefined): number | undefined {

@@ -8,12 +8,13 @@
 import { copyKnown, toErrorValue } from '../../../actors/codec/codec.js'
 import { type LeasedTask, queueOptions } from '../../../actors/contract/queues.js'
 import type { QueueView } from '../../../actors/contract/system.js'
+import type { QueuePlace, QueueState } from '../../../actors/contract/waits.js'
 import { JournalFullError, UnavailableError } from '../../../actors/errors/errors.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
-import { type InvocationChange, invocationIn } from '../../../actors/model/record.js'
+import { type Invocation, type InvocationChange, invocationIn } from '../../../actors/model/record.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import { required } from '../../../actors/util/invariant.js'
@@ -36,7 +37,7 @@ import { heartbeatDueMs } from '../../engine/step/attempt-operations.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Coordinator } from './coordinator.js'
 import { type IndexedAttempt, QueueIndex } from './queue-index.js'
-import { queueViews } from './queue-views.js'
+import { queuedWait, queueViews } from './queue-views.js'
 import { routeOf } from './route.js'
 
 export class ShardQueues implements Queues {
@@ -96,6 +97,19 @@ export class ShardQueues implements Queues {
           : {},
       served: this.#coordinator?.served() ?? [],
     })
+  }
+
+  waitOf(actor: ActorWork, invocation: Invocation, task: number): ReturnType<Queues['waitOf']> {
+    const attempt = this.#index?.offerOf(actor, invocation, task)
+    return attempt && queuedWait(attempt.group.activity, attempt)
+  }
+
+  state(places: readonly QueuePlace[]): QueueState {
+    return {
+      ahead: this.#index?.ahead(places) ?? places.map(() => ({ count: 0, types: [], isPartial: false })),
+      backlogs: this.#index?.forWorkers() ?? [],
+      unserved: this.#coordinator?.unserved() ?? [],
+    }
   }
 
   /** Number of keys in the memory of this shard and of its coordinator. */

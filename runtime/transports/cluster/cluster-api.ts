@@ -39,6 +39,7 @@ import { ClusterEvents } from './cluster-events.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type CheckCluster, statusVerbs } from './cluster-status.js'
 import { letterId, summariesOfAllShards } from './cluster-summaries.js'
+import { waitVerbs } from './cluster-waits.js'
 import { changesFromFeeds, openFeed } from './feeds.js'
 import { forkFailure, historyByPages, noAuditRecords } from './legacy.js'
 import { ShardRequests } from './shard-requests.js'
@@ -71,6 +72,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     ...summariesOfAllShards(requests, limits),
     ...statusVerbs(client, requests, page, () => transport, deps.checkCluster),
     ...workerVerbs(client, requests, limits),
+    ...waitVerbs(client, requests),
     fork: async request => {
       const shard = client.shardOf(addressOf(typeOf(request.address), request.key))
       return forkAt(requests, shard, request, await ofOwner.restorePoint(request))

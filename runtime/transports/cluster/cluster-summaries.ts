@@ -11,6 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { typeOf } from '../../../actors/model/address.js'
 import { byMember, joinedProblems } from '../../../actors/model/problem.js'
 import { joinedSuggestions, StateTotals, SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
+import { queueProblemsOf } from './cluster-waits.js'
 import type { ShardRequests } from './shard-requests.js'
 
 /** The id of a dead letter: its shard and its id in that shard's journal. */
@@ -31,7 +32,8 @@ export function summariesOfAllShards(
         ),
       )
       const leftOut = Math.max(...replies.map(reply => reply.more))
-      return leftOut === 0 ? { problems, more } : { problems, more: Math.max(more, leftOut), isPartial: true }
+      const queues = await queueProblemsOf(requests, replies.length, request.type)
+      return { problems, more: Math.max(more, leftOut), ...(leftOut > 0 && { isPartial: true }), ...queues }
     },
     problemMembers: async ({ id, type, after, limit: wanted = pageRowsMax }) => {
       const limit = Math.min(wanted, pageRowsMax)

@@ -30,6 +30,7 @@ import type { StateSource } from '../../handle/service.js'
 import { callByName } from '../../views/forwarding-api.js'
 import { BLOBS } from '../../views/redacted-value.js'
 import { redactingApi } from '../../views/redaction.js'
+import { whyVerbs } from '../../views/why.js'
 import { type AccessOptions, Guard } from './access.js'
 import { replyBlob, serveBlob } from './blobs.js'
 import { assertNotForged } from './cross-origin.js'
@@ -198,7 +199,7 @@ async function serve(
   const ids: string[] = []
   if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
   const result =
-    what === 'stats' && deps.guard ? statsOfTypes(api, deps.guard, request) : callByName(api, what, input)
+    what === 'stats' && deps.guard ? statsOfTypes(api, deps.guard, request) : callByName(forReader(api, what, request, deps), what, input)
   if (verb.stream !== undefined) {
     const isPacked = oneOf("'encoding'", one(query, 'encoding') ?? 'json', ['json', 'msgpack']) === 'msgpack'
     const { event, id } = verb.stream
@@ -207,6 +208,19 @@ async function serve(
   }
   if (input.until === 'done') await assertNotErased(api, (await result) as AskReply)
   return replyResult(request, response, verb, input, await result)
+}
+
+/** Sentences are made here, from redacted waits, and follow only the links that the caller may see. */
+function forReader(api: Api, verb: VerbName, request: HttpRequest, { guard }: HandlerContext): Api {
+  if (verb !== 'why' && verb !== 'whyEach') return api
+  const mayRead =
+    guard &&
+    ((scope: object) =>
+      guard.any(request, { verb, role: 'view', ...scope }).then(
+        () => true,
+        () => false,
+      ))
+  return { ...api, ...whyVerbs(input => api.waits(input), mayRead) }
 }
 
 /** Reads the input of a verb, and adds its caller. */

@@ -8,6 +8,7 @@ import { type Api, type VerbName, verbOf } from '../../../actors/contract/contra
 import { COMPUTED_QUEUE } from '../../../actors/contract/queues.js'
 import type { Role } from '../../../actors/contract/schema.js'
 import type { TypeView } from '../../../actors/contract/views.js'
+import { checkedAddresses } from '../../../actors/contract/waits.js'
 import { type Address, addressOf, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import { defined } from '../../../actors/util/defined.js'
@@ -59,6 +60,7 @@ export async function* permissionsFor(
 async function actorsOf(name: VerbName, input: Fields, api: Api): Promise<readonly Address[]> {
   const { address = input.ofActor, token, reports, key, id } = input
   if (name === 'fork') return [address as Address, addressOf(idOf(address as Address).type, key as string)]
+  if (name === 'whyEach') return checkedAddresses(input.addresses)
   if (typeof address === 'string') return [address]
   if (typeof token === 'string') return [readAttemptToken(token).actor]
   if (Array.isArray(reports)) return [...new Set(reports.flatMap(report => actorOfReport(report)))]

@@ -31,6 +31,7 @@ const commands = [
     'schedule list',
     'console',
     'get',
+    'why',
     'list',
     'problems',
     'problems list',

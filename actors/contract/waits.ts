@@ -1,0 +1,168 @@
+/** Responses of the verbs that say why actors wait, and of the internal verbs that those are made from. */
+
+import { InvalidEventError } from '../errors/errors.js'
+import { type Address, decodeToken, encodeToken } from '../model/address.js'
+import {
+  array,
+  boolean,
+  computedFromUserData,
+  type Described,
+  described,
+  integer,
+  number,
+  object,
+  oneOf,
+  string,
+  typed,
+} from './schema.js'
+
+/** Those that need an operator. */
+const STUCK = ['noCode', 'quarantine', 'deadLetter', 'pause', 'noWorker', 'retry', 'cycle'] as const
+
+/** Of several reasons, the first in this order is shown. */
+const WAIT_KINDS = [
+  ...STUCK,
+  'approval',
+  'limit',
+  'queue',
+  'token',
+  'worker',
+  'running',
+  'actor',
+  'event',
+  'timer',
+  'idle',
+  'ended',
+] as const
+export type WaitKind = (typeof WAIT_KINDS)[number]
+
+export function rankOf(kind: WaitKind): number {
+  return WAIT_KINDS.indexOf(kind)
+}
+
+export function isStuck(kind: WaitKind): boolean {
+  return rankOf(kind) < STUCK.length
+}
+
+export const WhyView = object(
+  {
+    id: string,
+    sentence: computedFromUserData(string),
+    kind: oneOf(...WAIT_KINDS),
+    actor: described(
+      string,
+      'Where the reason is: the actor itself, a child, or an actor that it waits for.',
+    ),
+  },
+  {
+    until: described(number, 'The time that the sentence names, in ms since 1970.'),
+    isPartial: described(boolean, 'Not all of its children and linked actors were read.'),
+  },
+)
+export type WhyView = Described<typeof WhyView>
+
+/** As sentences name it: `2026-11-21 11:29:04Z`. */
+export function timeInSentence(at: number): string {
+  return new Date(at).toJSON()?.replace('T', ' ').replace(/\.\d+/, '') ?? 'the distant future'
+}
+
+/** Actors in one request. */
+export const EXPLAINED_MAX = 100
+
+/** @throws InvalidEventError */
+export function checkedAddresses(given: unknown): readonly Address[] {
+  const expected = `an array of at most ${EXPLAINED_MAX} ids of actors, such as 'order/o-1'`
+  if (!Array.isArray(given) || given.length > EXPLAINED_MAX)
+    throw new InvalidEventError(
+      "'addresses'",
+      expected,
+      Array.isArray(given) ? `${given.length} items` : typeof given,
+    )
+  const wrong = given.findIndex(one => !isAddress(one))
+  if (wrong >= 0) throw new InvalidEventError("'addresses'", expected, `something else at index ${wrong}`)
+  return given
+}
+
+function isAddress(value: unknown): boolean {
+  const tokens = typeof value === 'string' ? value.split('/') : []
+  try {
+    return (
+      tokens.length > 1 && tokens.every(token => token !== '' && encodeToken(decodeToken(token)) === token)
+    )
+  } catch {
+    return false
+  }
+}
+
+/** Where an attempt stands among those of its activity and key. */
+export interface QueuePlace {
+  /** Id of the activity with its queue and limits. */
+  readonly group: string
+  readonly key: string
+  /** Compared from the left; lower goes first. */
+  readonly rank: readonly number[]
+}
+
+const Ahead = object({
+  count: integer,
+  /** Of the actors that wait for the activity. */
+  types: array(string),
+  isPartial: boolean,
+})
+export type Ahead = Described<typeof Ahead>
+
+const Wait = object(
+  {
+    kind: oneOf(...WAIT_KINDS),
+    actor: string,
+    /** The names of the children that lead to it, and of its step. */
+    path: array(string),
+  },
+  {
+    /** Of events, tools, a limit or a version. */
+    names: array(string),
+    failures: integer,
+    until: number,
+    forMs: number,
+    /** The actor whose end or reply it waits for. */
+    target: string,
+    isAsk: boolean,
+    queue: string,
+    computedQueue: computedFromUserData(string),
+    key: computedFromUserData(string),
+    /** Only from a single shard. It is replaced by `ahead`. */
+    place: computedFromUserData(typed<QueuePlace>()),
+    ahead: Ahead,
+  },
+)
+export type Wait = Described<typeof Wait>
+
+/** What an actor and its children wait for. Never empty. */
+export const ActorWaits = object({ id: string, waits: array(Wait), isPartial: boolean })
+export type ActorWaits = Described<typeof ActorWaits>
+
+/** The attempts of one type and activity that wait in a queue without a worker. */
+export const UnservedQueue = object(
+  {
+    type: string,
+    activity: string,
+    count: described(integer, 'Waiting attempts.'),
+    forMs: described(number, 'How long no worker has been seen.'),
+    example: described(string, 'An actor that waits.'),
+  },
+  {
+    queue: string,
+    computedQueue: described(computedFromUserData(string), 'In place of `queue`, if a function names it.'),
+  },
+)
+export type UnservedQueue = Described<typeof UnservedQueue>
+
+/** What one shard knows of queues. */
+export interface QueueState {
+  /** For each place that was asked about. */
+  readonly ahead: readonly Ahead[]
+  /** Of the activities that only workers may run. */
+  readonly backlogs: readonly (Omit<UnservedQueue, 'forMs'> & { readonly group: string })[]
+  /** Those of them without a worker, in any shard. Only the coordinator's shard knows them. */
+  readonly unserved: readonly { readonly group: string; readonly forMs: number }[]
+}
