@@ -36,7 +36,7 @@ function oneStep(type: string, name: string, step: unknown): AnyDefinition {
   return workflow({
     type,
     version: '1',
-    actors: { [name]: step as typeof notify },
+    actors: { [name]: step } as Record<'step', typeof notify>,
     *run(steps, input: unknown) {
       yield* Object(steps)[name](input)
     },
@@ -51,6 +51,7 @@ const parcel = oneStep('parcel', 'notify', notify)
 const order = oneStep('order', 'parcel', parcel)
 const review = workflow({
   type: 'review',
+  types: { events: {} as { type: 'APPROVE' } },
   version: '1',
   *run({ receive }) {
     yield* receive('APPROVE', { timeoutMs: DAY_MS })
@@ -246,7 +247,11 @@ for (const open of [embedded, cluster])
       await says('print/b', "label waits in the queue 'printer', which has had no worker for a while")
       const found = /'printer' has had no worker for a while: print › label has 2 waiting attempts/
       assert.match(timeless(JSON.stringify(await http('/doctor'))), found)
-      assert.match(await cli('doctor'), found)
+      const findings = await cli('doctor')
+      assert.match(findings, found)
+      // Both are in children.
+      assert.match(findings, /retrying activities +2 /)
+      assert.match(JSON.stringify(await http('/doctor')), /"retrying activities"[^}]*"found":"2 /)
       if (open === embedded) assert.match(await cli('problems'), found)
       assert.equal((await http('/problems?type=order')).queues, undefined)
       const { actor }: { actor: string } = await until(

@@ -2,9 +2,10 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { ProblemsReply } from '../../../actors/contract/problems.js'
 import type { Finding } from '../../../actors/contract/system.js'
 import type { Pause, TypeView } from '../../../actors/contract/views.js'
-import { OlderOwnerError } from '../../../actors/errors/errors.js'
+import type { UnservedQueue } from '../../../actors/contract/waits.js'
 import { isOfTasks, type ProblemGroup } from '../../../actors/model/problem.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../actors/ports/journal.js'
@@ -50,16 +51,16 @@ export async function findingsOf(
     return { count, first: first.map(({ id }) => id) }
   }
   try {
-    const [{ types }, stats, [letter], quarantined, retrying, failed, { problems }] = await Promise.all([
+    const [{ types }, stats, [letter], quarantined, failed, { problems, queues }] = await Promise.all([
       api.describe(),
       api.stats(),
       api.deadLetters({ limit: 1 }),
       found({ quarantined: true }),
-      found({ retrying: true }),
       found({ status: 'error' }),
       // A release that cannot list problems stores no failed tasks.
-      api.problems({}).catch(() => ({ problems: [] })),
+      api.problems({}).catch((): ProblemsReply => ({ problems: [], more: 0 })),
     ])
+    const retrying = retryingIn(problems, await found({ retrying: true }))
     const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
     return [
       ...actorFindings({
@@ -70,7 +71,7 @@ export async function findingsOf(
         failed,
         problems,
       }),
-      ...(await queueFindingsOf(api)),
+      ...(queues ?? []).map(queueFinding),
       ...(await groupFindingsOf(api)),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
     ]
@@ -88,6 +89,7 @@ export function pauseFindings(pause: Pause | undefined): Finding[] {
 }
 
 export const REPLICA = 'replica'
+export const VERSIONS = 'versions'
 
 export function replicaFindings(
   replication: { readonly problem: string | undefined } | undefined,
@@ -101,6 +103,17 @@ export function replicaFindings(
 
 export function formatPause({ since, by, reason }: Pause): string {
   return `since ${new Date(since).toISOString()}${by ? `, by ${by}` : ''}${reason ? `: ${reason}` : ''}`
+}
+
+/**
+ * Counts as `problems` does: also in children, and while the next attempt runs.
+ * @param listed those that wait for their next attempt, in case groups are left out
+ */
+export function retryingIn(problems: ActorFigures['problems'], listed: Found): Found {
+  const groups = problems.filter(({ kind }) => kind === 'retrying')
+  const count = groups.reduce((sum, group) => sum + group.count, 0)
+  if (listed.count >= count) return listed
+  return { count, first: [...new Set(groups.map(({ example }) => example.address))] }
 }
 
 function taskFindings(groups: ActorFigures['problems']): Finding[] {
@@ -143,7 +156,7 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       'retrying activities',
       retrying,
       STORED_NAME.warning,
-      "'perdure list --retrying' lists their actors; 'perdure get' shows the last error",
+      "'perdure problems' groups them by cause; 'perdure get' shows the last error",
     ),
     ...taskFindings(figures.problems.filter(isOfTasks)),
     actors(
@@ -155,34 +168,15 @@ export function actorFindings(figures: ActorFigures): Finding[] {
   ]
 }
 
-/** Empty unless dead letters are about to be dropped. Never rejects. */
-export async function expiryFindingsOf(api: Pick<Api, 'stats'>): Promise<Finding[]> {
-  try {
-    const { deadLettersExpireAt } = await api.stats()
-    return deadLettersExpireAt === undefined ? [] : [expiryFinding(deadLettersExpireAt)]
-  } catch (error) {
-    const found = `not checked: ${toErrorValue(error).message}`
-    return [{ about: 'old dead letters', verdict: STORED_NAME.warning, found }]
-  }
-}
-
 export const QUEUES = 'queues'
 
-/** Names the queues without a worker. Never rejects. */
-export async function queueFindingsOf(api: Pick<Api, 'problems'>): Promise<Finding[]> {
-  const warning = { about: QUEUES, verdict: STORED_NAME.warning }
-  try {
-    const { queues = [] } = await api.problems({})
-    // The text of a finding is not redacted, so it has no name that was computed from an input.
-    return queues.map(queue => ({
-      ...warning,
-      found: unservedText({ ...queue, computedQueue: '(computed)' }),
-      advice: `start a worker that runs '${queue.activity}'; 'perdure why ${queue.example}' shows an actor that waits`,
-    }))
-  } catch (error) {
-    return error instanceof OlderOwnerError
-      ? []
-      : [{ ...warning, found: `not checked: ${toErrorValue(error).message}` }]
+/** The text of a finding is not redacted, so it has no name that was computed from an input. */
+function queueFinding(queue: UnservedQueue): Finding {
+  return {
+    about: QUEUES,
+    verdict: STORED_NAME.warning,
+    found: unservedText({ ...queue, computedQueue: '(computed)' }),
+    advice: `start a worker that runs '${queue.activity}'; 'perdure why ${queue.example}' shows an actor that waits`,
   }
 }
 
@@ -223,7 +217,7 @@ export function versionFindings(
   counts: readonly ActorCount[],
   types: readonly TypeView[] | undefined,
 ): Finding[] {
-  const about = 'versions'
+  const about = VERSIONS
   const active = counts.filter(
     one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
   )

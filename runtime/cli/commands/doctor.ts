@@ -71,20 +71,20 @@ function goneFindings(error: unknown): readonly Finding[] {
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const { clusterOf } = await import('../sources/cluster.js')
   const { clusterFindings } = await import('../../member/doctor/cluster-findings.js')
-  const { expiryFindingsOf, groupFindingsOf, queueFindingsOf } = await import('../../api/system/findings.js')
+  const { findingsOf: ofActors, VERSIONS } = await import('../../api/system/findings.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
-    // Only the owners of shards know their dead letters, and a request would wait for a missing one.
+    // Only the owners of shards know their actors, and a request would wait for a missing one.
     const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
-    return hasOwners
-      ? [
-          ...findings,
-          ...(await expiryFindingsOf(cluster.api)),
-          ...(await queueFindingsOf(cluster.api)),
-          ...(await groupFindingsOf(cluster.api)),
-        ]
-      : findings
+    if (!hasOwners) return findings
+    // Versions would be compared with those of one member only.
+    return [
+      ...findings,
+      ...(await ofActors(cluster.api)).filter(
+        ({ about, verdict }) => about !== VERSIONS && verdict !== 'good',
+      ),
+    ]
   }).catch(goneFindings)
 }
 

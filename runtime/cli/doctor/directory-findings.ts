@@ -23,6 +23,7 @@ import {
   pauseFindings,
   QUEUES,
   REPLICA,
+  retryingIn,
   versionFindings,
 } from '../../api/system/findings.js'
 import { storedSystem } from '../../api/system/shard-system.js'
@@ -246,7 +247,7 @@ function actorFigures(journal: Journal): ActorFigures {
     deadLetters: letter && { count: journal.countDeadLetters(), oldest: formatTime(letter.at) },
     lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),
     quarantined: found({ roots: true, quarantined: true }),
-    retrying: found({ retrying: true }),
+    retrying: retryingIn(slice.value.problems, found({ retrying: true })),
     failed: found({ roots: true, status: 'error' }),
   }
 }

@@ -58,7 +58,7 @@ function Home() {
   const { data, error } = useProblems()
   useEffect(() => {
     if (data !== undefined || error !== undefined)
-      navigate(data?.problems.length === 0 ? href.find() : href.problems(), { replace: true })
+      navigate(data?.problems.length === 0 && !data.queues ? href.find() : href.problems(), { replace: true })
   }, [data, error])
   return <Loading />
 }

@@ -199,7 +199,9 @@ async function serve(
   const ids: string[] = []
   if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
   const result =
-    what === 'stats' && deps.guard ? statsOfTypes(api, deps.guard, request) : callByName(forReader(api, what, request, deps), what, input)
+    what === 'stats' && deps.guard
+      ? statsOfTypes(api, deps.guard, request)
+      : callByName(forReader(api, what, request, deps), what, input)
   if (verb.stream !== undefined) {
     const isPacked = oneOf("'encoding'", one(query, 'encoding') ?? 'json', ['json', 'msgpack']) === 'msgpack'
     const { event, id } = verb.stream

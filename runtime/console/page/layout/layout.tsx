@@ -130,8 +130,8 @@ function PauseNotice() {
 }
 
 function ProblemCount() {
-  const problems = useProblems().data?.problems ?? []
-  const count = problems.reduce((sum, one) => sum + one.count, 0)
+  const { problems = [], queues = [] } = useProblems().data ?? {}
+  const count = [...problems, ...queues].reduce((sum, one) => sum + one.count, 0)
   if (count === 0) return null
   const tone = problems.every(({ kind }) => kind === 'retrying') ? 'warning' : 'danger'
   return <Badge tone={tone}>{count.toLocaleString('en-US', { notation: 'compact' })}</Badge>

@@ -17,6 +17,7 @@ import { ActorLink, Ago, addressText, formatCount, plural, stateText, Text } fro
 import { Json } from '../../ui/values.js'
 import { Card, View } from '../../ui/view.js'
 import { StartLike } from '../start.js'
+import { WhyLine } from '../why.js'
 import { Approvals, agentIn, Conversation, isShownOfAgent, Usage } from './agent.js'
 import { EntryCard, Section, StateOf, usePast } from './entry.js'
 import { InspectLink } from './inspect-link.js'
@@ -85,7 +86,7 @@ function Existing({ actor }: { actor: Actor }) {
   )
   return (
     <View title={addressText(address)} {...headingOf(actor)} actions={actions}>
-      <Status actor={actor} rows={rows} events={events} onSend={setDraft}>
+      <Status actor={actor} summary={<WhyLine actor={actor} />} rows={rows} events={events} onSend={setDraft}>
         {agent && <Approvals actor={actor} agent={agent} onSend={setDraft} />}
       </Status>
       <div class="actor">

@@ -59,11 +59,13 @@ interface StatusProps {
   /** The types of the events that it takes now. */
   readonly events: readonly string[]
   onSend(draft: Draft): void
-  /** Lines that come first. */
+  /** The line on top. */
+  readonly summary?: ComponentChildren
+  /** Lines that come before its steps. */
   readonly children?: ComponentChildren
 }
 
-export function Status({ actor, rows, events, onSend, children: first }: StatusProps) {
+export function Status({ actor, rows, events, onSend, summary, children: first }: StatusProps) {
   const { pending = [], timers = [], children = [], quarantine, cancelled, status } = actor
   const isUrgent = ({ state, error }: PendingView) => Number(state === 'parked' || error !== undefined)
   const steps = pending.toSorted((one, other) => isUrgent(other) - isUrgent(one))
@@ -71,6 +73,7 @@ export function Status({ actor, rows, events, onSend, children: first }: StatusP
   const hidden = Math.max(0, steps.length - LINES_SHOWN) + Math.max(0, timers.length - LINES_SHOWN)
   return (
     <ul class="card status" aria-label={status === 'active' ? 'What it waits for' : 'How it ended'}>
+      {status === 'active' && summary}
       {status !== 'active' && <Ending actor={actor} end={rows.findLast(({ kind }) => kind === 'end')} />}
       {quarantine && <Quarantined actor={actor} />}
       {status === 'active' && cancelled !== undefined && (

@@ -1,13 +1,15 @@
-/** The table of found actors, with the error of each that is retrying or has failed. */
+/** The table of found actors, with why each waits, and the error of each that is retrying or has failed. */
 
 import type { ComponentChildren } from 'preact'
 import type { ListedView } from '../../../../../actors/contract/views.js'
+import { isStuck, type WhyView } from '../../../../../actors/contract/waits.js'
 import { isBuiltIn, typeOf } from '../../../../../actors/model/address.js'
 import { useQuery } from '../../api/queries.js'
 import { Badge, StatusBadge } from '../../ui/controls.js'
 import { ActorLink, Ago, formatDuration, now, stateText, Text } from '../../ui/text.js'
 import { valueText } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
+import { useWhyEach, whyText } from '../why.js'
 import type { Selection } from './selection.js'
 
 /** Each error takes a request. */
@@ -18,6 +20,7 @@ export function Results({ actors, selection }: { actors: readonly ListedView[]; 
   const isOneType = new Set(actors.map(({ id }) => typeOf(id))).size === 1
   const failing = actors.filter(one => one.retrying || one.status === 'error').slice(0, ERRORS_MAX)
   const names = [...new Set(actors.flatMap(({ attributes = {} }) => Object.keys(attributes)))]
+  const whys = useWhyEach(actors)
   const hasColumns = isOneType && names.length <= ATTRIBUTE_COLUMNS_MAX
   const hasVersions = new Set(actors.map(({ version }) => version)).size > 1
   const columns: (Column<ListedView> | false)[] = [
@@ -34,12 +37,13 @@ export function Results({ actors, selection }: { actors: readonly ListedView[]; 
         </Selectable>
       ),
     },
-    { title: 'Status', cell: actor => <Status actor={actor} /> },
+    { title: 'Status', cell: actor => <Status actor={actor} why={whys.get(actor.id)} /> },
     {
       title: 'State',
       cell: actor => (
         <div class="find-state">
           {actor.value !== actor.status && <Text>{stateText(actor.value)}</Text>}
+          {actor.status === 'active' && <Why why={whys.get(actor.id)} />}
           {failing.includes(actor) && <Reason address={actor.id} />}
         </div>
       ),
@@ -107,9 +111,24 @@ function Since({ at }: { at: number }) {
   return <>{formatDuration(Math.max(1_000, now.value - at), 1)}</>
 }
 
-function Status({ actor: { status, retrying, quarantined } }: { actor: ListedView }) {
+function Status({
+  actor: { status, retrying, quarantined },
+  why,
+}: {
+  actor: ListedView
+  why: WhyView | undefined
+}) {
   if (quarantined) return <Badge tone="warning">Quarantined</Badge>
-  return retrying ? <Badge tone="warning">Retrying</Badge> : <StatusBadge status={status} />
+  if (retrying || why?.kind === 'retry') return <Badge tone="warning">Retrying</Badge>
+  return why !== undefined && isStuck(why.kind) ? (
+    <Badge tone="warning">Blocked</Badge>
+  ) : (
+    <StatusBadge status={status} />
+  )
+}
+
+function Why({ why }: { why: WhyView | undefined }) {
+  return <span class="find-why small muted">{why && <Text>{whyText(why)}</Text>}</span>
 }
 
 function Reason({ address }: { address: string }) {

@@ -12,6 +12,7 @@ import { TypeSelect } from '../../ui/select.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
+import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
 import { RetryPreview } from './retry-preview.js'
 
@@ -59,11 +60,12 @@ export function ProblemsView() {
       actions={<TypeSelect value={type} onChange={type => setParameters({ type, open: undefined })} />}
     >
       <Loaded query={query}>
-        {({ problems, more, isPartial }) => (
+        {({ problems, more, isPartial, queues }) => (
           <>
             <Totals problems={problems} />
             <Batches />
-            <Groups problems={problems} />
+            {queues && <UnservedQueues queues={queues} />}
+            {(queues === undefined || problems.length > 0) && <Groups problems={problems} />}
             {(more > 0 || isPartial) && (
               <Notice tone="neutral">
                 {more > 0

@@ -1,0 +1,93 @@
+/** The sentence on why an actor waits, for the top of its view and for lists; and the queues without workers, for Problems. */
+
+import type { ActorView, ListedView } from '../../../../actors/contract/views.js'
+import {
+  EXPLAINED_MAX,
+  isStuck,
+  timeInSentence,
+  type UnservedQueue,
+  type WhyView,
+} from '../../../../actors/contract/waits.js'
+import { useQuery } from '../api/queries.js'
+import { messageOf } from '../ui/states.js'
+import { ActorLink, formatDuration, formatTime, plural, Text } from '../ui/text.js'
+import { Line, Name, Thrown } from './actor/status.js'
+
+const LIST_EVERY_MS = 5_000
+
+/** With its time as the page shows times. */
+export function whyText({ sentence, until }: WhyView): string {
+  return until === undefined ? sentence : sentence.replace(timeInSentence(until), formatTime(until))
+}
+
+/** For the active actors of a list, by their ids, in one request. */
+export function useWhyEach(actors: readonly ListedView[]): ReadonlyMap<string, WhyView> {
+  const addresses = actors
+    .flatMap(({ id, status }) => (status === 'active' ? id : []))
+    .slice(0, EXPLAINED_MAX)
+  const { data = [], error } = useQuery(
+    'whyEach',
+    { addresses },
+    { enabled: addresses.length > 0, everyMs: LIST_EVERY_MS, keepsPrevious: true },
+  )
+  return new Map(
+    error === undefined ? data.filter(({ id }) => addresses.includes(id)).map(one => [one.id, one]) : [],
+  )
+}
+
+export function WhyLine({ actor: { id } }: { actor: ActorView }) {
+  const { data: why, error } = useQuery('why', { address: id })
+  // The line is there from the beginning, so that the buttons below it do not move.
+  if (error !== undefined || why === undefined)
+    return (
+      <Line
+        icon="clock"
+        title={<Text>{error === undefined ? '…' : `Why it waits is not known. ${messageOf(error)}`}</Text>}
+      />
+    )
+  const { kind, actor, isPartial } = why
+  const title = (
+    <>
+      <Name>{whyText(why)}</Name>
+      {actor !== id && (
+        <div class="small muted">
+          See <ActorLink address={actor} />
+        </div>
+      )}
+      {isPartial && <div class="small muted">Not all of its children and linked actors were read.</div>}
+    </>
+  )
+  return (
+    <Line tone={isStuck(kind) ? 'warning' : 'neutral'} icon={isStuck(kind) ? 'alert' : 'clock'} title={title}>
+      {kind === 'retry' && actor !== id && <LastError address={actor} />}
+    </Line>
+  )
+}
+
+function LastError({ address }: { address: string }) {
+  const step = useQuery('get', { address }).data?.pending?.find(one => one.error !== undefined)
+  return step?.error === undefined ? null : <Thrown error={{ ...step.error, stack: step.stack }} />
+}
+
+export function UnservedQueues({ queues }: { queues: readonly UnservedQueue[] }) {
+  return (
+    <ul class="card status" aria-label="Queues without a worker">
+      {queues.map(({ queue, computedQueue = '', type, activity, count, forMs, example }, index) => (
+        <Line
+          key={index}
+          tone="warning"
+          icon="alert"
+          title={
+            <>
+              The queue <Name>{queue ?? computedQueue}</Name> has had no worker for {formatDuration(forMs, 1)}
+              <div class="small muted">
+                <Text>{`${type} › ${activity}`}</Text> has {plural(count, 'waiting attempt')}, for example in{' '}
+                <ActorLink address={example} />. Start a worker that runs it.
+              </div>
+            </>
+          }
+        />
+      ))}
+    </ul>
+  )
+}
