@@ -44,6 +44,12 @@ export class FileGuard {
     this.#logInode = inodeOfLog(files.journal)
   }
 
+  /** Opens and reads now what the checks of a commit need, since the host may have used up its file descriptors by then. */
+  prepare(): void {
+    this.#isHolder()
+    if (!IS_WINDOWS) this.#log ??= openSync(this.#wal, 'r')
+  }
+
   /** Restores a deleted log. @throws SetupError `JournalFailed` */
   check(): void {
     const problem = this.problem()
@@ -63,12 +69,11 @@ export class FileGuard {
   }
 
   /**
-   * Call it after a commit. If a program has emptied the log, as one does that rotates log files, SQLite goes on writing behind a hole.
+   * Call it after `prepare` and a commit. If a program has emptied the log, as one does that rotates log files, SQLite goes on writing behind a hole.
    * A log that SQLite has emptied itself has no bytes, or a new header. @throws SetupError `JournalFailed`
    */
   checkLogHeader(): void {
-    if (IS_WINDOWS) return
-    this.#log ??= openSync(this.#wal, 'r')
+    if (this.#log === undefined) return
     if (readSync(this.#log, magic, 0, magic.length, 0) === magic.length && magic.readUInt32BE() === 0)
       throw this.failure('another program has truncated its write-ahead log')
   }

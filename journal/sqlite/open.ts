@@ -141,6 +141,7 @@ function openFiles(
     endRestriction = restrictOtherSqlite(files.journal, readingThreads(files.directory).length > 0)
     linkLog(files.journal)
     guard = new FileGuard(files, holder, () => report({ kind: 'log-restored' }))
+    guard.prepare()
     return guard
   }
   cleanup.add(close)

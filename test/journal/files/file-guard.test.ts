@@ -5,6 +5,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { lockedError, queryJournal } from '../../../journal/index.js'
+import { CommitMaker } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory, writers } from '../../support/journal-files.js'
 import { elsewhere, opened, QUERY } from '../../support/journal-visitors.js'
 
@@ -35,6 +36,24 @@ for (const { name, ownThread } of writers)
       const { path, append } = await opened(t, { ownThread })
       for (const name of readdirSync(path)) if (name.endsWith('-wal')) rmSync(join(path, name))
       await assert.rejects(append(), { code: 'JournalFailed', message: /write-ahead log was deleted/ })
+    })
+
+    test('reports its first commit while the process has no file descriptors left', async t => {
+      const { path, remove } = temporaryDirectory()
+      const journal = openForTest(path, { ownThread })
+      t.after(() => {
+        t.mock.restoreAll()
+        syncBuiltinESMExports()
+        journal.close()
+        remove()
+      })
+      for (const method of ['openSync', 'readFileSync'] as const)
+        t.mock.method(fs, method, () => {
+          throw Object.assign(new Error('too many open files'), { code: 'EMFILE' })
+        })
+      syncBuiltinESMExports()
+      await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
+      assert.equal(journal.position, 1)
     })
 
     test('reports no commit once its log is truncated', async t => {
