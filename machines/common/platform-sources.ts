@@ -12,7 +12,8 @@ import { type RandomBits, randomBelow, randomUuid } from './random.js'
 /** The running step. `at` and `bits` return undefined outside of one. */
 export interface StepSources {
   at(): number | undefined
-  bits(): RandomBits | undefined
+  /** @param callee the function that the step has called */
+  bits(callee: AnyFunction): RandomBits | undefined
   fill(next: RandomBits, bytes: Uint8Array): void
 }
 
@@ -46,7 +47,7 @@ export function wrapPlatformSources({ at, bits, fill }: StepSources): void {
 /** Skips functions that this version of Node.js does not have. */
 function wrap<Source>(
   owner: object,
-  source: () => Source | undefined,
+  source: (callee: AnyFunction) => Source | undefined,
   replacements: Readonly<Record<string, Replacement<Source>>>,
 ): void {
   for (const [name, replace] of Object.entries(replacements)) {
@@ -54,7 +55,7 @@ function wrap<Source>(
     if (typeof real !== 'function') continue
     const wrapper: AnyFunction = function (...parameters) {
       const result = real.apply(this, parameters)
-      const found = source()
+      const found = source(wrapper)
       if (found === undefined || typeof parameters.at(-1) === 'function') return result
       return replace(found, result as never, parameters as never)
     }

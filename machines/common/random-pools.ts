@@ -10,6 +10,7 @@ import { randomFillSync } from 'node:crypto'
 import { types } from 'node:util'
 import { BoundedMap } from '../../actors/util/bounded-map.js'
 import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.js'
+import { drawingPackage, watchFirstDraws } from './library-draws.js'
 
 /** Larger than keys and ids; the smallest pool of nanoid. */
 const POOL_BYTES_MIN = 128
@@ -48,16 +49,43 @@ const fractionPools: PoolKind = {
     `its ids repeat after a replay, also outside of steps: ${ADVICE}`,
   count: 0,
 }
+const unknownCallers: PoolKind = {
+  warning:
+    'a step has filled a Buffer with random bytes from a file that was deleted, replaced or transformed, or cannot be read. ' +
+    `If that is nanoid 6, its ids may repeat after a replay, also outside of steps: ${ADVICE}`,
+  count: 0,
+}
+const kinds = [bytePools, fractionPools, unknownCallers]
+const packages = new Map<string, PoolKind>()
 let fractionSource: object | undefined
 let fractions = 0
+
+function note(kind: PoolKind): void {
+  kind.firstStack ??= new Error('random values were drawn here').stack
+  kind.count++
+}
+
+/** To be called when a step draws a random value by `callee`. */
+export function noteDraw(callee: (...parameters: never[]) => unknown): void {
+  const name = drawingPackage(callee)
+  if (name === undefined) return
+  let kind = packages.get(name)
+  if (kind === undefined) {
+    const warning =
+      `the package '${name}' has drawn random values in a step. If it keeps them, or does not draw them in every replay, ` +
+      "its ids can repeat outside of steps, and the step's values change in a replay: call it in an activity"
+    kind = { warning, count: 0 }
+    packages.set(name, kind)
+    kinds.push(kind)
+  }
+  note(kind)
+}
 
 /** Counts a step's calls of `Math.random`. Where the values go cannot be seen, so many of them only cause a warning. @param source one for each step */
 export function noteFraction(source: object): void {
   fractions = source === fractionSource ? fractions + 1 : 1
   fractionSource = source
-  if (fractions !== POOL_BYTES_MIN) return
-  fractionPools.firstStack ??= new Error('Math.random was called here').stack
-  fractionPools.count++
+  if (fractions === POOL_BYTES_MIN) note(fractionPools)
 }
 
 /** The large buffers that have the bytes of the running step. */
@@ -133,8 +161,7 @@ export function fillsStringPool(view: unknown, callee: (view: never) => unknown)
   const sites = callSites(callee, 2)
   const key = sites.map(at => `${at.getFileName()}:${at.getLineNumber()}:${at.getColumnNumber()}`).join()
   if (!(poolFills.get(key) ?? poolFills.keep(key, isPoolFill(sites)))) return false
-  bytePools.firstStack ??= new Error('a pool was filled here').stack
-  bytePools.count++
+  note(bytePools)
   return true
 }
 
@@ -145,7 +172,8 @@ function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
   const file = call.getFileName() ?? ''
   const text = fileText(file)
   // A bundler's development server evaluates each module under its name.
-  if (text === '') return /[\\/]nanoid[\\/]/.test(file)
+  const isNanoid = /[\\/]nanoid[\\/]/.test(file)
+  if (text === '' && isNanoid) return true
   const lineStarts = lineStartsIn(text)
   const around = (site: NodeJS.CallSite, characters: number): [string, string] => {
     const at = offsetInFile(site, lineStarts)
@@ -156,8 +184,10 @@ function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
     !around(call, 2 * FILL.length)
       .join('')
       .includes(FILL)
-  )
+  ) {
+    if (!isNanoid) note(unknownCallers)
     return text.includes(BEFORE_POOL_FILL) && TO_STRING.test(text) && outer?.getFunctionName() !== 'random'
+  }
   return sites.some(site => {
     const [before, after] = around(site, NEAR_CHARACTERS)
     return site.getFileName() === file && before.includes(BEFORE_POOL_FILL) && AFTER_POOL_FILL.test(after)
@@ -182,18 +212,19 @@ function viewsIn(value: unknown): Uint8Array[] {
 
 /** Calls `warn` once for each kind of pool, at the first `check` after one was filled. */
 export class PoolWarning {
-  /** The kinds that it has not warned of, with their counts at its creation. */
-  readonly #before = new Map([bytePools, fractionPools].map(kind => [kind, kind.count]))
+  /** The counts at its creation; infinite once it has warned. */
+  readonly #before = new Map(kinds.map(kind => [kind, kind.count]))
   readonly #warn: (fields: object, message: string) => void
 
   constructor(warn: (fields: object, message: string) => void) {
     this.#warn = warn
+    watchFirstDraws()
   }
 
   check(): void {
-    for (const [kind, before] of this.#before) {
-      if (kind.count === before) continue
-      this.#before.delete(kind)
+    for (const kind of kinds) {
+      if (kind.count <= (this.#before.get(kind) ?? 0)) continue
+      this.#before.set(kind, Number.POSITIVE_INFINITY)
       this.#warn({ stack: kind.firstStack }, kind.warning)
     }
   }

@@ -5,7 +5,7 @@
 import { types } from 'node:util'
 import { copyKnown, freezeDeep, toErrorValue } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { runDeterministically } from '../common/deterministic-window.js'
+import { resumeBody, runDeterministically } from '../common/deterministic-window.js'
 import type { Wait } from './branch.js'
 import type { Recorder } from './recorder.js'
 import { WorkflowMistake } from './steps.js'
@@ -25,7 +25,10 @@ export function askingConditions<Result>(recorder: Recorder, ask: () => Result):
   }
   recorder.admitEffect = recorder.refuseTool = refuse
   try {
-    return runDeterministically(window, ask)
+    return runDeterministically(window, () => {
+      resumeBody(recorder)
+      return ask()
+    })
   } finally {
     recorder.admitEffect = admitEffect
     recorder.refuseTool = undefined

@@ -23,6 +23,8 @@ export class Recorder {
   recordedInputs: RecordedInputs | undefined
   /** The id of the first step that a replay has yielded with another input than was recorded, until that is logged. */
   changedStep: string | undefined
+  /** Whether the context that a replay has rebuilt is yet to be compared with the stored one. */
+  hasUncheckedContext = false
 
   /** Set while the code of a stopped branch runs up to its next step. It is asked before a message, an event or a reply, and may throw. */
   admitEffect: ((tool: string) => boolean) | undefined

@@ -4,13 +4,13 @@
  * Invariant: a workflow whose code asks for other steps than those recorded does not continue. The step fails with an error
  * that names both. So does one that gives a step another input, unless its definition asks for a warning.
  */
-import { toErrorValue } from '../../actors/codec/codec.js'
+import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import { withLegacyValues } from '../../actors/codec/legacy.js'
 import type { Address } from '../../actors/model/address.js'
 import { FORMAT_OF } from '../../actors/model/formats.js'
 import type { LogLine, RecordedCalls, ReplayProblem } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
-import { runDeterministically } from '../common/deterministic-window.js'
+import { resumeBody, runDeterministically } from '../common/deterministic-window.js'
 import type { Body, BodyDefinition } from './body.js'
 import { inputHash } from './input-hash.js'
 import { newBody } from './legacy.js'
@@ -47,7 +47,32 @@ export function restoredBody(
   }
   // Its patches, and the effects of a `run` that is a plain function and returns a generator.
   body.recorder.clear()
+  // Older rules store some values in another form, and a new fork has the context of its original.
+  const last = rows.at(-1)
+  body.recorder.hasUncheckedContext = last?.rules === RULES && last.key === undefined
   return body
+}
+
+export const CONTEXT_WARNING: LogLine = {
+  level: 'warn',
+  fields: {},
+  message:
+    "a replay has changed the workflow's context. Unless its code was edited to that end, it reads something that is not replayed, " +
+    'such as the state of a library, or the clock of a subclass of Date: read that in an activity',
+  isOnce: true,
+}
+
+/** To be called in the window of a step, before the body runs. True at most once after a replay. */
+export function hasChangedContext({ recorder, context }: Body, { data }: WorkflowState): boolean {
+  if (!recorder.hasUncheckedContext) return false
+  recorder.hasUncheckedContext = false
+  resumeBody(recorder)
+  try {
+    return inputHash(normalize(context)) !== inputHash(data.context)
+  } catch {
+    // It cannot be stored. The step fails by itself if that is still so at its end.
+    return true
+  }
 }
 
 /** For inspection. @throws WorkflowMistake, also for an input of which the definition only warns */

@@ -134,7 +134,7 @@ export class Scheduler {
 
   /** Returns when all branches wait. */
   run(): void {
-    resumeBody(this)
+    resumeBody(this.recorder)
     const outer = watchGenerators(this.#maker)
     try {
       this.#takeTurns()

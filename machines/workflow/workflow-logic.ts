@@ -37,7 +37,15 @@ import { canRunBy, newBody, rulesFor } from './legacy.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
-import { changedStep, inputWarning, recordedCalls, replayProblem, restoredBody } from './replay.js'
+import {
+  CONTEXT_WARNING,
+  changedStep,
+  hasChangedContext,
+  inputWarning,
+  recordedCalls,
+  replayProblem,
+  restoredBody,
+} from './replay.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   keyOf,
@@ -227,6 +235,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     let step: Step<WorkflowState> | undefined
     const outer = openWindow(context)
     try {
+      if (hasChangedContext(body, state) && progress.logs.length === 0) progress.logs = [CONTEXT_WARNING]
       body.open(context.at, progress.rules, progress.capacity)
       body.take(input)
       step = finish(body, state.recorded, context, progress)

@@ -186,6 +186,83 @@ test("a large buffer in a machine's context keeps the bytes of its step, without
   assert.deepEqual(messages, [])
 })
 
+/** The warnings of a workflow that keeps a value in its context, and is replayed. */
+async function warningsOf(draw: () => unknown): Promise<string[]> {
+  const keeping = workflow({
+    type: 'keeping',
+    version: '1',
+    types: { events: {} as { type: 'GO' } },
+    context: {} as { value?: unknown },
+    *run({ receive, context }) {
+      context.value = draw()
+      for (;;) yield* receive('GO')
+    },
+  })
+  const { messages, logger } = warnings()
+  await using runtime = await createTestRuntime({ actors: [keeping], logger })
+  await runtime.actor(keeping, 'k').start()
+  await runtime.crash()
+  await runtime.actor(keeping, 'k').ask({ type: 'GO' })
+  await runtime.actor(keeping, 'k').ask({ type: 'GO' })
+  return messages
+}
+
+test('a package that draws random values in a step is named once, unless it is known to keep none', async () => {
+  const from = (file: string, call: string) =>
+    runInThisContext(`randomBytes => () => ${call}`, { filename: `/app/node_modules/${file}` })(randomBytes)
+  for (const call of [
+    'Math.random()',
+    'randomBytes(5)',
+    'crypto.randomUUID()',
+    'crypto.getRandomValues(new Uint8Array(5))',
+  ]) {
+    const messages = await warningsOf(from('.pnpm/ids/node_modules/@shop/ids/index.js', call))
+    assert.equal(messages.length, 2, 'one before the crash, and one after it')
+    for (const message of messages) assert.match(message, /the package '@shop\/ids'/)
+  }
+  assert.deepEqual(await warningsOf(from('uuid/dist/v4.js', 'crypto.randomUUID()')), [])
+})
+
+test('a pool in a bundle that was deleted or replaced causes a warning', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'perdure-pool-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  writeFileSync(join(folder, 'replaced.js'), '// the next release')
+  for (const name of ['deleted.js', 'replaced.js']) {
+    const load = runInThisContext(`${fillBuffer};(${libraryWithString})`, { filename: join(folder, name) })
+    assert.match((await warningsOf(() => load()(6))).join(), /deleted, replaced/)
+  }
+})
+
+test('a replay that changes the context of a workflow causes one warning', async () => {
+  const span: { id?: number } = {}
+  const messages = await warningsOf(() => {
+    span.id ??= Math.random()
+    return Math.random()
+  })
+  assert.equal(messages.length, 1)
+  assert.match(messages.join(), /a replay has changed the workflow's context/)
+  const same = () => [randomBytes(256), new Date(), new Map([[1, new RangeError('late')]]), undefined]
+  assert.doesNotMatch((await warningsOf(same)).join(), /a replay has changed/)
+})
+
+test('a condition of receive sees the bytes that its workflow has drawn', async () => {
+  const challenge = workflow({
+    type: 'challenge',
+    version: '1',
+    types: { events: {} as { type: 'ANSWER'; hex: string } },
+    context: { hex: '' },
+    *run({ receive, context }) {
+      const bytes = randomBytes(256)
+      context.hex = bytes.toString('hex')
+      yield* receive('ANSWER', { where: ({ hex }) => hex === bytes.toString('hex') })
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [challenge], logger: warnings().logger })
+  const handle = runtime.actor(challenge, 'c')
+  const { hex } = (await handle.start()).snapshot.context
+  assert.equal((await handle.ask({ type: 'ANSWER', hex })).snapshot.status, 'done')
+})
+
 test('a step that may fill a pool from Math.random causes one warning, and many small steps none', async () => {
   const drawing = workflow({
     type: 'drawing',
