@@ -210,7 +210,7 @@ export const contract = {
         ...filter,
         problem: described(
           string,
-          'Only actors that have the problem with this id, or whose children do. Not with an order.',
+          'Only actors that have the problem with this id, or whose children do; `retrying`: any of that kind. Not with an order.',
         ),
         orderBy: described(
           string,

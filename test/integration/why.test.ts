@@ -250,6 +250,11 @@ for (const open of [embedded, cluster])
       const findings = await cli('doctor')
       assert.match(findings, found)
       // Both are in children.
+      const { actors: retrying } = await until(() => http('/actors?problem=retrying'))
+      assert.deepEqual(
+        retrying.map(({ id }: WhyView) => id),
+        ['order/o', 'pallet/p'],
+      )
       assert.match(findings, /retrying activities +2 /)
       assert.match(JSON.stringify(await http('/doctor')), /"retrying activities"[^}]*"found":"2 /)
       if (open === embedded) assert.match(await cli('problems'), found)

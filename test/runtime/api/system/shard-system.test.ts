@@ -134,11 +134,13 @@ test('schedules, groups and findings are the same without the runtime', async t 
     [schedules, groups, undefined, undefined],
   )
   assert.match(stored.notices[0]!, /load and queues are not known/)
+  // Only a runtime knows of workers.
+  const unserved = "queues: 'mail' has had no worker for 0 s: letter › mail has 1 waiting attempt"
   for (const one of [api, atRest]) {
     const warnings = (await one.doctor()).filter(({ verdict }) => verdict === 'poor' || verdict === 'bad')
     assert.deepEqual(
       warnings.map(({ about, found }) => `${about}: ${found}`),
-      ['quarantined actors: 1 (letter/a)'],
+      ['quarantined actors: 1 (letter/a)', ...(one === api ? [unserved] : [])],
     )
   }
 })

@@ -16,6 +16,7 @@ import { StartDialog } from '../start.js'
 import { AttributeHint } from './attribute-hint.js'
 import { BatchDialog } from './dialogs.js'
 import { Results } from './results.js'
+import { useRetrying } from './retrying.js'
 import { AGES, type Filter, searchOf } from './search.js'
 import { SearchBox } from './search-box.js'
 import { SelectionBar, useSelection } from './selection.js'
@@ -132,9 +133,18 @@ interface FoundProps {
 }
 
 function Found({ filter, problem, onBatch }: FoundProps) {
-  const order = ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest'
+  const retrying = useRetrying(filter)
+  const order = retrying.page
+    ? 'key'
+    : (ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest')
   const after = parameters.value.get('after') ?? undefined
-  const page = { ...filter, order: order === 'key' ? undefined : order, after, limit: PAGE_ROWS + 1 }
+  const page = {
+    ...filter,
+    ...retrying.page,
+    order: order === 'key' ? undefined : order,
+    after,
+    limit: PAGE_ROWS + 1,
+  }
   const query = useQuery('list', page, { keepsPrevious: true })
   const isPlain = Object.entries(filter).every(
     ([name, value]) => value === undefined || /^(type|status|version)$/.test(name),
@@ -158,7 +168,9 @@ function Found({ filter, problem, onBatch }: FoundProps) {
         : plural(count, 'actor')
   const actions = (
     <>
-      <Select label="Order" options={ORDERS} value={order} onChange={order => choose({ order })} />
+      {!retrying.page && (
+        <Select label="Order" options={ORDERS} value={order} onChange={order => choose({ order })} />
+      )}
       <Button
         verb="retry"
         disabled={first === undefined || problem !== undefined || query.isPrevious}
@@ -176,7 +188,12 @@ function Found({ filter, problem, onBatch }: FoundProps) {
         </Notice>
       )}
       {filter.where && query.data?.length === 0 && <AttributeHint type={filter.type} />}
-      <Card title={title} actions={actions} isFlush>
+      {retrying.notice && <Notice tone="neutral">{retrying.notice}</Notice>}
+      <Card
+        title={retrying.title?.(found.length, query.isLoaded && !last && !after) ?? title}
+        actions={actions}
+        isFlush
+      >
         <Loaded query={query}>
           {actors =>
             actors.length === 0 ? (
