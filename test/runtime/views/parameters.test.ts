@@ -117,6 +117,8 @@ suite('the parameters of a request', () => {
   async function refusal(name: VerbName, part: 'query' | 'body', parameter: string) {
     const { method } = verbOf(name).http
     const own = Object.entries(requiredInput(name)).filter(([field]) => partsOf(name).body.includes(field))
+    // An empty list is answered without the API.
+    if (name === 'whyEach') own.push(['addresses', ['order/o']])
     const fields = { ...Object.fromEntries(own), ...(part === 'body' && { [parameter]: 'item' }) }
     passed = undefined
     const { status, body } = await ask(urlOf(name, part === 'query' ? `${parameter}=item` : ''), {
