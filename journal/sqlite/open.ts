@@ -21,6 +21,7 @@ import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
 import type { Damage } from './tables/actor-table.js'
 import { migrate, settleSchema } from './tables/migrate.js'
+import { schemaVersion } from './tables/schema.js'
 import { SegmentTable } from './tables/segment-table.js'
 import { CopyWriter } from './writer/copy-writer.js'
 import type { JournalLimits, JournalWriter, MaintenanceJob, Report } from './writer/journal-writer.js'
@@ -78,6 +79,16 @@ export function openJournal(options: WriterOptions | ReaderOptions): SqliteJourn
   } catch (error) {
     cleanup.close()
     throw error
+  }
+}
+
+/** Whether a writer would migrate the journal in that directory. */
+export function hasEarlierSchema(path: string): boolean {
+  const db = connect(journalFiles(path).journal, { readOnly: true, durability: 'full' })
+  try {
+    return (db.pragma('user_version', { simple: true }) as number) < schemaVersion
+  } finally {
+    db.close()
   }
 }
 

@@ -36,7 +36,7 @@ import { orderlyStopAt } from '../engine/recovery/lost-attempts.js'
 import { revive } from '../engine/step/actor-instance.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import { Bindings } from '../engine/step/bindings.js'
-import { GROUP_TYPE, groupActor } from '../features/consumer-groups/group-actor.js'
+import { afterMoves, GROUP_TYPE, groupActor } from '../features/consumer-groups/group-actor.js'
 import type { GroupState } from '../features/consumer-groups/group-state.js'
 import { isConsumerCommand, OffsetTranslation } from '../features/consumer-groups/offset-translation.js'
 import { mintCommandId } from '../util/command-id.js'
@@ -188,11 +188,13 @@ export class Rebuild {
     for (const journal of this.#contents.journals) {
       for (const record of journal.recordsOf(GROUP_TYPE)) {
         const { logic } = this.#bindings.of(record)
-        if (record.status === 'active')
-          this.#offsets.addGroup(
-            record.address,
-            logic.snapshot(logic.decode(joined(record.state))).context as GroupState,
-          )
+        if (record.status !== 'active') continue
+        const state = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
+        const pending = journal.pending.filter(({ target }) => target === record.address)
+        this.#offsets.addGroup(
+          record.address,
+          afterMoves(state, [...(record.quarantine?.held ?? []), ...pending]),
+        )
       }
       for (const { command } of journal.deadLetters()) this.#offsets.addDeadLetter(command)
     }

@@ -157,7 +157,7 @@ function applyOffline(command: Command, position: number, { journal, limits }: O
 }
 
 /** Appends a commit that changes nothing but the given fields. */
-function commitOffline(fields: Partial<Commit>, { journal, clock }: OfflineDeps): Promise<void> {
+export function commitOffline(fields: Partial<Commit>, { journal, clock }: OfflineDeps): Promise<void> {
   const { entries = [] } = fields
   return journal.append({
     first: journal.position + 1,

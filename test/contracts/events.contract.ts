@@ -166,9 +166,12 @@ function delivery(w: Fixture): void {
     await assert.rejects(w.client.consumerGroup('readers', newsroom), { code: 'IdConflict' })
     const consumer = (await w.readers(w.runtime)).consume(() => {})
     await w.group.remove()
-    await w.client.consumerGroup('readers', newsroom)
+    const next = await w.client.consumerGroup('readers', newsroom)
     assert.match((await consumer.closed)!.message, /was removed/)
     await assert.rejects(w.group.status(), { code: 'NotFound' })
+    await w.group.remove()
+    assert.equal((await next.status()).handled, 0, 'an old handle does not remove its successor')
+    await next.remove()
   })
 }
 

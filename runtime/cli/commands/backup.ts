@@ -157,12 +157,14 @@ async function restoreDirectory(from: string, to: string, flags: RestoreFlags): 
   const needsRebuild = flags.erasures !== undefined && existsSync(journalFiles(from).commands)
   if (readClusterManifest(from) === undefined && !needsRebuild) {
     const { writePause } = await import('../../shard/pause-file.js')
-    const copied = await runRestore(flags, ({ signal, erasures, pause }) =>
+    const { markGroupsRestored } = await import('../../backup/restored-groups.js')
+    const copied = await runRestore(flags, deps =>
       restoreJournal(from, to, {
-        signal,
+        signal: deps.signal,
         async amend(copy) {
-          await erasures?.applyTo([copy])
-          writePause(copy, pause)
+          await deps.erasures?.applyTo([copy])
+          await markGroupsRestored(copy, deps)
+          writePause(copy, deps.pause)
         },
       }),
     )

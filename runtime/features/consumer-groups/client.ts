@@ -1,6 +1,5 @@
 /** The consumer groups of a client: creates them, and knows its running consumers so that they stop with it. */
 
-import { isDeepStrictEqual } from 'node:util'
 import { InvalidEventError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
@@ -11,7 +10,7 @@ import type { ActorService } from '../../handle/service.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { GroupConsumer, groupStateIn } from './consumer.js'
 import { type DeliveryDeps, sendToGroup } from './delivery.js'
-import { GROUP_TYPE } from './group-actor.js'
+import { GROUP_TYPE, isSameSource } from './group-actor.js'
 import type { GroupSource, GroupState, ShardOffsets } from './group-state.js'
 import type { Consumer, ConsumerGroup, ConsumerGroupOptions, ConsumerOptions } from './types.js'
 
@@ -53,7 +52,7 @@ export class ConsumerGroups {
       throw new InvalidEventError(address, `a name of at most ${NAME_CHARS_MAX} characters`, `${name.length}`)
     const source = sourceOf(address, type, options)
     const { generation, source: stored } = await this.#create(address, source, options.from ?? 'now')
-    if (!isDeepStrictEqual([stored?.type, stored?.events], [type, source.events]))
+    if (!isSameSource(stored, source))
       throw new PerdureError(
         'IdConflict',
         `${address} already exists and reads ${JSON.stringify(stored)}, not ${JSON.stringify(source)}: choose another name, or remove the group first`,
@@ -71,7 +70,7 @@ export class ConsumerGroups {
         const retrying = pending.filter(event => event.failures !== undefined).length
         return { handled, deadLettered, pending: pending.length, retrying, ...(missed && { missed }) }
       },
-      remove: async () => void (await sendToGroup(service, address, { type: 'REMOVE' })),
+      remove: async () => void (await sendToGroup(service, address, { type: 'REMOVE', generation })),
     }
   }
 

@@ -6,14 +6,13 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
 import { within } from '../../../actors/ports/timers.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
 import type { CommittedState } from '../../handle/service.js'
 import { inEmptyContext } from '../../util/async-context.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
-import { available, leasesOf } from './group-actor.js'
+import { available, isSameSource, leasesOf } from './group-actor.js'
 import { PENDING_MAX } from './group-offsets.js'
 import type { EventResult, GroupState, PendingEvent, Sync } from './group-state.js'
 import { hasOlderConsumer, lacksCut } from './legacy.js'
@@ -46,11 +45,12 @@ interface Session {
 /** @throws PerdureError `NotFound` unless it is a state of that generation of the group */
 export function groupStateIn(
   committed: CommittedState | undefined,
-  { address, generation }: { readonly address: Address; readonly generation: number },
+  { address, generation, source }: Pick<DeliveryDeps, 'address' | 'generation' | 'source'>,
 ): GroupState {
   const state =
     committed?.snapshot.status === 'active' ? (committed.snapshot.context as GroupState) : undefined
-  if (state?.source !== undefined && state.generation === generation) return state
+  // After an erasure or a restore, a group that reads other events may have the same generation.
+  if (state?.generation === generation && isSameSource(state.source, source)) return state
   throw new PerdureError('NotFound', `${address}: the consumer group was removed`, { actorId: address })
 }
 

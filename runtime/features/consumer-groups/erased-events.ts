@@ -14,7 +14,7 @@ import type { ActorRecord, RecentCommand } from '../../../actors/model/record.js
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ErasingCommit } from '../../engine/ports/shard-options.js'
 import type { ActorInstance } from '../../engine/step/actor-instance.js'
-import { actorHashOf, type GroupEvent, publisherIn, publisherOf } from './group-actor.js'
+import { actorHashOf, NO_MOVE, publisherIn, publisherOf } from './group-actor.js'
 import type { GroupState } from './group-state.js'
 import { groupsIn } from './unread-events.js'
 
@@ -36,10 +36,9 @@ export function eraseEvents(erased: readonly Address[], commit: ErasingCommit, j
   }
 }
 
-/** A history keeps its last entry, so the base is followed by one that holds nothing. No group has this generation. */
+/** A history keeps its last entry, so the base is followed by one that holds nothing. */
 function noChangeOf(group: Address): Command {
-  const event: GroupEvent = { type: 'SYNC', generation: -1, moved: { offset: '', pending: [] } }
-  return { kind: 'message', commandId: ERASED, sender: group, target: group, event: { ...event } }
+  return { kind: 'message', commandId: ERASED, sender: group, target: group, event: { ...NO_MOVE } }
 }
 
 /** Undefined if the group has never read the types of those actors. */

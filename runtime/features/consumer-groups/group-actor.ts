@@ -7,11 +7,12 @@
  * lease, which begins with its oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
  */
 import { hash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { encodedLength } from '../../../actors/codec/codec.js'
 import { type PerdureError, StepFailedError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import { auditKeyOf } from '../../../actors/model/audit.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { ActorLogic, StepContext } from '../../../actors/model/logic.js'
@@ -46,6 +47,13 @@ interface Create {
   readonly offset: string
   readonly journals?: ShardOffsets
   readonly mayUseShards?: boolean
+  readonly instance?: number
+}
+
+interface Remove {
+  /** Absent: whichever group has the name. */
+  readonly generation?: number
+  readonly mayUseShards?: boolean
 }
 
 /**
@@ -63,7 +71,14 @@ export type GroupEvent =
   | ({ readonly type: 'SYNC'; readonly at: number } & Sync)
   | ({ readonly type: 'SYNC' } & Move)
   | ({ readonly type: 'REDELIVER' } & Redeliver)
-  | { readonly type: 'REMOVE' }
+  | ({ readonly type: 'REMOVE' } & Remove)
+
+/** Leaves all offsets as they are: no group has this generation. */
+export const NO_MOVE = {
+  type: 'SYNC',
+  generation: -1,
+  moved: { offset: '', pending: [] },
+} satisfies GroupEvent
 
 const EMPTY = { offset: START_OFFSET, pending: [], leases: [], lastLease: 0, handled: 0, deadLettered: 0 }
 
@@ -80,7 +95,7 @@ export function groupActor(): AnyDefinition {
         SYNC: (state, sync: (Sync & { at: number }) | Move) =>
           'moved' in sync ? withLoss(applyMove(state, sync), sync) : applySync(state, sync, sync.at),
         REDELIVER: (state, event: Redeliver) => redeliver(state, event),
-        REMOVE: ({ generation }) => ({ ...EMPTY, generation }),
+        REMOVE: (state, event: Remove) => remove(state, event),
       },
     },
   })
@@ -140,6 +155,7 @@ function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
   // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
   const at = context.at > 0 ? context.at : given.at
   const event: ActorEvent = { ...given, at, mayUseShards: mayUse(context, FORMAT_OF.shardOffsets) }
+  if (event.type === 'CREATE') return { ...event, instance: context.seed }
   const { readAt, lostUntil, ...older } = event
   // Members that read an older format ignore these fields, and a replay must do the same.
   return (readAt === undefined && lostUntil === undefined) || mayUse(context, FORMAT_OF.missedEvents)
@@ -149,12 +165,16 @@ function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
 
 function create(
   state: GroupState,
-  { source, offset, journals, mayUseShards }: Create,
+  { source, offset, journals, mayUseShards, instance = 0 }: Create,
   now: number,
 ): GroupState {
   if (state.source !== undefined) return state
   const created = { ...EMPTY, source, offset, generation: state.generation + 1 }
-  return mayUseShards ? withStartInStream({ ...created, ...journals }, now) : created
+  return mayUseShards ? withStartInStream({ ...created, ...journals, instance }, now) : created
+}
+
+function remove(state: GroupState, { generation = state.generation, mayUseShards }: Remove): GroupState {
+  return mayUseShards && generation !== state.generation ? state : { ...EMPTY, generation: state.generation }
 }
 
 function redeliver(state: GroupState, { generation, offset, actor, reason, copy }: Redeliver): GroupState {
@@ -186,8 +206,16 @@ interface Move {
   }
 }
 
+/** The state after the moves among these commands. A quarantined group has yet to apply that of its last restore. */
+export function afterMoves(state: GroupState, commands: readonly Command[]): GroupState {
+  return commands
+    .flatMap(one => (one.kind === 'message' && 'moved' in one.event ? (one.event as unknown as Move) : []))
+    .reduce(applyMove, state)
+}
+
 /** Also ends all leases, without counting an attempt. */
 function applyMove(state: GroupState, { generation, restore, moved }: Move): GroupState {
+  if (generation === NO_MOVE.generation && restore !== undefined) return { ...state, restore }
   if (generation !== state.generation || moved.pending.length !== state.pending.length) return state
   const pending = state.pending.map((event, index) => ({
     ...withoutLease(event),
@@ -209,8 +237,12 @@ export function applySync(state: GroupState, sync: Sync, now: number): GroupStat
   const isCurrent = sync.mayUseShards === true || state.legacy !== undefined || state.shards !== undefined
   let next = isCurrent ? withConsumer(state, sync, now) : state
   if (sync.newLog !== undefined) next = withNewLog(next, sync.newLog.shards, sync.newLog.incarnation)
-  next = withLoss(withRenewal(withResults(next, sync.results, now), sync, now), sync)
-  return { ...withNewLeases(withRanges(next, sync, now), sync, now), syncedAt: now }
+  // After a restore, the ids of leases are used again.
+  const own = leasesOf(state, sync.consumer)
+  const results = sync.results.filter(({ lease }) => state.restore === undefined || own.has(lease))
+  next = withLoss(withRenewal(withResults(next, results, now), sync, now), sync)
+  const isOutdated = sync.ranges !== undefined && sync.restore !== state.restore
+  return { ...(isOutdated ? next : withNewLeases(withRanges(next, sync, now), sync, now)), syncedAt: now }
 }
 
 /** Every consumer reports a loss, until the group has read an event of the new log. */
@@ -259,7 +291,6 @@ function withRenewal(state: GroupState, { consumer, leaseMs }: Sync, now: number
 }
 
 function withRanges(state: GroupState, sync: Sync, now: number): GroupState {
-  if (sync.ranges !== undefined && sync.restore !== state.restore) return state
   const { ranges = [], read, readAt } = sync
   const mayFallBehind = (to: string) =>
     !isOfStream(to) && (state.shards !== undefined || !hasOlderConsumer(state, now))
@@ -302,13 +333,17 @@ export function leasesOf({ leases }: GroupState, consumer: string): Set<number> 
   return new Set(leases.filter(lease => lease.consumer === consumer).map(lease => lease.id))
 }
 
+export function isSameSource(stored: GroupSource | undefined, { type, events }: GroupSource): boolean {
+  return stored?.type === type && isDeepStrictEqual(stored.events, events)
+}
+
 export function isWanted({ events }: GroupSource, eventType: string): boolean {
   return events === undefined || events.includes(eventType)
 }
 
 /** A group's key in `PublishedEvent.groups`. */
-export function restoredKeyOf(name: string, { generation }: GroupState): string {
-  return `${name}:${generation}`
+export function restoredKeyOf(name: string, { generation, instance = 0 }: GroupState): string {
+  return `${name}:${generation}:${instance}`
 }
 
 function isSuspect({ losses = 0 }: PendingEvent): boolean {

@@ -14,12 +14,14 @@ export interface GroupState {
   readonly source?: GroupSource
   /** Grows when a group is created under this name. */
   readonly generation: number
+  /** From format 6 on. Tells it from an erased group of this name, whose generations are counted again. */
+  readonly instance?: number
   /** In the journal of an embedded runtime, or in the stream `EVENTS` (legacy.ts). */
   readonly offset: string
   /** In a cluster: the offset in each shard's journal, and the incarnation of the commit log in which they hold. */
   readonly shards?: readonly string[] | undefined
   readonly incarnation?: number
-  /** Identifies the restore that gave it its offsets. */
+  /** Identifies its last restore. */
   readonly restore?: string
   /** It reads the stream up to `shards` first. */
   readonly isDraining?: true

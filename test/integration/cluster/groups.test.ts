@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
+import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
 import {
   activity,
   type Client,
@@ -353,4 +354,60 @@ test('a consumer runs on through a restore with fewer shards', async t => {
     [...effects.values()].sort(),
     KEYS.flatMap(key => numbers(3).map(n => key + n)),
   )
+})
+
+test('what a consumer reports of a lost journal does not make its restored group skip events', async t => {
+  const fixture = await BackupFixture.open(t, [newsroom])
+  const first = await fixture.start('first')
+  await first.consumerGroup('readers', newsroom)
+  await first.backup(fixture.path('backup'))
+  await publish(first, 'lost', 0)
+  await read(first, 1)
+  const entries = await all((first as EmbeddedRuntime).service.entries('perdure:group/readers', 0))
+  const sync = entries
+    .flatMap(({ command }) => (command.kind === 'message' ? command.event : []))
+    .find(event => 'read' in event)
+  assert.ok(sync)
+  await report('restore', fixture.path('backup'), fixture.path('second'))
+  const second = await fixture.start('second')
+  // A client sends it again if the disk was lost before the reply.
+  assert.ok((await sendAsOlder(second, 'readers', sync)).ok)
+  assert.equal((await (await second.consumerGroup('readers', newsroom)).status()).pending, 0)
+  await publish(second, 'a', 1)
+  assert.deepEqual(Object.keys(await read(second, 1)), ['a'])
+  await fixture.stopAll()
+  fixture.verify('second')
+})
+
+test('a group keeps its events through two restores in quarantine, and passes nothing on when it is erased', async t => {
+  const { fixture, url, member } = await open(t)
+  const address = 'perdure:group/readers'
+  const first = await fixture.start('first')
+  const group = await first.consumerGroup('readers', newsroom)
+  await publish(first, 'slow', ...numbers(200))
+  await publish(first, 'a', 0)
+  const consumer = group.consume(({ key }) => key === 'slow' && new Promise(() => {}), {
+    ...steady,
+    attemptMs: NEVER_MS,
+  })
+  await handled(group, 1)
+  await consumer.stop()
+  await report('quarantine', address, 'a test', '--path', fixture.path('first'))
+  await first.backup(fixture.path('1'))
+  await report('restore', fixture.path('1'), '--nats', url, '--shards', '1')
+  await (await member('perdure', 1)).backup(fixture.path('2'))
+  await report('restore', fixture.path('2'), fixture.path('third'))
+  const third = await fixture.start('third')
+  await report('release', address, '--path', fixture.path('third'))
+  const got = await read(third, 201)
+  assert.deepEqual([got.slow?.map(([n]) => n), got.a], [numbers(200), undefined])
+
+  const erased = await third.consumerGroup('readers', newsroom)
+  await report('erase', address, '--path', fixture.path('third'))
+  const next = await third.consumerGroup('readers', newsroom, { from: 'start', events: ['story'] })
+  assert.match((await erased.consume(() => {}).closed)?.message ?? '', /was removed/)
+  const keys = new Set<string>()
+  next.consume(({ key }) => keys.add(key), steady)
+  await handled(next, 201)
+  assert.deepEqual([...keys].sort(), ['a', 'slow'])
 })
