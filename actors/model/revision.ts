@@ -42,6 +42,8 @@ export interface RestorePoint
   readonly start?: StartInput
   /** Absent in a reset, whose actor still has those children. */
   readonly archive?: Archive
+  /** In place of `archive`: the limit in bytes that it exceeds. Only the fork's step knows whether it needs the copies. */
+  readonly archiveExceeds?: number
 }
 
 /** Parts of a state that are kept in children that end at once, such as the older messages of an agent. A fork gets copies of its own. */

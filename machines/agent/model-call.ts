@@ -278,7 +278,7 @@ export class ModelCall {
     const storable = { ...recorded, parts }
     // In a conversation the page may run such a tool, and the next message ends the wait.
     if (this.#history.data.isConversation) return storable
-    return withAnswers(this.settings, this.#steps, step, storable)
+    return withAnswers(this.settings, this.#steps, step, storable, this.#call.log)
   }
 
   protected compacted(prompt: Prompt): Compacted | null | undefined {

@@ -195,6 +195,8 @@ export class OpenCalls {
 
   /** @throws Error if the sub-agent has not finished */
   protected resultOf({ text, output, finishReason = 'stop', toolCalls }: AgentOutput<unknown>): unknown {
+    const invalid = toolCalls?.find(one => one.invalid)
+    if (invalid !== undefined) throw new Error(`the answer of the sub-agent is invalid: ${invalid.error}`)
     if (toolCalls !== undefined)
       return toolCalls.length === 1 ? toolCalls[0]?.input : toolCalls.map(one => one.input)
     const why = UNFINISHED[finishReason]

@@ -27,6 +27,9 @@ interface Cached extends PreparedCall {
   readonly windowStart: number
 }
 
+/** In place of call options that the calling agent had, but no longer stores. */
+const LOST = Symbol('lost')
+
 /** The current answer of each actor, for each definition. */
 const caches = new WeakMap<Settings, Map<string, Cached>>()
 
@@ -87,14 +90,33 @@ function inheritedOptions(call: ActivityCall, actor = actorOf(call)): unknown {
   const id = messages.findLast(one => toolPart(one.parts, caller.toolCallId))?.id
   const known = [answer, lastAnswer].filter(one => one !== undefined)
   const calling = known.find(one => one.id === id)
-  if (calling === undefined && known.some(one => one.options !== undefined))
-    return withoutOptions(call, `${caller.agent} no longer has those of the answer that called it`)
+  if (calling === undefined && known.some(one => one.options !== undefined)) return LOST
   return calling?.options === undefined ? inheritedOptions(call, caller.agent) : calling.options
 }
 
-/** A sub-agent may have options of another kind than its caller, or need none. */
-function withoutOptions({ log }: ActivityCall, reason: string): undefined {
-  log.warn({ reason }, 'a sub-agent runs without the call options of its caller')
+/** @throws InvalidArgumentError if the schema refuses them, except in a sub-agent whose schema also takes none */
+async function parsedOptions(
+  given: Settings,
+  { log }: ActivityCall,
+  { answer }: History,
+  options: unknown,
+): Promise<unknown> {
+  const checked = options === LOST ? undefined : await checkedOptions(given, options)
+  if (checked?.success) return checked.value
+  if (checked && answer.options !== undefined) throw invalidOptions(checked.error.message)
+  // The calling model gets the reason, so it leaves out the schema's error, which may quote the options.
+  const reason = checked ? 'its callOptionsSchema refuses them' : 'the answer that called it has ended'
+  if ((await validated(given, undefined)).success) {
+    log.warn({ reason }, 'a sub-agent runs without the call options of its caller')
+    return undefined
+  }
+  const message = `a sub-agent needs the call options of its caller, but ${reason}. If it can work without, make its schema optional`
+  log.warn({}, message)
+  throw invalidOptions(message)
+}
+
+function invalidOptions(message: string): Error {
+  return new InvalidArgumentError({ parameter: 'options', value: undefined, message })
 }
 
 async function run(
@@ -103,10 +125,7 @@ async function run(
   history: History,
   callOptions: unknown,
 ): Promise<PreparedCall> {
-  const checked = await checkedOptions(given, callOptions)
-  if (!checked.success && history.answer.options !== undefined)
-    throw new InvalidArgumentError({ parameter: 'options', value: undefined, message: checked.error.message })
-  const value = checked.success ? checked.value : withoutOptions(call, 'its callOptionsSchema refuses them')
+  const value = await parsedOptions(given, call, history, callOptions)
   const initial = history.initialMessages
   const [question] = history.entries.find(one => one.number === history.answer.question)?.parts ?? []
   const prompt = !history.data.isConversation && question?.type === 'text' ? question.text : initial
@@ -133,10 +152,11 @@ async function run(
 }
 
 /** As in the SDK, absent options are not checked. */
-export async function checkedOptions({ callOptionsSchema }: Settings, value: unknown) {
-  const result =
-    value === undefined
-      ? undefined
-      : await (callOptionsSchema && asSchema(callOptionsSchema).validate?.(value))
+export async function checkedOptions(settings: Settings, value: unknown) {
+  return value === undefined ? ({ success: true, value } as const) : validated(settings, value)
+}
+
+async function validated({ callOptionsSchema }: Settings, value: unknown) {
+  const result = await (callOptionsSchema && asSchema(callOptionsSchema).validate?.(value))
   return result ?? ({ success: true, value } as const)
 }

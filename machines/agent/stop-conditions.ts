@@ -3,6 +3,7 @@
  * opaque functions, so the two are told apart by asking again without what the model did.
  */
 import { isStepCount, isToolUIPart, type StopCondition, type ToolSet } from 'ai'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import { type Part, recordOf, toolPart, withUpdate } from './messages.js'
 import type { Settings } from './settings.js'
 import type { ModelResult, RecordedStep } from './state.js'
@@ -44,47 +45,54 @@ export async function isStoppedBy(
   return false
 }
 
+const NO_ANSWER_TOOL =
+  "a tool without execute waits for TOOL_OUTPUT. If it is to end the agent, set toolChoice: 'required' and name it in stopWhen; " +
+  'if it is to wait, give it an outputSchema'
+
 /**
- * Closes the calls of answer tools: those that nothing runs, that declare no output, and whose call is meant to end the loop.
- * They get a result, since providers refuse a history with a call that has none.
+ * Closes the calls of answer tools: nothing runs them, they declare no output, `stopWhen` names them, and the model cannot end with a text.
+ * If any of that is missing, a program may be about to send the output. They get a result, since providers refuse a history with a call that has none.
  */
 export async function withAnswers(
   settings: Settings,
   earlier: readonly SdkStep[],
   step: SdkStep,
   recorded: RecordedStep,
+  log: ActivityCall['log'],
 ): Promise<RecordedStep> {
-  const { tools } = settings
+  const { toolChoice, stopWhen = DEFAULT_STOP } = settings
+  const mustCall = toolChoice === 'required'
   const answerCalls: string[] = []
   let { parts, calls, record } = recorded
-  for (const { toolCallId, toolName, runner, state } of calls) {
-    if (runner !== 'event' || state !== 'ready' || tools?.[toolName]?.outputSchema !== undefined) continue
-    const call = [toolPart(parts, toolCallId) ?? []].flat()
-    if (!isOnlyEnd(settings, toolName) && !(await isStoppedBy(settings, earlier, step, call))) continue
-    answerCalls.push(toolCallId)
-    parts = withUpdate(parts, { toolCallId, state: 'output-available', output: null })
+  for (const { toolCallId, toolName, invalid, providerExecuted } of step.toolCalls) {
+    const isReady = calls.some(one => one.toolCallId === toolCallId && one.state === 'ready')
+    if (providerExecuted || !(isReady || invalid) || !hasNoOutput(settings, toolName)) continue
+    const isNamed = await isStoppedBy(settings, earlier, step, [toolPart(parts, toolCallId) ?? []].flat())
+    if (isNamed && mustCall) {
+      answerCalls.push(toolCallId)
+      if (isReady) parts = withUpdate(parts, { toolCallId, state: 'output-available', output: null })
+    } else if (isReady && (isNamed || (mustCall && stopWhen === DEFAULT_STOP)))
+      log.warn({ toolName }, NO_ANSWER_TOOL)
   }
   if (answerCalls.length === 0) return recorded
   calls = calls.filter(one => !answerCalls.includes(one.toolCallId))
   return { ...recorded, parts, calls, record: record && { ...record, answerCalls } }
 }
 
-/** Whether the model must always call a tool, and no other one could be meant to end the loop. */
-function isOnlyEnd(settings: Settings, toolName: string): boolean {
-  const { tools = {}, actors = {}, toolChoice, prepareStep, stopWhen = DEFAULT_STOP } = settings
-  if (toolChoice !== 'required' || stopWhen !== DEFAULT_STOP || prepareStep !== undefined) return false
-  return Object.entries(tools).every(
-    ([name, { execute, outputSchema }]) => name === toolName || execute || outputSchema || name in actors,
-  )
+function hasNoOutput({ tools = {}, actors = {} }: Settings, name: string): boolean {
+  const tool = tools[name]
+  return tool !== undefined && !tool.execute && !tool.outputSchema && !Object.hasOwn(actors, name)
 }
 
 /** Undefined if the step, which has these parts, has called no answer tool. */
 export function answersIn({ toolCalls }: SdkStep, parts: readonly Part[]): ModelResult['toolCalls'] {
   const ids = recordOf(parts)?.answerCalls
-  return (
-    ids &&
-    toolCalls
-      .filter(one => ids.includes(one.toolCallId))
-      .map(({ type, toolCallId, toolName, input }) => ({ type, toolCallId, toolName, input }))
-  )
+  if (ids === undefined) return undefined
+  return toolCalls
+    .filter(one => ids.includes(one.toolCallId))
+    .map(({ type, toolCallId, toolName, input }) => {
+      const call = { type, toolCallId, toolName, input }
+      const error = toolPart(parts, toolCallId)?.errorText
+      return error === undefined ? call : { ...call, dynamic: true, invalid: true, error }
+    })
 }

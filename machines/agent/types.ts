@@ -9,12 +9,12 @@ import type {
   OutputInterface,
   PrepareStepFunction,
   PrepareStepResult,
-  StaticToolCall,
   ToolApprovalConfiguration,
   ToolCallRepairFunction,
   ToolInputRefinement,
   ToolLoopAgentSettings,
   ToolSet,
+  TypedToolCall,
   UIDataTypes,
   UIMessage,
 } from 'ai'
@@ -106,7 +106,7 @@ export type AgentContext<Tools extends ToolSet = ToolSet> = {
   error?: { name: string; message: string; code?: string }
 }
 
-export interface AgentOutput<Output, Call = StaticToolCall<ToolSet>> {
+export interface AgentOutput<Output, Call = TypedToolCall<ToolSet>> {
   text: string
   output: Output
   usage: LanguageModelUsage
@@ -115,13 +115,13 @@ export interface AgentOutput<Output, Call = StaticToolCall<ToolSet>> {
    * ended it. `stopped`: STOP did. Absent if the agent ended before format 5.
    */
   finishReason?: FinishReason | 'stopped'
-  /** The calls of answer tools with which the model has ended. The answer is their `input`. */
+  /** The calls of answer tools with which the model has ended. The answer is their `input`, unless they are `invalid`. */
   toolCalls?: Call[]
 }
 
 export type AgentLogic<Tools extends ToolSet, Output, CallOptions = never> = WorkflowLogic<
   AgentInput<CallOptions> | undefined,
-  AgentOutput<Output, StaticToolCall<Tools>>,
+  AgentOutput<Output, TypedToolCall<Tools>>,
   AgentEvent<CallOptions>,
   AgentContext<Tools>
 >

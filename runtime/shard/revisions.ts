@@ -173,7 +173,7 @@ export class OwnerRevisions {
   async restorePoint(request: Input<'restorePoint'>): Promise<RestorePoint> {
     const point = await this.#pointAt(request)
     const { address, version, state } = point
-    const { journal, bindings, limits, logger } = this.#service
+    const { journal, bindings, limits } = this.#service
     // One step sends all copies, and what the fork runs again.
     const bytesMax = 0.75 * Math.min(limits.stepSendsBytesMax, limits.pendingBytesMax / 2)
     let bytes = 0
@@ -183,9 +183,7 @@ export class OwnerRevisions {
       bytes += stored?.length ?? 0
       return bytes > bytesMax ? undefined : stored
     })
-    if (bytes > bytesMax)
-      logger?.warn({ actor: address, bytesMax }, 'a fork gets only the newest messages of this actor')
-    return { ...point, ...defined({ archive }) }
+    return bytes > bytesMax ? { ...point, archiveExceeds: bytesMax } : { ...point, ...defined({ archive }) }
   }
 
   async #pointAt({ address, atSeq, rerun = false }: Input<'restorePoint'>): Promise<RestorePoint> {

@@ -198,6 +198,9 @@ async function startSubAgent(tools: ToolSet) {
     model: modelAt(server.url),
     tools: { add: tools.add!, delegate, answer: { inputSchema: z.object({ a: z.number() }) } } as ToolSet,
     stopWhen: [isStepCount(3), hasToolCall('answer')],
+    toolChoice: 'required' as const,
+    // It may also end with a text.
+    prepareStep: () => ({ toolChoice: 'auto' as const }),
   }
   return { requests, settings, [Symbol.asyncDispose]: server[Symbol.asyncDispose] }
 }

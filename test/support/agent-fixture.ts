@@ -14,7 +14,7 @@ import { type AgentSettings, agent } from '../../machines/agent/index.js'
 import { asJson, textOf } from '../../machines/agent/messages.js'
 import { Bindings } from '../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
-import type { AnyDefinition } from '../../runtime/index.js'
+import type { AnyDefinition, RuntimeOptions } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
 import { TIMEOUT_MS } from './timeouts.js'
 import { until } from './until.js'
@@ -25,13 +25,17 @@ export type TestSettings = Omit<AgentSettings<ToolSet, OutputInterface>, 'type' 
 export async function agentFixture(
   script: Script,
   settings: (model: LanguageModel) => TestSettings = () => ({}),
-  { others = [] as AnyDefinition[], patienceMs = TIMEOUT_MS } = {},
+  {
+    others = [] as AnyDefinition[],
+    patienceMs = TIMEOUT_MS,
+    logger = undefined as RuntimeOptions['logger'],
+  } = {},
 ) {
   const server = await startModelServer(script)
   const model = modelAt(server.url)
   const definition = agent({ type: 'clerk', version: '1', model, ...settings(model) })
   const actors = [definition, ...others]
-  const runtime = new VirtualTimeRuntime({ actors, patienceMs, limits: { digestEvery: 1 } })
+  const runtime = new VirtualTimeRuntime({ actors, patienceMs, logger, limits: { digestEvery: 1 } })
   const actor = runtime.actor(definition, 'c')
   return {
     server,

@@ -39,10 +39,20 @@ export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
   const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
   const last = { seq: hasNumberedIds ? point.seq : 0, at: point.at }
   const record = firstRecord(command.target, point.version, last, deps)
-  const archive = deps.format >= FORMAT_OF.forkedArchives ? point.archive : undefined
+  const archive = deps.format >= FORMAT_OF.forkedArchives ? archiveOf(point) : undefined
   const revised = restore(record, { ...point, state: (archive ?? point).state }, binding, revision)
   if (archive !== undefined) copyArchive(revised.draft, archive)
   return revised
+}
+
+function archiveOf({
+  address: actorId,
+  archive,
+  archiveExceeds: bytesMax,
+}: RestorePoint): Archive | undefined {
+  if (bytesMax === undefined) return archive
+  const message = `${actorId}: its messages exceed the ${bytesMax} bytes that a fork can copy: fork it at an earlier entry ('atSeq')`
+  throw new PerdureError('InvalidEvent', message, { actorId, details: { bytesMax } })
 }
 
 /** The record does not list these children, since it waits for nothing of them. */

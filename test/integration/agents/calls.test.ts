@@ -1,9 +1,17 @@
 /** How tool calls begin and end: edited and parsed inputs, answer tools, and the options and results of sub-agents. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createGateway, hasToolCall, isStepCount, type StopCondition, type ToolSet, tool } from 'ai'
+import {
+  createGateway,
+  hasToolCall,
+  isStepCount,
+  type StopCondition,
+  ToolLoopAgent,
+  type ToolSet,
+  tool,
+} from 'ai'
 import { z } from 'zod'
-import { callsTools, says, startModelServer, status } from '../../../examples/agents/model-server.js'
+import { callsTools, modelAt, says, startModelServer, status } from '../../../examples/agents/model-server.js'
 import {
   agent,
   type ChatResponseOptions,
@@ -104,19 +112,75 @@ test('a page edits an input only with mayEdit, and within what it may approve', 
 const done = tool({ inputSchema: z.object({ answer: z.number() }) })
 const DONE = ['done', { answer: 42 }] as const
 
-for (const [how, ending] of Object.entries<TestSettings>({
-  stopWhen: { stopWhen: [isStepCount(1), hasToolCall('done')] },
-  toolChoice: { toolChoice: 'required' },
-}))
-  test(`an answer tool ends the agent by ${how}, after the other calls of its step`, async () => {
-    const { paid, settings } = refunds()
-    await using fixture = await agentFixture([callsTools(DONE, ['refund', { amount: 5 }])], () => ({
-      tools: { ...settings.tools, done },
-      ...ending,
-    }))
+const answering = {
+  tools: { done },
+  toolChoice: 'required',
+  stopWhen: hasToolCall('done'),
+} satisfies TestSettings
+const INVALID = ['done', { answer: 'many' }] as const
+
+test('an answer tool ends the agent, after the other calls of its step', async () => {
+  const { paid, settings } = refunds()
+  await using fixture = await agentFixture([callsTools(DONE, ['refund', { amount: 5 }])], () => ({
+    toolChoice: 'required',
+    tools: { ...settings.tools, done },
+    stopWhen: [isStepCount(1), hasToolCall('done')],
+  }))
+  await fixture.actor.start({ prompt: 'Go' })
+  const { toolCalls } = await fixture.actor.output()
+  assert.deepEqual([toolCalls?.map(one => [one.toolName, one.input]), paid], [[DONE], [5]])
+})
+
+for (const calls of [[INVALID], [INVALID, DONE]])
+  test(`an invalid answer among ${calls.length} is in toolCalls, as with ToolLoopAgent`, async () => {
+    await using fixture = await agentFixture(
+      () => callsTools(...calls),
+      () => answering,
+    )
+    const expected = await new ToolLoopAgent({ model: modelAt(fixture.server.url), ...answering }).generate({
+      prompt: 'Go',
+    })
     await fixture.actor.start({ prompt: 'Go' })
-    const { toolCalls } = await fixture.actor.output()
-    assert.deepEqual([toolCalls?.map(one => [one.toolName, one.input]), paid], [[DONE], [5]])
+    const actual = await fixture.actor.output()
+    const [ours, theirs] = [actual, expected].map(({ finishReason, toolCalls }) => [
+      finishReason,
+      toolCalls?.map(one => [one.toolName, one.input, one.dynamic, one.invalid, String(one.error)]),
+    ])
+    assert.deepEqual(ours, theirs)
+  })
+
+test('the invalid answer of a sub-agent is an error for its caller', async () => {
+  await using fixture = await agentFixture([DELEGATE, callsTools(INVALID), says('Done')], model => ({
+    tools: { delegate },
+    actors: { delegate: agent({ type: 'solver', model, ...answering }) },
+  }))
+  assert.match(
+    Object((await fixture.say('Go')).messages[1]?.parts[1]).errorText,
+    /is invalid.*expected number/s,
+  )
+})
+
+for (const [setting, steps] of [
+  ['stopWhen', 1],
+  ['toolChoice', 20],
+] as const)
+  test(`with ${setting} alone a tool gets its outputs, and the log says how to make it an answer tool`, async () => {
+    const warnings: string[] = []
+    const warn = (_: object, message: string) => void warnings.push(message)
+    await using fixture = await agentFixture(
+      () => callsTools(DONE),
+      () => ({ tools: { done }, [setting]: answering[setting] }),
+      { logger: { warn, error: warn } },
+    )
+    const { actor } = fixture
+    await actor.start({ prompt: 'Go' })
+    for (let step = 0; step < steps; step++) {
+      const { toolCallId } = (await actor.waitFor('#waiting')).context.waiting[0]!
+      await actor.ask({ type: 'TOOL_OUTPUT', toolCallId, output: 'noted' })
+    }
+    assert.equal((await actor.output()).finishReason, 'tool-calls')
+    assert.equal(Object((await chatMessages(actor))[1]?.parts.at(-1)).output, 'noted')
+    assert.match(warnings.join(), /name it in stopWhen/)
   })
 
 const ask = tool({ inputSchema: z.object({}) })
@@ -125,7 +189,9 @@ const afterOneCall: StopCondition<ToolSet> = ({ steps }) => steps.flatMap(one =>
 test('in a conversation, a tool that stopWhen names gets its output', async () => {
   await using fixture = await agentFixture([callsTools(['ask', {}]), says('Fine')], () => ({
     tools: { ask },
+    toolChoice: 'required',
     stopWhen: hasToolCall('ask'),
+    prepareStep: () => ({ toolChoice: 'auto' }),
   }))
   const { toolCallId } = (await fixture.say('One', '#waiting')).waiting[0]!
   await fixture.actor.ask({ type: 'TOOL_OUTPUT', toolCallId, output: 'blue' }, { until: 'idle' })
@@ -135,8 +201,7 @@ test('in a conversation, a tool that stopWhen names gets its output', async () =
 
 for (const [when, settings] of Object.entries<TestSettings>({
   'at a limit of steps or calls': { stopWhen: [isStepCount(1), afterOneCall] },
-  'if another may be the answer tool': { toolChoice: 'required', tools: { ask, done } },
-  'if prepareStep may allow a text': { toolChoice: 'required', prepareStep: () => ({}) },
+  'if another is the answer tool': { stopWhen: hasToolCall('done'), tools: { ask, done } },
   'if it declares one': {
     stopWhen: hasToolCall('ask'),
     tools: { ask: tool({ inputSchema: z.object({}), outputSchema: z.string() }) },
@@ -145,6 +210,7 @@ for (const [when, settings] of Object.entries<TestSettings>({
   test(`a tool without execute waits for its output ${when}`, async () => {
     await using fixture = await agentFixture([callsTools(['ask', {}])], () => ({
       tools: { ask },
+      toolChoice: 'required',
       ...settings,
     }))
     await fixture.actor.start({ prompt: 'Go' })
@@ -219,34 +285,46 @@ test('every edited value reaches the tool as it was given, or the call waits aga
   assert.deepEqual(inputs, [{ ...input, currency: 'EUR' }])
 })
 
-test('a sub-agent below a workflow gets the call options, and one whose schema refuses them gets none', async () => {
-  await using fixture = await agentFixture(
-    [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Found'), says('Done')],
-    model => {
-      const finder = agent({
-        type: 'finder',
-        model,
-        callOptionsSchema: z.object({ tenant: z.string() }),
-        prepareCall: ({ options, ...settings }) => ({ ...settings, instructions: options?.tenant ?? 'none' }),
-      })
-      const office = workflow({
-        type: 'office',
-        actors: { finder },
-        *run({ finder }, input: { prompt: string }) {
-          return (yield* finder(input)).text
-        },
-      })
-      return { tools: { delegate }, actors: { delegate: office } }
-    },
-  )
-  for (const tenant of ['acme', 7])
-    await fixture.actor.ask(
-      { type: 'MESSAGE', message: 'Go', options: { tenant } as never },
-      { until: 'idle' },
+for (const isOptional of [false, true])
+  test(`a sub-agent below a workflow gets the call options; if its schema refuses them it ${isOptional ? 'gets none, where that is optional' : 'fails'}`, async () => {
+    const schema = z.object({ tenant: z.string() })
+    await using fixture = await agentFixture(
+      [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Found'), says('Done')],
+      model => {
+        const finder = agent({
+          type: 'finder',
+          model,
+          callOptionsSchema: isOptional ? schema.optional() : schema,
+          prepareCall: ({ options, ...settings }) => ({
+            ...settings,
+            instructions: options?.tenant ?? 'none',
+          }),
+        })
+        const office = workflow({
+          type: 'office',
+          actors: { finder },
+          *run({ finder }, input: { prompt: string }) {
+            return (yield* finder(input)).text
+          },
+        })
+        return { tools: { delegate }, actors: { delegate: office } }
+      },
     )
-  assert.equal(fixture.server.prompts[1]?.[0]?.content, 'acme')
-  assert.equal(fixture.server.prompts[4]?.[0]?.content, 'none')
-})
+    for (const tenant of ['acme', 7])
+      await fixture.actor.ask(
+        { type: 'MESSAGE', message: 'Go', options: { tenant } as never },
+        { until: 'idle' },
+      )
+    assert.equal(fixture.server.prompts[1]?.[0]?.content, 'acme')
+    assert.equal(
+      fixture.server.prompts.some(([first]) => first?.content === 'none'),
+      isOptional,
+    )
+    assert.match(
+      fixture.server.prompts.at(-1)?.at(-1)?.content ?? '',
+      isOptional ? /^Found$/ : /callOptionsSchema refuses them/,
+    )
+  })
 
 for (const [stopWhen, state] of [
   [[isStepCount(1), afterOneCall], 'output-error'],

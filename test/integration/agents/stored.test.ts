@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { isStepCount, tool } from 'ai'
+import { hasToolCall, isStepCount, tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '../../../actors/limits/limits.js'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
@@ -17,10 +17,10 @@ import { agentFixture } from '../../support/agent-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { sourceRoot } from '../../support/source-root.js'
 
-function unpacked(t: TestContext, format: number): string {
+function unpacked(t: TestContext, format: number, name = 'agents'): string {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
-  const archive = `test/support/released/agents-format-${format}.tar.gz`
+  const archive = `test/support/released/${name}-format-${format}.tar.gz`
   execFileSync('tar', ['-xzf', join(sourceRoot(import.meta.dirname), archive), '-C', path])
   return path
 }
@@ -152,6 +152,26 @@ test('conversations that were stored in format 5 continue by the present rules, 
   assert.deepEqual(verifyJournal(runtime.shard.journal, bindings, limits).differences, [])
 })
 
+test('the call of an answer tool that began to wait in format 5 gets its output', async t => {
+  await using server = await startModelServer([])
+  const solver = agent({
+    type: 'solver',
+    version: '1',
+    model: modelAt(server.url),
+    tools: { done: tool({ inputSchema: z.object({}) }) },
+    toolChoice: 'required',
+    stopWhen: hasToolCall('done'),
+  })
+  const path = unpacked(t, 5, 'answer-tool')
+  await using runtime = (await createRuntime({ actors: [solver], path })) as EmbeddedRuntime
+  const actor = runtime.actor(solver, 'waiting')
+  const { toolCallId } = (await actor.waitFor('#waiting')).context.waiting[0]!
+  await actor.send({ type: 'TOOL_OUTPUT', toolCallId, output: 'noted' })
+  assert.equal((await actor.output()).finishReason, 'tool-calls')
+  assert.equal(Object((await chatMessages(actor))[1]?.parts[1]).output, 'noted')
+  assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([solver]), limits).differences, [])
+})
+
 test('a model call that a fork runs again gets the older messages, though their copies take several commits', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
@@ -173,24 +193,26 @@ test('a model call that a fork runs again gets the older messages, though their 
   assert.deepEqual(runtime.shard.journal.list({ limit: 100 }), [])
 })
 
-test('a fork of more messages than one step can send gets the newest, with a warning', async t => {
+test('a fork of more messages than one step can send is refused, and one of an earlier entry gets them all', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using server = await startModelServer(Array(9).fill(says('x'.repeat(250_000))))
   const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
-  const logs: string[] = []
-  const log = (_: object, message: string) => void logs.push(message)
   await using runtime = await createRuntime({
     actors: [definition],
     path,
-    logger: { warn: log, error: log },
     limits: { stepSendsBytesMax: 1 << 20 },
   })
   const [chat, fork] = [runtime.actor(definition, 'c'), runtime.actor(definition, 'fork')]
-  for (const message of '1234567') await chat.ask({ type: 'MESSAGE', message }, { until: 'idle' })
-  await chat.fork('fork')
-  assert.deepEqual((await chatMessages(fork)).slice(-6), await chatMessages(chat, { last: 6 }))
-  assert.match(logs.join(), /only the newest messages/)
+  for (const message of '123') await chat.ask({ type: 'MESSAGE', message }, { until: 'idle' })
+  const atSeq = (await chat.getSnapshot())!.seq
+  await chat.fork('early', { id: 'repeated' })
+  for (const message of '4567') await chat.ask({ type: 'MESSAGE', message }, { until: 'idle' })
+  await chat.fork('early', { id: 'repeated' })
+  await assert.rejects(chat.fork('fork'), { code: 'InvalidEvent', message: /exceed the 786432 bytes/ })
+  for await (const letter of runtime.deadLetters.list()) assert.fail(letter.id)
+  await chat.fork('fork', { atSeq })
+  assert.deepEqual(await chatMessages(fork), (await chatMessages(chat)).slice(0, 6))
   const { snapshot } = await fork.ask({ type: 'MESSAGE', message: '8' }, { until: 'idle' })
   assert.equal(snapshot.context.error, undefined)
 })
