@@ -143,7 +143,7 @@ const otherRules = [
   },
   {
     name: 'ledger-stands-outside',
-    comment: 'The ledger judges what users see, so it imports only `perdure` and `perdure/testing`.',
+    comment: 'The ledger judges what users see, so it imports only the entry points of `perdure`.',
     from: { path: under('test/ledger') },
     to: { path: PRODUCT },
   },

@@ -80,7 +80,11 @@ export class Outside {
   }
 
   /** @param key differs at every call for an activity with `once`, whose service has no keys */
-  async call(step: string, key: string, attempt: ActivityArguments<unknown>): Promise<string> {
+  async call(
+    step: string,
+    key: string,
+    attempt: ActivityArguments<unknown> | { signal: AbortSignal },
+  ): Promise<string> {
     this.#noteContext(`the activity of ${step}`)
     const found = this.#faults.find(({ name }) => isPartOf(step, name))
     const fault = found?.fault
@@ -96,7 +100,7 @@ export class Outside {
       this.waiting.add(waiting)
       await this.#response(attempt.signal).finally(() => this.waiting.delete(waiting))
     }
-    if (fault !== 'callback') return receipt
+    if (fault !== 'callback' || !('token' in attempt)) return receipt
     this.#callbacks.push({ token: attempt.token, receipt })
     // The gateway cannot see until when the actor waits for its report.
     this.#inSlot.delete(attempt.signal)

@@ -1,6 +1,7 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
 import { type AnyDefinition, defineActor, each, starts, workflow } from 'perdure'
 import type { Outside } from '../outside.js'
+import { payingAgent } from './agent.js'
 import { accountMachine, shipmentMachine } from './machines.js'
 import {
   activities,
@@ -26,6 +27,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
   const linked = starts<Receipts, Input>('job')
   const parts = { pay: calls.pay, payEach: calls.payEach, child: child.machine, linked }
   const machine = shipmentMachine(parts, outside)
+  const agent = payingAgent(outside)
   const schemas = { events: { NOTE: schemaAdding({}) } }
   const kept = settings.hasRetention
 
@@ -38,7 +40,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         ...after('order'),
         type: 'order',
         schemas,
-        actors: { ...calls, child, children: each(child, { concurrency: 2 }), machine, linked },
+        actors: { ...calls, child, children: each(child, { concurrency: 2 }), machine, linked, agent },
       }),
       job: workflow({
         ...shared,

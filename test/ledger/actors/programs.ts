@@ -50,6 +50,8 @@ const KINDS = {
   until: { weight: 1.5, by: WORKFLOWS },
   /** A call of the gateway that the teller makes, by `calls`. The teller rejects it if that fails. */
   call: { weight: 3, by: WORKFLOWS },
+  /** A call of the gateway by the tool of an agent. */
+  agent: { weight: 2, by: ['order'] },
   /** Waits for a client's event where it can have one, and sleeps elsewhere. */
   wait: { weight: 6, by: ANY },
   /** Waits until a date for one of some events, and leaves the others in the mailbox. */
@@ -106,6 +108,7 @@ export function stepsOf(program: readonly Node[]): string[] {
   return nodesOf(program).flatMap(({ kind, name }) => {
     if (kind === 'each') return ITEMS.map(item => `${name}.${item}`)
     if (kind === 'payout') return PARTNERS.map(partner => `${name}.${partner}`)
+    if (kind === 'agent') return [`${name}.tool`, `${name}.model`]
     if (kind === 'hold' || kind === 'rent') return [`${name}.take`, `${name}.giveBack`]
     return ['pay', 'payOnce', 'file', 'call', 'handler'].includes(kind) ? [name] : []
   })

@@ -24,6 +24,7 @@ type Settled<Value> = Step<PromiseSettledResult<Value>[]>
 export type Steps = WorkflowSteps<ReturnType<typeof activities>, Input, Incoming, Books, Published> & {
   child(input: Input): Step<Receipts>
   children(inputs: Input[]): Settled<Receipts>
+  agent(input: { prompt: string }): Step<{ text: string }>
   machine(input: Input): Step<Receipts>
   linked(start: { key: string; input: Input }): Step<Receipts>
 }
@@ -133,6 +134,8 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
         return { [name]: 'sent' }
       case 'call':
         return yield* callTeller(steps, name)
+      case 'agent':
+        return JSON.parse((yield* steps.agent({ prompt: name })).text)
       case 'wait':
         return yield* wait(mayReceive)
       case 'choose':

@@ -1,0 +1,52 @@
+/** An agent whose prompt is the name of a node. It pays by a tool, and answers with its receipts as JSON. */
+import { tool } from 'ai'
+import { MockLanguageModelV4 } from 'ai/test'
+import type { AnyDefinition } from 'perdure'
+import { agent } from 'perdure/agents'
+import { z } from 'zod'
+import type { Outside } from '../outside.js'
+
+type Generate = MockLanguageModelV4['doGenerate']
+type Generated = Awaited<ReturnType<Generate>>
+
+function generated(part: Generated['content'][number]): Generated {
+  return {
+    content: [part],
+    finishReason: { unified: part.type === 'text' ? 'stop' : 'tool-calls', raw: undefined },
+    usage: {
+      inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 },
+      outputTokens: { total: 1, text: 1, reasoning: 0 },
+    },
+    warnings: [],
+  }
+}
+
+export function payingAgent(outside: Outside): AnyDefinition {
+  const doGenerate: Generate = async ({ prompt, abortSignal }) => {
+    const name: string = Object(prompt[0]?.content[0]).text
+    const step = `${name}.tool`
+    // The provider gives every call the same id.
+    if (prompt.length === 1)
+      return generated({
+        type: 'tool-call',
+        toolCallId: 'call',
+        toolName: 'pay',
+        input: JSON.stringify({ step }),
+      })
+    // The model has the faults of the gateway, so that an agent can fail after it has paid.
+    await outside.call(`${name}.model`, `${name}.model`, { signal: abortSignal! })
+    const { type, value } = Object(prompt.at(-1)?.content[0]).output
+    return generated({ type: 'text', text: JSON.stringify(type === 'text' ? { [step]: value } : {}) })
+  }
+  const pay = tool({
+    inputSchema: z.object({ step: z.string() }),
+    execute: ({ step }, { toolCallId, abortSignal }) =>
+      outside.call(step, toolCallId, { signal: abortSignal! }),
+  })
+  return agent({
+    type: 'clerk',
+    model: new MockLanguageModelV4({ doGenerate }),
+    tools: { pay },
+    maxRetries: 0,
+  })
+}
