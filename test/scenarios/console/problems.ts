@@ -1,8 +1,13 @@
 /** An operator's tasks in the view Problems. */
+
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { Fixture } from '../../support/console/fixture.js'
-import type { Tab } from '../../support/console/tab.js'
+import type { LocalClient } from '../../../runtime/client/local-client.js'
+import { consoleHandler } from '../../../runtime/console/console-handler.js'
+import type { Permission } from '../../../runtime/index.js'
+import { httpHandler } from '../../../runtime/transports/http/handler.js'
+import { type Fixture, serve } from '../../support/console/fixture.js'
+import { Tab } from '../../support/console/tab.js'
 import { until } from '../../support/until.js'
 
 const named = (name: string, message: string) => Object.assign(new Error(message), { name })
@@ -53,12 +58,47 @@ export async function problemTasks(t: TestContext, fixture: Fixture): Promise<vo
     await tab.click(/^Failed actors/)
     await tab.click(groupOf(tab, 'CarrierClosed').getByRole('button', { name: 'Retry all' }))
     await tab.shows('the activity that failed runs again')
-    await tab.shows('1 actor will resume, and 0 will be left.')
+    await tab.page.getByRole('dialog').getByText('1 actor will resume, and 0 will be left.').waitFor()
     if (!fixture.isCluster) await tab.check('retry-preview')
     await tab.click('Retry')
     await tab.shows('Finished: 1 applied')
     await actor.send({ type: 'DELIVERED' })
     assert.deepEqual(await actor.output(), { tracking: 'T-4711' })
+  })
+
+  await t.test('the team of one type follows an incident from Problems to Find, and retries it', async t => {
+    const { api, handlerDeps } = runtime as unknown as LocalClient
+    const authorize = (_: unknown, { verb, type }: Permission) =>
+      (type === 'order' || ['describe', 'stats', 'caller'].includes(verb)) && 'team'
+    const origin = await serve(t, consoleHandler(httpHandler(api, { ...handlerDeps, access: { authorize } })))
+    const expired = named('GatewayError', 'the payment gateway responded with 401')
+    expired.stack = `${expired}\n    at settle (/app/node_modules/client/settle.js:1:1)\n    at pay (/app/src/pay.js:2:2)`
+    await fixture.failingOrders('team', ['team-1', 'team-2'], expired)
+    const context = await fixture.browser.newContext()
+    const tab = await Tab.open(t, context, origin)
+    t.after(() => context.close())
+    const group = groupOf(tab, 'status 401')
+    await tab.click(group.getByRole('button', { expanded: false }))
+    assert.match((await group.getByLabel('Stack trace').textContent())!, /^at pay .*at settle/s)
+    assert.doesNotMatch((await tab.page.locator('body').textContent())!, /shipment|System|needs the role/)
+
+    await tab.click('Open in Find')
+    await tab.shows('status 401 (2 actors)')
+    const links = tab.page.getByRole('table', { name: 'Actors', exact: true }).getByRole('link')
+    await links.first().waitFor()
+    assert.deepEqual(await links.allInnerTexts(), ['order/team-1', 'order/team-2'])
+    if (!fixture.isCluster) await tab.check('find-problem')
+    failures.delete('team')
+    await tab.click('Retry all')
+    await tab.click('Retry')
+    await tab.shows('Retried 2 actors.')
+    await until(
+      async () =>
+        (await runtime.count(order, { state: 'paid', where: { customer: 'team' } })) === 2 || undefined,
+    )
+    if (fixture.isCluster) return
+    await tab.page.goto(`${origin}/#/types/order`)
+    await tab.page.locator('[data-problem=retrying]').getByText('3 retrying', { exact: true }).waitFor()
   })
 
   if (fixture.isCluster) return

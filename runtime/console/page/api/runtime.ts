@@ -6,7 +6,7 @@ import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Description } from '../../../../actors/contract/views.js'
 import { parameters, path } from '../links.js'
 import { call, callerWith } from './client.js'
-import { type Query, useLoaded, useQuery } from './queries.js'
+import { type Query, useLoaded } from './queries.js'
 import { token } from './session.js'
 
 const LATE_MS = 6_000
@@ -30,8 +30,28 @@ export function useDescription(): Query<Description> {
   return useLoaded(['describe'], describe, { everyMs: 5_000 })
 }
 
+/** The types that the caller may list, unless it may list all. */
+export function useOwnTypes(): readonly string[] | undefined {
+  return useCaller().data?.types
+}
+
+/** Those of all types that the caller may see. */
 export function useProblems(): Query<ProblemsReply> {
-  return useQuery('problems', {}, { everyMs: 5_000 })
+  const { data, error } = useCaller()
+  const load = async (abort: AbortSignal): Promise<ProblemsReply> => {
+    if (data?.types === undefined) return call('problems', {}, abort)
+    const replies = await Promise.all(data.types.map(type => call('problems', { type }, abort)))
+    const queues = replies.flatMap(reply => reply.queues ?? [])
+    return {
+      problems: replies.flatMap(reply => reply.problems).sort((one, other) => other.count - one.count),
+      more: replies.reduce((sum, { more }) => sum + more, 0),
+      ...(queues.length > 0 && { queues }),
+    }
+  }
+  return useLoaded(['problems', data?.types ?? {}], load, {
+    everyMs: 5_000,
+    enabled: (data ?? error) !== undefined,
+  })
 }
 
 /** Whether no runtime is running, so that nothing can be changed. */

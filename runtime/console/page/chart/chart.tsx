@@ -47,7 +47,9 @@ export function Chart({ chart, label, active = [], trail = [], counts, href }: C
     ...useMemo(() => trailOf(graph, trail), [graph, JSON.stringify(trail)]),
     active: boxesAt(graph, active),
     countOf: ({ state: { path } }) =>
-      hasCounts && Object.hasOwn(counts, path) && counts[path]!.count > 0 ? counts[path] : undefined,
+      hasCounts && Object.hasOwn(counts, path) && (counts[path]?.count || counts[path]?.failed)
+        ? counts[path]
+        : undefined,
     href,
   }
   const canDraw = isDrawable && layout.error === undefined
@@ -103,7 +105,7 @@ interface ViewportProps {
   readonly zoom: number
 }
 
-/** Scrolls to the first active or occupied state, and again when the active ones change. */
+/** Scrolls to the first active, failing or occupied state, and again when the active ones change. */
 function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
   const frame = useRef<HTMLElement>(null)
   const [width, setWidth] = useState(0)
@@ -119,7 +121,11 @@ function Viewport({ graph, layout, marks, label, zoom }: ViewportProps) {
   const leaves = graph.boxes.filter(box => box.children.length === 0)
   const current = leaves.find(box => marks.active.has(box))
   useEffect(() => {
-    const first = current ?? leaves.find(box => marks.countOf(box)) ?? leaves[0]!
+    const first =
+      current ??
+      leaves.find(box => marks.countOf(box)?.retrying || marks.countOf(box)?.failed) ??
+      leaves.find(box => marks.countOf(box)) ??
+      leaves[0]!
     const rect = layout.rects.get(first.id)!
     const { clientWidth, clientHeight } = frame.current!
     const [left, top] = [(rect.x + rect.width / 2) * scale, (rect.y + rect.height / 2) * scale]

@@ -19,6 +19,9 @@ export interface StateCount {
   readonly count: number
   /** When the actor entered it that has been in it longest. */
   readonly oldestAt?: number | undefined
+  readonly retrying?: number | undefined
+  /** Those that have failed in it, which `count` leaves out. */
+  readonly failed?: number | undefined
 }
 
 /** What a chart says about its states, besides their structure. */
@@ -98,6 +101,7 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
     'data-active': isActive || undefined,
     'data-visited': marks.visited.has(box) || undefined,
     'data-occupied': count !== undefined || undefined,
+    'data-problem': count?.failed ? 'failed' : count?.retrying ? 'retrying' : undefined,
   }
   const content = (
     <g transform={`translate(${rect.x} ${rect.y})`}>
@@ -121,8 +125,21 @@ function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
   )
 }
 
-export function countText({ count, oldestAt }: StateCount): string {
-  return `${plural(count, 'actor')}${oldestAt === undefined ? '' : `, the oldest for ${ageOf(oldestAt)}`}`
+export function countText(counts: StateCount): string {
+  const { count, oldestAt } = counts
+  return [
+    count > 0 && plural(count, 'actor'),
+    oldestAt !== undefined && `the oldest for ${ageOf(oldestAt)}`,
+    problemText(counts),
+  ]
+    .filter(Boolean)
+    .join(', ')
+}
+
+function problemText({ retrying, failed }: StateCount): string {
+  return Object.entries({ retrying, failed })
+    .flatMap(([name, count]) => (count ? `${shortCount(count)} ${name}` : []))
+    .join(', ')
 }
 
 export function ageOf(at: number, units: 1 | 2 = 1): string {
@@ -174,15 +191,34 @@ function Contents({
           {fitted(text, 'small', inner)}
         </text>
       ))}
-      {count && <Count {...count} right={width - 7} />}
+      {count && count.count > 0 && <Count {...count} right={width - 7} />}
+      {count && box.children.length === 0 && <Problems text={problemText(count)} right={width - 7} />}
     </>
   )
 }
 
 const compact = new Intl.NumberFormat('en-US', { notation: 'compact' })
 
+function shortCount(count: number): string {
+  return count < 10_000 ? String(count) : compact.format(count)
+}
+
+/** On the upper edge of its state, so that the layout does not change during an incident. */
+function Problems({ text, right }: { text: string; right: number }) {
+  if (text === '') return null
+  const width = widthOf(text, 'small') + 14
+  return (
+    <g class="chart-problems">
+      <rect x={right - width} y={-13} width={width} height={18} rx={9} />
+      <text x={right - width / 2} y={-4} text-anchor="middle">
+        {text}
+      </text>
+    </g>
+  )
+}
+
 function Count({ count, oldestAt, right }: StateCount & { right: number }) {
-  const text = `${count < 10_000 ? count : compact.format(count)}${oldestAt === undefined ? '' : ` · ${ageOf(oldestAt)}`}`
+  const text = `${shortCount(count)}${oldestAt === undefined ? '' : ` · ${ageOf(oldestAt)}`}`
   const width = widthOf(text, 'small') + 14
   return (
     <g class="chart-count">

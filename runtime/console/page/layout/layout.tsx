@@ -11,6 +11,7 @@ import { Overlays } from '../ui/dialog.js'
 import { Icon, type IconName } from '../ui/icon.js'
 import { isUtc, switchTheme, switchUtc } from '../ui/preferences.js'
 import { Failed, Notice } from '../ui/states.js'
+import { useRefusedLinks, WithOwnType } from './own-types.js'
 import { Account, SignIn } from './sign-in.js'
 
 const SECTIONS: readonly { label: string; icon: IconName; link: string; paths: RegExp }[] = [
@@ -37,6 +38,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
   const main = useRef<HTMLElement>(null)
   const isReadOnly = useIsReadOnly()
   const { error } = useCaller()
+  const refused = useRefusedLinks()
   const isSignedOut = error instanceof ApiError && error.status === 401
   // The keyboard and screen readers continue at the top of a new view.
   useEffect(() => {
@@ -51,7 +53,7 @@ export function Layout({ children }: { children: ComponentChildren }) {
           Perdure
         </a>
         <nav aria-label="Views">
-          {SECTIONS.map(({ label, icon, link, paths }) => (
+          {SECTIONS.filter(({ link }) => !refused.includes(link)).map(({ label, icon, link, paths }) => (
             <a key={label} href={link} aria-current={paths.test(path.value) ? 'page' : undefined}>
               <Icon name={icon} />
               {label}
@@ -94,7 +96,13 @@ export function Layout({ children }: { children: ComponentChildren }) {
           </Notice>
         )}
         {!isSignedOut && <PauseNotice />}
-        {isSignedOut ? <SignIn /> : <Guarded key={path.value}>{children}</Guarded>}
+        {isSignedOut ? (
+          <SignIn />
+        ) : (
+          <Guarded key={path.value}>
+            <WithOwnType>{children}</WithOwnType>
+          </Guarded>
+        )}
       </main>
       <Overlays />
     </div>

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
 import { visible } from '../../../util/visible-text.js'
-import { useDescription } from '../api/runtime.js'
+import { useDescription, useOwnTypes } from '../api/runtime.js'
 
 interface SelectProps {
   readonly label: string
@@ -36,13 +36,23 @@ export function Select({ label, none, options, value = '', onChange }: SelectPro
 }
 
 export function TypeSelect(props: Pick<SelectProps, 'value' | 'onChange'>) {
-  return <Select label="Type" none="All types" options={useTypeNames()} {...props} />
+  return (
+    <Select
+      label="Type"
+      none={useOwnTypes() === undefined ? 'All types' : undefined}
+      options={useTypeNames()}
+      {...props}
+    />
+  )
 }
 
-/** The application's types, without the built-in ones. */
+/** The application's types that the caller may see, without the built-in ones. */
 export function useTypeNames(): string[] {
   const types = useDescription().data?.types ?? []
-  return types.map(({ type }) => type).filter(type => !type.startsWith(BUILT_IN_PREFIX))
+  const own = useOwnTypes()
+  return types
+    .map(({ type }) => type)
+    .filter(type => !type.startsWith(BUILT_IN_PREFIX) && (own?.includes(type) ?? true))
 }
 
 /** For a control that has its own accessible name. */

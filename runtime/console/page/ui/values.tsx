@@ -2,6 +2,7 @@
 import './values.css'
 import { useState } from 'preact/hooks'
 import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
+import { isLibraryFrame, ownFramesFirst } from '../../../util/stack-frames.js'
 import { visible } from '../../../util/visible-text.js'
 import { Button } from './controls.js'
 import { Copy, Download } from './export.js'
@@ -120,12 +121,9 @@ export function ErrorDetails({ error, stack }: { error: ErrorValue; stack?: stri
       {trace && (
         // biome-ignore lint/a11y/useSemanticElements: a stack is preformatted text that scrolls
         <pre class="error-stack" tabIndex={0} role="group" aria-label="Stack trace">
-          {trace
-            .replace(/^.*?\n(?= {4}at )/s, '')
-            .split('\n')
-            .map((line, index) => (
-              <Frame key={index} line={line} />
-            ))}
+          {ownFramesFirst(trace.replace(/^.*?\n(?= {4}at )/s, '')).map((line, index) => (
+            <Frame key={index} line={line} />
+          ))}
         </pre>
       )}
     </div>
@@ -137,7 +135,7 @@ function Frame({ line }: { line: string }) {
   const [, call, folder, file] =
     /^ {4}(at (?:.*\()?)((?:file:|\/|\w:\\).*[\\/])([^\\/]+[\\/][^\\/]+)$/.exec(line) ?? []
   return (
-    <div title={visible(line.trim())} class={/node_modules|[( ]node:/.test(line) ? undefined : 'own-frame'}>
+    <div title={visible(line.trim())} class={isLibraryFrame(line) ? undefined : 'own-frame'}>
       <Text>{call ?? line.trim()}</Text>
       {folder !== undefined && (
         <>

@@ -12,6 +12,7 @@ import { Select, TypeSelect, useTypeNames } from '../../ui/select.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural, Text } from '../../ui/text.js'
 import { Card, Pager, View } from '../../ui/view.js'
+import { ProblemFilter } from '../problems/problem-filter.js'
 import { StartDialog } from '../start.js'
 import { AttributeHint } from './attribute-hint.js'
 import { BatchDialog } from './dialogs.js'
@@ -52,7 +53,7 @@ export function FindView() {
         <div class="find-main">
           <TypeSelect
             value={filter.type}
-            onChange={type => choose({ type, state: undefined, version: undefined })}
+            onChange={type => choose({ type, state: undefined, version: undefined, problem: undefined })}
           />
           <SearchBox types={filter.type === undefined ? types : [filter.type]} />
         </div>
@@ -133,13 +134,17 @@ interface FoundProps {
 }
 
 function Found({ filter, problem, onBatch }: FoundProps) {
-  const retrying = useRetrying(filter)
-  const order = retrying.page
-    ? 'key'
-    : (ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest')
+  // The actors of a problem are listed by key, and have their own count and batch.
+  const group = parameters.value.get('problem') ?? undefined
+  const retrying = useRetrying(group === undefined ? filter : { type: filter.type })
+  const order =
+    retrying.page || group !== undefined
+      ? 'key'
+      : (ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest')
   const after = parameters.value.get('after') ?? undefined
   const page = {
     ...filter,
+    problem: group,
     ...retrying.page,
     order: order === 'key' ? undefined : order,
     after,
@@ -152,7 +157,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   const count = useQuery(
     'count',
     { ...filter, upTo: isPlain ? undefined : COUNT_MAX },
-    { keepsPrevious: true },
+    { keepsPrevious: true, enabled: group === undefined },
   ).data
   const found = query.data ?? []
   const selection = useSelection(found, JSON.stringify(page))
@@ -161,7 +166,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   const next = ({ id, startedAt, enteredAt }: ListedView) =>
     order === 'key' ? id : `${id},${order === 'longest' ? enteredAt : startedAt}`
   const title =
-    count === undefined
+    count === undefined || group !== undefined
       ? 'Actors'
       : !isPlain && count >= COUNT_MAX
         ? `${formatCount(COUNT_MAX)}+ actors`
@@ -189,9 +194,10 @@ function Found({ filter, problem, onBatch }: FoundProps) {
       )}
       {filter.where && query.data?.length === 0 && <AttributeHint type={filter.type} />}
       {retrying.notice && <Notice tone="neutral">{retrying.notice}</Notice>}
+      {group !== undefined && <ProblemFilter id={group} type={filter.type} />}
       <Card
         title={retrying.title?.(found.length, query.isLoaded && !last && !after) ?? title}
-        actions={actions}
+        actions={group === undefined && actions}
         isFlush
       >
         <Loaded query={query}>

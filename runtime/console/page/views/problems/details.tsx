@@ -5,14 +5,17 @@ import type { ProblemMember, ProblemView } from '../../../../../actors/contract/
 import { call } from '../../api/client.js'
 import { useCommands } from '../../api/commands.js'
 import { useAction, useQuery } from '../../api/queries.js'
+import { href } from '../../links.js'
 import { Button } from '../../ui/controls.js'
 import { confirm, toast } from '../../ui/dialog.js'
 import { Loaded, messageOf } from '../../ui/states.js'
 import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
+import { positionOf, RetryEffect } from './retry-all.js'
 
 const PAGE_ROWS = 5
+const PREVIEW_ACTORS = 100
 
 export function ProblemDetails({ problem }: { problem: ProblemView }) {
   const { address, error, letter } = problem.example
@@ -29,7 +32,14 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
         )}
         {letter !== undefined && <Letter id={letter} />}
       </div>
-      <Members problem={problem} />
+      <div class="stack">
+        <Members problem={problem} />
+        <p>
+          <a href={href.find({ type: problem.type, problem: problem.id })}>Open in Find</a>
+        </p>
+        <h2>If you retry all</h2>
+        <RetryEffect problem={problem} actorsMax={PREVIEW_ACTORS} />
+      </div>
     </div>
   )
 }
@@ -42,11 +52,11 @@ function Letter({ id }: { id: string }) {
   )
 }
 
-function Members({ problem: { id, kind, count, example } }: { problem: ProblemView }) {
+function Members({ problem: { id, type, kind, count, example } }: { problem: ProblemView }) {
   const [positions, setPositions] = useState<readonly string[]>([])
   const query = useQuery(
     'problemMembers',
-    { id, after: positions.at(-1), limit: PAGE_ROWS + 1 },
+    { id, type, after: positions.at(-1), limit: PAGE_ROWS + 1 },
     { keepsPrevious: true },
   )
   const commands = useCommands()
@@ -142,10 +152,6 @@ function Members({ problem: { id, kind, count, example } }: { problem: ProblemVi
       </Loaded>
     </div>
   )
-}
-
-function positionOf({ address, letter }: ProblemMember): string {
-  return letter === undefined ? address : `${address},${letter}`
 }
 
 function drop({ address, letter }: ProblemMember): void {

@@ -3,10 +3,9 @@ import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '../../../../../actors/contract/problems.js'
 import { useQuery } from '../../api/queries.js'
-import { Batches, batchStarter } from '../../batches/batches.js'
+import { Batches } from '../../batches/batches.js'
 import { href, parameters, setParameters } from '../../links.js'
-import { Badge, Button } from '../../ui/controls.js'
-import { confirm } from '../../ui/dialog.js'
+import { Badge } from '../../ui/controls.js'
 import { Icon } from '../../ui/icon.js'
 import { TypeSelect } from '../../ui/select.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
@@ -14,41 +13,8 @@ import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
-import { RetryPreview } from './retry-preview.js'
-
-const KINDS = {
-  retrying: {
-    title: 'Retrying activities',
-    badge: 'Retrying',
-    tone: 'warning',
-    unit: 'actor',
-    meaning: 'Failed, and will be tried again',
-    effect:
-      'The next attempt of each starts now, without waiting for its backoff. It counts toward the limit of attempts.',
-  },
-  failed: {
-    title: 'Failed actors',
-    badge: 'Failed',
-    tone: 'danger',
-    unit: 'actor',
-    meaning: 'Ended with an error, or lost a task',
-    effect:
-      'Each continues where it failed: the activity that failed runs again under its idempotency key, and nothing that succeeded is repeated. An actor is left as it is if it did more after the failure, such as a refund.',
-  },
-  deadLetter: {
-    title: 'Dead letters',
-    badge: 'Dead letter',
-    tone: 'danger',
-    unit: 'dead letter',
-    meaning: 'Could not be applied',
-    effect: 'Each is applied to its actor again, oldest first. Those that fail again remain dead letters.',
-  },
-} as const
-
-type Kind = keyof typeof KINDS
-
-/** As `BACKGROUND_TASK` in actors/model/problem.ts, which a browser cannot load. */
-const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'
+import { hasFailedTasks, KINDS, type Kind } from './kinds.js'
+import { RetryAll } from './retry-all.js'
 
 export function ProblemsView() {
   const type = parameters.value.get('type') ?? undefined
@@ -137,7 +103,7 @@ function Groups({ problems }: { problems: readonly ProblemView[] }) {
 }
 
 function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
-  const { id, kind, type, activity, name, message, count, firstAt, lastAt, example } = problem
+  const { id, kind, type, activity, name, message, detail, count, firstAt, lastAt, example } = problem
   const { badge, tone, unit } = KINDS[kind]
   return (
     <li class="problem" data-tone={tone}>
@@ -164,6 +130,11 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
               {activity !== undefined && ' › '}
               <Text>{activity ?? ''}</Text>
             </span>
+            {detail !== undefined && (
+              <strong class="problem-detail">
+                <Text>{detail}</Text>
+              </strong>
+            )}
           </span>
         </button>
         <dl class="problem-facts">
@@ -186,50 +157,9 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </dd>
           </div>
         </dl>
-        <Button verb="retry" icon="retry" onClick={() => retryAll(problem)}>
-          Retry all
-        </Button>
+        <RetryAll problem={problem} />
       </div>
       {isOpen && <ProblemDetails problem={problem} />}
     </li>
   )
-}
-
-const TASK_EFFECT =
-  'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'
-
-function retryAll(problem: ProblemView): void {
-  const { id, kind, type, activity, name, count } = problem
-  const { unit, effect } = KINDS[kind]
-  const start = batchStarter()
-  const subject = activity === undefined ? type : `${type} › ${activity}`
-  confirm({
-    title: `Retry ${plural(count, unit)}?`,
-    body: (
-      <>
-        <p>
-          All with{' '}
-          <strong>
-            <Text>{name}</Text>
-          </strong>{' '}
-          in{' '}
-          <code>
-            <Text>{subject}</Text>
-          </code>
-          .
-        </p>
-        <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : effect}</p>
-        {kind === 'failed' && <RetryPreview problem={id} />}
-      </>
-    ),
-    action: 'Retry',
-    reason: 'optional',
-    run: reason =>
-      start(
-        `Retry ${subject} after ${name}`,
-        count,
-        { query: { type, problem: id }, order: { retry: true } },
-        reason,
-      ),
-  })
 }

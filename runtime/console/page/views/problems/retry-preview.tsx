@@ -1,5 +1,7 @@
 /** What "Retry all" would do with the failed actors of a problem: how many it resumes, how many it leaves, and why. */
+
 import { useState } from 'preact/hooks'
+import type { ProblemView } from '../../../../../actors/contract/problems.js'
 import { retrySummary } from '../../../../../actors/contract/retry-summary.js'
 import { call } from '../../api/client.js'
 import { useLoaded } from '../../api/queries.js'
@@ -9,22 +11,30 @@ import { ActorLink, formatCount, plural, Text } from '../../ui/text.js'
 /** Each takes a request. */
 const ACTORS_MAX = 1_000
 const REASONS_MAX = 5
+/** The smaller sample of an open group is kept up to date. */
+const SAMPLE_MS = 30_000
 
-export function RetryPreview({ problem }: { problem: string }) {
+export function RetryPreview({
+  problem: { id, type },
+  actorsMax = ACTORS_MAX,
+}: {
+  problem: ProblemView
+  actorsMax?: number | undefined
+}) {
   // Every dialog asks again, since the cause may have been fixed in between.
   const [openedAt] = useState(Date.now)
   const query = useLoaded(
-    ['retryPreview', problem, openedAt],
+    ['retryPreview', id, actorsMax, openedAt],
     signal =>
       retrySummary(
         {
-          problemMembers: input => call('problemMembers', input, signal),
+          problemMembers: input => call('problemMembers', { ...input, type }, signal),
           previewRetry: input => call('previewRetry', input, signal),
         },
-        problem,
-        ACTORS_MAX,
+        id,
+        actorsMax,
       ),
-    { everyMs: false },
+    { everyMs: actorsMax < ACTORS_MAX && SAMPLE_MS },
   )
   return (
     <Loaded query={query}>

@@ -116,13 +116,15 @@ function Root({ definition, scope, versions, counts }: RootProps) {
   const states = useQuery('states', scope, { enabled: kind !== 'store' })
   const finals = new Set(chart && statesIn(chart).flatMap(one => (one.type === 'final' ? one.path : [])))
   // An actor that has ended waits for nothing, so it counts only in a final state, and without an age.
-  const countsByPath = (states.data ?? []).map(({ state, count, active, oldestAt }) => [
+  const countsByPath = (states.data ?? []).map(({ state, count, active, oldestAt, retrying, failed }) => [
     state,
-    finals.has(state) && active === 0 ? { count } : { count: active, oldestAt },
+    finals.has(state) && active === 0
+      ? { count: count - (failed ?? 0), failed }
+      : { count: active, oldestAt, retrying, failed },
   ])
   const linkOf = (state: string) =>
-    finals.has(state) && !states.data?.some(one => one.state === state && one.active > 0)
-      ? href.find({ ...scope, state })
+    !states.data?.some(one => one.state === state && one.active > 0)
+      ? href.find({ ...scope, state, status: finals.has(state) ? undefined : 'error' })
       : href.find({ ...scope, state, status: 'active', order: 'longest' })
   const isMixed =
     scope.version === undefined && counts.some(one => one.status === 'active' && one.version !== version)
@@ -156,7 +158,7 @@ function Root({ definition, scope, versions, counts }: RootProps) {
           </Card>
         )}
         <div class="type-side">
-          {kind !== 'store' && <Occupied query={states} kind={kind} linkOf={linkOf} />}
+          {kind !== 'store' && <Occupied scope={scope} query={states} kind={kind} linkOf={linkOf} />}
           <Versions definition={definition} versions={versions} counts={counts} />
           <Parts definition={definition} version={scope.version} />
         </div>
@@ -185,13 +187,14 @@ const MEANINGS: Partial<Record<DefinitionView['kind'], ReadonlyMap<string, strin
 }
 
 interface OccupiedProps {
+  readonly scope: Scope
   readonly query: Query<Output<'states'>>
   readonly kind: DefinitionView['kind']
   linkOf(state: string): string
 }
 
 /** The innermost states with active actors, those with the longest wait first. */
-function Occupied({ query, kind, linkOf }: OccupiedProps) {
+function Occupied({ scope, query, kind, linkOf }: OccupiedProps) {
   const active = query.data?.filter(one => one.active > 0) ?? []
   const rows = active
     .filter(({ state }) => !active.some(other => other.state.startsWith(`${state}.`)))
@@ -199,12 +202,22 @@ function Occupied({ query, kind, linkOf }: OccupiedProps) {
   const columns: Column<StateRow>[] = [
     {
       title: kind === 'machine' ? 'State' : 'Waiting for',
-      cell: ({ state }) => (
+      cell: ({ state, retrying, failed }) => (
         <>
           <a href={linkOf(state)}>
             <Text>{state.slice(state.lastIndexOf('.') + 1)}</Text>
           </a>{' '}
-          <span class="muted">{MEANINGS[kind]?.get(state)}</span>
+          <span class="muted">{MEANINGS[kind]?.get(state)}</span>{' '}
+          {retrying && (
+            <a href={href.find({ ...scope, state, retrying: true })}>
+              <Badge tone="warning">{formatCount(retrying)} retrying</Badge>
+            </a>
+          )}{' '}
+          {failed && (
+            <a href={href.find({ ...scope, state, status: 'error' })}>
+              <Badge tone="danger">{formatCount(failed)} failed</Badge>
+            </a>
+          )}
           {state.includes('.') && (
             <div class="muted small">
               <Text>{`in ${state.slice(0, state.lastIndexOf('.'))}`}</Text>

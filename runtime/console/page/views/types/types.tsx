@@ -1,7 +1,7 @@
 /** The overview of types, with their numbers of actors. */
 import type { Stats } from '../../../../../actors/contract/views.js'
 import { useQuery } from '../../api/queries.js'
-import { useDescription } from '../../api/runtime.js'
+import { useDescription, useOwnTypes } from '../../api/runtime.js'
 import { href } from '../../links.js'
 import { Badge, STATUSES } from '../../ui/controls.js'
 import { Empty, Loaded } from '../../ui/states.js'
@@ -68,10 +68,13 @@ const COLUMNS: readonly Column<Row>[] = [
 export function TypesView() {
   const stats = useQuery('stats', {})
   const description = useDescription()
+  const own = useOwnTypes()
   const rowsOf = (all: Counts): Row[] => {
     const defined = description.data?.types ?? []
     const types = new Set(
-      [...defined, ...all].map(one => one.type).filter(type => !type.startsWith('perdure:')),
+      [...defined, ...all]
+        .map(one => one.type)
+        .filter(type => !type.startsWith('perdure:') && (own?.includes(type) ?? true)),
     )
     return [...types].sort().map(type => ({
       type,

@@ -1,0 +1,34 @@
+/** Keeps a caller who may see only some types to the views of those. */
+import type { ComponentChildren } from 'preact'
+import { useEffect } from 'preact/hooks'
+import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
+import { useCaller, useOwnTypes, useProblems } from '../api/runtime.js'
+import { href, parameters, path, setParameters } from '../links.js'
+import { Loading } from '../ui/states.js'
+
+/** Views that are about all types unless their link has this parameter. */
+const TYPE_PARAMETERS: ReadonlyMap<string, string> = new Map([
+  ['/problems', 'type'],
+  ['/find', 'type'],
+  ['/audit', 'actor'],
+])
+
+/** Chooses the type with the largest problem, or else the first. */
+export function WithOwnType({ children }: { children: ComponentChildren }) {
+  const [caller, problems] = [useCaller(), useProblems()]
+  const first = caller.data?.types?.find(type => !type.startsWith(BUILT_IN_PREFIX))
+  const name = TYPE_PARAMETERS.get(path.value)
+  const isOfAll = name !== undefined && !parameters.value.has(name)
+  useEffect(() => {
+    if (isOfAll && first !== undefined && (problems.isLoaded || problems.error))
+      setParameters({ [name]: problems.data?.problems[0]?.type ?? first })
+  })
+  return isOfAll && (first !== undefined || !(caller.isLoaded || caller.error)) ? <Loading /> : children
+}
+
+/** Links to the views that would be refused. */
+export function useRefusedLinks(): string[] {
+  const types = useOwnTypes()
+  if (types === undefined) return []
+  return [href.system(), href.schedules(), ...(types.includes('perdure:batch') ? [] : [href.batches()])]
+}

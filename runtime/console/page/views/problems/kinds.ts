@@ -1,0 +1,36 @@
+/** The words for each kind of problem. */
+import type { ProblemView } from '../../../../../actors/contract/problems.js'
+
+export const KINDS = {
+  retrying: {
+    title: 'Retrying activities',
+    badge: 'Retrying',
+    tone: 'warning',
+    unit: 'actor',
+    meaning: 'Failed, and will be tried again',
+    effect:
+      'The next attempt of each starts now, without waiting for its backoff. It counts toward the limit of attempts.',
+  },
+  failed: {
+    title: 'Failed actors',
+    badge: 'Failed',
+    tone: 'danger',
+    unit: 'actor',
+    meaning: 'Ended with an error, or lost a task',
+    effect:
+      'Each continues where it failed: the activity that failed runs again under its idempotency key, and nothing that succeeded is repeated. An actor is left as it is if it did more after the failure, such as a refund.',
+  },
+  deadLetter: {
+    title: 'Dead letters',
+    badge: 'Dead letter',
+    tone: 'danger',
+    unit: 'dead letter',
+    meaning: 'Could not be applied',
+    effect: 'Each is applied to its actor again, oldest first. Those that fail again remain dead letters.',
+  },
+} as const
+
+export type Kind = keyof typeof KINDS
+
+/** As `BACKGROUND_TASK` in actors/model/problem.ts, which a browser cannot load. */
+export const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'

@@ -1,0 +1,98 @@
+/** "Retry all" of a problem: what it would do, and its button. */
+import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
+import { call } from '../../api/client.js'
+import { useOwnTypes } from '../../api/runtime.js'
+import { batchStarter } from '../../batches/batches.js'
+import { Button } from '../../ui/controls.js'
+import { confirm, toast } from '../../ui/dialog.js'
+import { messageOf } from '../../ui/states.js'
+import { formatCount, plural, Text } from '../../ui/text.js'
+import { hasFailedTasks, KINDS } from './kinds.js'
+import { RetryPreview } from './retry-preview.js'
+
+const TASK_EFFECT =
+  'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'
+
+export function RetryEffect({ problem, actorsMax }: { problem: ProblemView; actorsMax?: number }) {
+  return (
+    <>
+      <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : KINDS[problem.kind].effect}</p>
+      {problem.kind === 'failed' && <RetryPreview problem={problem} actorsMax={actorsMax} />}
+    </>
+  )
+}
+
+export function RetryAll({ problem }: { problem: ProblemView }) {
+  const isBatch = useOwnTypes()?.includes('perdure:batch') ?? true
+  return (
+    <Button verb="retry" icon="retry" onClick={() => retryAll(problem, isBatch)}>
+      Retry all
+    </Button>
+  )
+}
+
+function retryAll(problem: ProblemView, isBatch: boolean): void {
+  const { id, kind, type, activity, name, detail, count } = problem
+  const { unit } = KINDS[kind]
+  const start = batchStarter()
+  const subject = activity === undefined ? type : `${type} › ${activity}`
+  confirm({
+    title: `Retry ${plural(count, unit)}?`,
+    body: (
+      <>
+        <p>
+          All with{' '}
+          <strong>
+            <Text>{detail === undefined ? name : `${name} (${detail})`}</Text>
+          </strong>{' '}
+          in{' '}
+          <code>
+            <Text>{subject}</Text>
+          </code>
+          .
+        </p>
+        <RetryEffect problem={problem} />
+        {!isBatch && <p>You may not start batches, so this page retries them one by one. Keep it open.</p>}
+      </>
+    ),
+    action: 'Retry',
+    reason: 'optional',
+    run: reason =>
+      !isBatch
+        ? retryEach(problem, reason || undefined)
+        : start(
+            `Retry ${subject} after ${name}`,
+            count,
+            { query: { type, problem: id }, order: { retry: true } },
+            reason,
+          ),
+  })
+}
+
+/** For a caller who may start no batch. The members are read first, since a dead letter that fails again becomes a new one. */
+async function retryEach({ id, type, kind }: ProblemView, reason: string | undefined): Promise<void> {
+  const members: ProblemMember[] = []
+  for (;;) {
+    const last = members.at(-1)
+    const page = await call('problemMembers', { id, type, after: last && positionOf(last) })
+    if (page.length === 0) break
+    members.push(...page)
+  }
+  const failures: unknown[] = []
+  for (const { address, letter } of members)
+    try {
+      if (letter === undefined)
+        await call('retry', { address, reason, resume: kind === 'failed' || undefined })
+      else await call('retryDeadLetter', { id: letter, reason })
+    } catch (error) {
+      failures.push(error)
+    }
+  const retried = `Retried ${plural(members.length - failures.length, KINDS[kind].unit)}.`
+  if (failures.length > 0)
+    throw new Error(`${retried} Left ${formatCount(failures.length)}: ${messageOf(failures[0])}`)
+  toast(retried)
+}
+
+export function positionOf({ address, letter }: ProblemMember): string {
+  return letter === undefined ? address : `${address},${letter}`
+}
