@@ -31,6 +31,7 @@ export { ClusterCommitLog, sendThroughLog } from './log/commit-log.js'
 export type { CommitForm } from './log/commit-messages.js'
 export { followCommits } from './log/commit-reader.js'
 export type { ClusterObserver, LogAppendReport } from './log/in-flight-commits.js'
+export { unexportedError } from './log/omissions.js'
 export {
   isLongerJournal,
   type JournalLength,

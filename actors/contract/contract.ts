@@ -626,26 +626,35 @@ export const contract = {
     summary:
       'Pages of the events that all actors of a type publish after an offset (from now on, when absent).',
     role: 'view',
-    input: object({ type: string }, { after: described(string, "An offset; '0.0' is before all events.") }),
+    input: object(
+      { type: string },
+      {
+        after: described(string, "An offset; '0.0' is before all events."),
+        unexported: described(
+          oneOf('fail', 'skip'),
+          "What to do where a cluster's stream lacks events, by 'exportEvents: false'. Default: 'fail'.",
+        ),
+      },
+    ),
     response: EventPage,
     http: get('/events/:type', { id: 'type' }),
     stream: { event: 'page', id: 'offset' },
   },
-  /** `cut`: where a group that last read the stream at `streamReadAt` can leave it. `incarnation`: where the commit log was last recreated. */
+  /** `cut`: where a group that last read the stream at `streamReadAt`, up to `streamOffset`, can leave it. `incarnation`: where the commit log was last recreated. */
   shardOffsets: {
     summary:
       'Where a consumer group begins in the event log of each shard. An embedded runtime has no shards.',
     role: 'view',
     input: object(
       { type: string },
-      { beginAt: oneOf('now', 'start', 'cut', 'incarnation'), streamReadAt: number },
+      { beginAt: oneOf('now', 'start', 'cut', 'incarnation'), streamReadAt: number, streamOffset: string },
     ),
     response: object(
       { shards: array(string), incarnation: integer },
-      { stream: described(string, 'The end of the stream of events.') },
+      { stream: described(string, 'The end of the stream of events, if the type is exported to it.') },
     ),
     http: post('/events/:type/offsets', {
-      ...body('shardOffsetsBody', ['beginAt', 'streamReadAt']),
+      ...body('shardOffsetsBody', ['beginAt', 'streamReadAt', 'streamOffset']),
       id: 'type',
       reply: 'offsets',
       open: 'local',

@@ -67,6 +67,8 @@ export interface Behavior {
   readonly retainMs?: number
   /** How long an id that a caller gave is remembered; undefined: as the limits say. */
   readonly rememberIdsMs?: number
+  /** Whether a cluster also publishes its events on NATS subjects; undefined: it does. */
+  readonly exportEvents?: boolean
   /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
   readonly keep?: { readonly entries?: number; readonly ms?: number }
   /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */

@@ -170,6 +170,10 @@ export const FORMAT_OF = {
   forkedArchives: 6,
   /** A cluster's pause. Older members ignore it, so it is enough that all live ones read this format. */
   pauses: 6,
+  /** Compressed commits in the log of a cluster. */
+  compressedCommits: 6,
+  /** Events that are only in their commit, and omission notices (cluster/log/omissions.ts). */
+  unexportedEvents: 6,
 } as const
 
 export const FIRST_FORMAT = 1

@@ -28,6 +28,9 @@ export const START_OFFSET = '0.0'
 /** A page without events is sent after this many entries or events were skipped, so that a reader can store its progress. */
 export const SKIPPED_MAX = 1_000
 
+/** In the details of an error: the type whose events the stream `EVENTS` lacks. */
+export const UNEXPORTED = 'unexported'
+
 const LoggedEvent = named(
   'LoggedEvent',
   object(

@@ -20,6 +20,7 @@ import { shardOf } from '../connection/names.js'
 import { assertPosition, firstAfter, readHeaders } from '../inbox/read-position.js'
 import { readSentCommands } from '../inbox/stream-inbox.js'
 import { HEADER } from '../log/log-message.js'
+import { isNotice, withoutTypes } from '../log/omissions.js'
 import { messageAt } from '../log/stream-reads.js'
 import type { VerifyDeps } from '../log/verify-position.js'
 import { readerConfig } from '../streams/stream-session.js'
@@ -93,10 +94,16 @@ export class ClusterCut {
     if (after !== undefined) await assertPosition(connection, stream, shard, after)
   }
 
-  /** How many events of a shard's last commit had yet to follow in further atomic publishes, given its last commit or claim before the cut. */
-  async unpublishedAt({ sequence }: LogPosition): Promise<number> {
+  /** The events of a shard's last commit that had yet to follow in further atomic publishes, given its last commit or claim before the cut. */
+  async unpublishedAt(
+    { sequence }: LogPosition,
+    published: () => PublishedEvent[],
+  ): Promise<PublishedEvent[]> {
     const message = await messageAt(this.#deps, sequence)
-    return typeof message === 'object' ? (message.unpublished?.count ?? 0) : 0
+    const left = typeof message === 'object' ? message.unpublished : undefined
+    if (left === undefined) return []
+    const commit = await messageAt(this.#deps, left.of)
+    return withoutTypes(published(), typeof commit === 'object' ? commit.omitted : []).slice(-left.count)
   }
 
   /** The event log up to the cut, once the servers have copied it that far, and then the events that were unpublished at the cut. */
@@ -119,7 +126,7 @@ export class ClusterCut {
       state.last_seq,
     )) {
       const source = headers && sourceOf(headers)
-      if (headers === undefined || source === undefined) continue
+      if (headers === undefined || source === undefined || isNotice(headers)) continue
       const id = `${source.incarnation}.${source.sequence}`
       if (isAfter(id, `${layout.incarnation}.${this.sequence}`)) return
       // The servers may have copied it twice.

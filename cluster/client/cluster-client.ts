@@ -40,6 +40,7 @@ import { HEADER_RESERVE_BYTES, repliesOf } from '../connection/connection-settin
 import { shardOf } from '../connection/names.js'
 import { DeniedError } from '../connection/permissions.js'
 import { HEADER } from '../log/log-message.js'
+import { firstOmitted, hasNotices } from '../log/omissions.js'
 import { Requests } from '../requests/requests.js'
 import { type ClusterTables, readTables } from '../status/read-tables.js'
 import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
@@ -366,7 +367,7 @@ export class ClusterClient {
    */
   async events(
     address: Address,
-    listener: (event: ActorEvent, seq?: number) => void,
+    listener: (event: ActorEvent, seq: number) => void,
     signal: AbortSignal,
     onlyNew: boolean,
     onLost: (error: Error) => void = () => {},
@@ -383,12 +384,11 @@ export class ClusterClient {
     const end = () => void messages.close()
     if (signal.aborted) end()
     else onAbort(signal, end)
-    this.liveEvents.subscribe(address, listener, signal)
   }
 
   async #consumeEvents(
     address: Address,
-    listener: (event: ActorEvent, seq?: number) => void,
+    listener: (event: ActorEvent, seq: number) => void,
     onlyNew: boolean,
   ): Promise<ConsumerMessages> {
     const { connection, layout } = this.#deps
@@ -431,8 +431,21 @@ export class ClusterClient {
     try {
       await untilEventsCopied(this.#deps, await lastEventToCopy(connection, layout.names))
     } catch (error) {
-      throw asUnavailable(`stream ${layout.names.eventsStream}`, error)
+      this.#eventsUnavailable(error)
     }
+  }
+
+  /** Whether that stream is known to lack events of a type. */
+  hasOmissions(type: string): Promise<boolean> {
+    return hasNotices(this.#deps, type).catch(this.#eventsUnavailable)
+  }
+
+  firstOmitted(type: string, shard: number, after: string): Promise<number | undefined> {
+    return firstOmitted(this.#deps, type, shard, after).catch(this.#eventsUnavailable)
+  }
+
+  readonly #eventsUnavailable = (error: unknown): never => {
+    throw asUnavailable(`stream ${this.#deps.layout.names.eventsStream}`, error)
   }
 
   /** Of the commit log. */

@@ -19,10 +19,12 @@ import {
   START_OFFSET,
 } from '../../actors/ports/event-log.js'
 import { defined } from '../../actors/util/defined.js'
+import { required } from '../../actors/util/invariant.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
 import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
+import { isNotice, unexportedError } from '../log/omissions.js'
 import type { LogDeps } from '../log/stream-reads.js'
 import { isRestored, streamGone, streamInfo } from '../streams/check-streams.js'
 import { eventIn, sourceOf } from './events.js'
@@ -54,6 +56,13 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
       const { sequence, gap } = await continuation(offset, info, deps)
       if (gap !== undefined) yield { events: [], offset, ...gap }
       for await (const messages of messagesAfter(sequence, request, deps)) {
+        const notice =
+          request.unexported === 'skip' ? undefined : messages.find(one => isNewNotice(one, offset))
+        if (notice !== undefined) {
+          const { events } = pageOf(messages.slice(0, messages.indexOf(notice)), offset, created, deps)
+          yield { events, offset: `${placeBefore(notice)}.${notice.seq - 1}.${created}` }
+          throw unexportedError(request.type)
+        }
         const page = pageOf(messages, offset, created, deps)
         offset = page.offset
         yield page
@@ -62,6 +71,17 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
   } catch (error) {
     throw asUnavailable(`stream ${stream}`, error)
   }
+}
+
+/** A notice follows its commit in the log, so no event is at this place. */
+function placeBefore({ headers }: JsMsg): string {
+  const { incarnation, sequence } = required(headers && sourceOf(headers), 'a notice was copied from the log')
+  return `${incarnation}.${sequence - 1}`
+}
+
+function isNewNotice({ headers }: JsMsg, after: string): boolean {
+  const source = headers && isNotice(headers) ? sourceOf(headers) : undefined
+  return source !== undefined && isAfter(`${source.incarnation}.${source.sequence}`, after)
 }
 
 /** The sequence after which reading continues, and whether events are missing there. */
@@ -102,7 +122,13 @@ export async function streamPage(
     for await (const message of await consumer.fetch({ max_messages, expires: PULL_MS }))
       messages.push(message)
     if (messages.length === 0) return { ...end, isLast: false }
-    return { ...pageOf(messages, after, created, deps), ...gap, isLast: messages.length === pending }
+    const omitted = messages.some(one => isNewNotice(one, after)) && { gap: true }
+    return {
+      ...pageOf(messages, after, created, deps),
+      ...omitted,
+      ...gap,
+      isLast: messages.length === pending,
+    }
   } finally {
     consumer.delete().catch(() => {})
   }
@@ -204,7 +230,7 @@ function pageOf(messages: readonly JsMsg[], after: string, created: number, { la
     if (headers === undefined || position === undefined || !isAfter(position, last)) continue
     last = position
     const address = headers.get(HEADER.address)
-    if (parentOf(address) !== undefined) continue
+    if (parentOf(address) !== undefined || isNotice(headers)) continue
     events.push({
       offset: `${position}.${seq}.${created}`,
       address,

@@ -31,6 +31,8 @@ export type PublishOutcome =
   | { readonly kind: 'unknown'; readonly why: string }
   /** The servers have no space for them; none was written. */
   | { readonly kind: 'full'; readonly why: string }
+  /** The stream has too many open atomic publishes, or has dropped this one; none was written. */
+  | { readonly kind: 'busy'; readonly why: string }
   /** None was written, and trying again cannot help. */
   | { readonly kind: 'impossible'; readonly why: string }
 
@@ -44,6 +46,9 @@ interface PublishReply {
 const REFUSED_CODES: readonly number[] = [10071, 10164]
 /** Error codes for what the server never accepts: too large, atomic publishes not allowed, unknown header, sealed stream. */
 const IMPOSSIBLE_CODES: readonly number[] = [10054, 10097, 10109, 10174, 10177, 10199]
+
+/** Only the first message would be told that too many are open. The last is told that its atomic publish is incomplete. */
+const BUSY_CODES: readonly number[] = [10176, 10210]
 
 export interface PublishDeps {
   readonly connection: ClusterConnection
@@ -100,6 +105,7 @@ function outcomeOf(reply: PublishReply, count: number): PublishOutcome {
   if (error !== undefined) {
     const why = `${error.description} (${error.err_code})`
     if (REFUSED_CODES.includes(error.err_code)) return { kind: 'refused' }
+    if (BUSY_CODES.includes(error.err_code)) return { kind: 'busy', why }
     if (isFull(error)) return { kind: 'full', why }
     return { kind: IMPOSSIBLE_CODES.includes(error.err_code) ? 'impossible' : 'unknown', why }
   }

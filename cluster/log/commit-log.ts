@@ -5,15 +5,17 @@
  * claim by another member every append of the previous owner fails, whatever its lease says. The server checks the
  * condition, which atomic-publish.ts sets as `Nats-Expected-Last-Subject-Sequence`.
  *
- * Invariant: every event of a commit is in the log once, before the shard's next commit. If an owner dies between the atomic publishes
+ * Invariant: every exported event of a commit is in the log once, before the shard's next commit. If an owner dies between the atomic publishes
  * of a commit's events, the next owner appends the rest with its claim.
  */
+
 import { headers, nuid } from '@nats-io/transport-node'
 import { encode, toErrorValue } from '../../actors/codec/codec.js'
 import { FencedError, TooLargeError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Command, ResultCommand } from '../../actors/model/command.js'
 import type { Commit, StatesBefore } from '../../actors/model/commit.js'
+import { FIRST_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
@@ -39,10 +41,11 @@ import {
   type StoredLogMessage,
   type UnpublishedEvents,
 } from './log-message.js'
+import { type OmissionDeps, Omissions, withoutTypes } from './omissions.js'
 import { type LogDeps, lastMessage, messageAt } from './stream-reads.js'
 import { verifyPosition } from './verify-position.js'
 
-export interface CommitLogDeps extends CommitDeps {
+export interface CommitLogDeps extends CommitDeps, OmissionDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly form: CommitForm
@@ -53,6 +56,9 @@ export interface CommitLogDeps extends CommitDeps {
   readonly observer?: ClusterObserver
   readonly storage?: LogStorage
   readonly stalls?: Stalls
+  /** The newest format that may be written now, and the number of live members. */
+  format?(): number
+  members?(): number
 }
 
 /** The end of a shard's log, and who wrote it. */
@@ -146,6 +152,7 @@ export class ClusterCommitLog {
   /** The log still has the commit: it is the shard's last. */
   async #eventsOf(shard: number, { of, count }: UnpublishedEvents): Promise<LogMessage[]> {
     const bodies: Uint8Array[] = []
+    let omitted: readonly string[] | undefined
     for (let chunks = 1; bodies.length < chunks; ) {
       const chunk = await messageAt(this.#deps, of + bodies.length)
       if (typeof chunk !== 'object')
@@ -153,12 +160,13 @@ export class ClusterCommitLog {
           `shard ${shard}: cannot publish the last ${count} events of its last commit: message ${of + bodies.length} of the log is missing`,
         )
       chunks = chunk.chunks
+      omitted = chunk.omitted
       bodies.push(chunk.body)
     }
     return eventMessages(
       this.#deps,
       shard,
-      this.#deps.form.unpack(Buffer.concat(bodies)).published.slice(-count),
+      withoutTypes(this.#deps.form.unpack(Buffer.concat(bodies)).published, omitted).slice(-count),
     )
   }
 
@@ -178,6 +186,7 @@ class OwnedShard implements ShardLog {
   readonly #shard: number
   readonly #epoch: number
   readonly #writer: CommitWriter
+  readonly #omissions: Omissions
   /** The last message that this owner wrote to the commit subject. */
   #follows: Followed
   /** The commit whose outcome is still open. */
@@ -194,6 +203,7 @@ class OwnedShard implements ShardLog {
     this.#deps = deps
     this.#inFlightCommits = inFlightCommits
     this.#writer = deps.form.writer()
+    this.#omissions = new Omissions(deps, claim.shard)
     this.#shard = claim.shard
     this.#epoch = epoch
     this.#follows = { sequence, commitId: claim.commitId }
@@ -204,11 +214,18 @@ class OwnedShard implements ShardLog {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#inFlightCommit !== undefined)
       throw new Error(`shard ${this.#shard}: a commit is already in flight`)
-    const bytes = this.#writer.pack(commit, before)
-    const prepared = prepareCommit(this.#deps, this.#shard, this.#epoch, nuid.next(), commit, bytes)
+    const bytes = this.#compressed(this.#writer.pack(commit, before))
+    const prepared = this.#omissions.apply(commit.published, omitted =>
+      prepareCommit(this.#deps, this.#shard, this.#epoch, nuid.next(), commit, bytes, omitted),
+    )
     const sequence = await this.#write(prepared)
     if (prepared.left.length > 0) await this.publish(sequence, prepared.left)
     return { incarnation: this.#deps.layout.incarnation, sequence, hash: prepared.hash }
+  }
+
+  #compressed(packed: Buffer): Buffer {
+    const { form, format } = this.#deps
+    return (format?.() ?? FIRST_FORMAT) >= FORMAT_OF.compressedCommits ? form.compress(packed) : packed
   }
 
   /**

@@ -1,11 +1,12 @@
 /**
- * Turns a commit into messages of the log: its bytes in chunks, then commands to other shards, then published events. They are
+ * Turns a commit into messages of the log: its bytes in chunks, then commands to other shards, then exported events. They are
  * written as one atomic publish. Events that do not fit it follow in further atomic publishes, each headed by a claim of the owner.
  */
 
 import { encode, toReplyJson } from '../../actors/codec/codec.js'
 import { CommitTooLargeError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
+import { encodeToken } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit, LoggedCommit, PublishedEvent, StatesBefore } from '../../actors/model/commit.js'
 import { required } from '../../actors/util/invariant.js'
@@ -13,6 +14,7 @@ import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type LogMessage, messageHash, type UnpublishedEvents } from './log-message.js'
+import { type Omitted, withoutTypes } from './omissions.js'
 
 export interface CommitDeps {
   readonly layout: ClusterLayout
@@ -45,13 +47,16 @@ export function prepareCommit(
   commitId: string,
   commit: Commit,
   bytes: Buffer,
+  { types, notices }: Omitted = { types: [], notices: [] },
 ): PreparedAppend {
   const bodyBytesMax = deps.layout.maxPayload - HEADER_RESERVE_BYTES
   const chunks = chunksOf(bytes, bodyBytesMax)
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
   const sent = sentMessages(deps, shard, commitId, commit.sent ?? [], bodyBytesMax)
-  const events = eventMessages(deps, shard, commit.published)
-  const left = events.splice(Math.max(0, deps.limits.atomicPublishMessagesMax - chunks.length - sent.length))
+  const events = eventMessages(deps, shard, withoutTypes(commit.published, types))
+  const left = events.splice(
+    Math.max(0, deps.limits.atomicPublishMessagesMax - chunks.length - sent.length - notices.length),
+  )
   const messages: LogMessage[] = chunks.map((body, index) => ({
     subject,
     body,
@@ -59,9 +64,12 @@ export function prepareCommit(
       ...headers(deps, 'commit', epoch, commitId, `${index + 1}/${chunks.length}`),
       [HEADER.first, `${commit.first}`],
       ...(left.length > 0 ? [[HEADER.eventsLeft, `${left.length}`] as const] : []),
+      ...(left.length > 0 && types.length > 0
+        ? [[HEADER.omitted, types.map(encodeToken).join(' ')] as const]
+        : []),
     ],
   }))
-  messages.push(...sent, ...events)
+  messages.push(...sent, ...notices, ...events)
   return checked(deps, { commitId, shard, messages, chunks: chunks.length, left })
 }
 
@@ -202,6 +210,8 @@ export function eventMessage(
 export interface CommitForm {
   /** A writer for the commits of one shard since a claim, in order. */
   writer(): CommitWriter
+  /** `unpack` reads the result too. */
+  compress(packed: Buffer): Buffer
   /** @throws Error when the bytes are not a commit. */
   unpack(bytes: Buffer): LoggedCommit
 }

@@ -23,6 +23,8 @@ import { whyMissing } from './verify-position.js'
 /** Bytes of one atomic publish, and atomic publishes in flight. */
 const PUBLISH_BYTES_MAX = 8 * 1024 * 1024
 const PUBLISHES_IN_FLIGHT_MAX = 2
+/** The default of NATS for one stream, which all members share. */
+const OPEN_PUBLISHES_MAX = 50
 /**
  * Single-message appends in flight separately; more are sent as an atomic publish. A server without replicas stages an atomic publish in
  * files: 3–5 ms of CPU, as much as sixteen messages that it syncs one by one. With replicas an atomic publish is staged in memory,
@@ -53,6 +55,7 @@ export interface InFlightCommitsDeps extends LogDeps {
   readonly observer?: ClusterObserver
   readonly storage?: LogStorage
   readonly stalls?: Stalls
+  members?(): number
 }
 
 /** An append whose outcome is open or was just reported. */
@@ -122,7 +125,7 @@ export class InFlightCommits {
     this.#deps.clock.soon(() => {
       this.#isDue = false
       this.#sendAlone()
-      while (this.#waiting.length > 0 && this.#sending < PUBLISHES_IN_FLIGHT_MAX) {
+      while (this.#waiting.length > 0 && this.#mayPublish()) {
         this.#sending++
         void this.#send(this.#gather()).finally(() => {
           this.#sending--
@@ -130,6 +133,12 @@ export class InFlightCommits {
         })
       }
     })
+  }
+
+  #mayPublish(): boolean {
+    if (this.#sending === 0) return true
+    const share = Math.floor(OPEN_PUBLISHES_MAX / (this.#deps.members?.() ?? 1))
+    return this.#sending < Math.min(PUBLISHES_IN_FLIGHT_MAX, share)
   }
 
   /** Sends appends of one message separately. There are never more than shards, since each has one append at a time. */
@@ -167,13 +176,17 @@ export class InFlightCommits {
     const { connection, limits, clock } = this.#deps
     const mismatchSince = new Map<Append, number>()
     let open = appends
-    for (;;) {
+    for (let refusals = 0; ; ) {
       if (!connection.isConnected) await connection.connected()
       open = open.filter(append => !append.isOver)
       if (open.length === 0) return
       const outcome = await this.#publish(open)
       if (outcome.kind === 'stored') return resolveAll(open, outcome.first)
       if (outcome.kind === 'impossible') return await this.#sendSeparately(open, outcome)
+      if (outcome.kind === 'busy' && 2 ** refusals < limits.clusterRetryMs) {
+        open = await this.#waitForTurn(open, 2 ** refusals++)
+        continue
+      }
       const left = await this.#lookUpOutcomes(open)
       if (outcome.kind === 'full') {
         await this.#waitForSpace(left, outcome.why)
@@ -182,11 +195,18 @@ export class InFlightCommits {
         open = left
         continue
       }
-      this.#noteFailure(left, outcome.kind === 'unknown' ? outcome.why : 'NATS refuses the expected sequence')
+      this.#noteFailure(left, outcome.kind !== 'refused' ? outcome.why : 'NATS refuses the expected sequence')
       const isStuck = left.length === open.length
       open = isStuck ? await this.#failMismatched(left, mismatchSince) : left
       if (isStuck || outcome.kind === 'unknown') await sleep(clock, limits.clusterRetryMs)
     }
+  }
+
+  /** Appends of one message need no atomic publish, and are sent at once. Returns the others. */
+  async #waitForTurn(appends: readonly InFlightCommit[], ms: number): Promise<readonly InFlightCommit[]> {
+    for (const append of appends) if (append.prepared.messages.length === 1) void this.#send([append])
+    await sleep(this.#deps.clock, ms)
+    return appends.filter(({ prepared }) => prepared.messages.length > 1)
   }
 
   #noteFailure(appends: readonly InFlightCommit[], why: string): void {

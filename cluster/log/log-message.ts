@@ -4,7 +4,9 @@
  * Invariants: the messages on a shard's commit subject form a chain, since the first of each commit names the sequence it
  * follows; the chunks of a commit are next to each other.
  */
+
 import { createHash } from 'node:crypto'
+import { decodeToken } from '../../actors/model/address.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import { journalSubject } from '../connection/names.js'
 
@@ -22,6 +24,8 @@ export const HEADER = {
   eventsLeft: 'Perdure-Events-Left',
   /** On a claim with `eventsLeft`: the sequence of that commit's first message. */
   eventsOf: 'Perdure-Events-Of',
+  /** On an omission notice, and on a commit with `eventsLeft`: the types whose events are not exported, as tokens with spaces between. */
+  omitted: 'Perdure-Omitted',
   /** The server's condition for an append; it is stored with the message. */
   expected: 'Nats-Expected-Last-Subject-Sequence',
   /** This and the following are on published events. */
@@ -56,6 +60,8 @@ export interface StoredLogMessage {
   /** Sequence of the message it follows on its subject, 0 for none; only on a first chunk. */
   readonly follows: number | undefined
   readonly unpublished?: UnpublishedEvents
+  /** On a commit with `unpublished`: the types whose events that does not count. */
+  readonly omitted?: readonly string[]
   readonly body: Uint8Array
 }
 
@@ -88,7 +94,9 @@ export function storedMessage({
   if (kind !== 'commit' && kind !== 'claim') return undefined
   const count = Number(headers.get(HEADER.eventsLeft))
   const of = kind === 'claim' ? Number(headers.get(HEADER.eventsOf)) : sequence - chunk + 1
+  const omitted = headers.get(HEADER.omitted)
   return {
+    ...(omitted && { omitted: omitted.split(' ').map(decodeToken) }),
     ...(count > 0 && { unpublished: { of, count } }),
     sequence,
     subject,

@@ -14,6 +14,7 @@ import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
 import { type ActorRecord, areLong } from '../../actors/model/record.js'
+import { compressed, decompressed } from './compression.js'
 import { recordHead } from './heads.js'
 import { applyPatch, patchedSeq, stateBytes, unpackPatched } from './patched-record.js'
 import { isPatched, unpackRecord } from './rows.js'
@@ -59,7 +60,14 @@ const WITH_PATCHES = Buffer.from([0x02, 0xff, 0xff, 0xff])
 /** Hex digits of a SHA-256: 128 bits are enough to distinguish states. */
 const DIGEST_CHARS = 32
 
-export const commitForm = { writer: () => new CommitWriter(), unpack: commitOf }
+/** Bounds what a small message can make its reader allocate. Larger commits are not compressed. */
+const DECOMPRESSED_BYTES_MAX = 32 * 1024 * 1024
+
+export const commitForm = {
+  writer: () => new CommitWriter(),
+  compress: (bytes: Buffer) => (bytes.length > DECOMPRESSED_BYTES_MAX ? bytes : compressed(bytes)),
+  unpack: commitOf,
+}
 
 /** Packs the commits of one shard, in order. */
 class CommitWriter {
@@ -113,7 +121,10 @@ class CommitWriter {
 }
 
 /** @throws Error if the bytes are not a commit. */
-function commitOf(bytes: Buffer): LoggedCommit {
+function commitOf(stored: Buffer): LoggedCommit {
+  const bytes = decompressed(stored, DECOMPRESSED_BYTES_MAX)
+  if (bytes === undefined)
+    throw new Error(`a compressed commit is damaged, or has more than ${DECOMPRESSED_BYTES_MAX} bytes`)
   const hasPatches = bytes.subarray(0, WITH_PATCHES.length).equals(WITH_PATCHES)
   const parts = hasPatches ? bytes.subarray(WITH_PATCHES.length) : bytes
   const [first, at, taken, losses] = decode(frameAt(parts, 0)) as Head

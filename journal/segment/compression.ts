@@ -51,10 +51,11 @@ interface Decompressed {
   readonly engine: { readonly bytesWritten: number }
 }
 
-/** The bytes that `compressed` was given; undefined if the stream is damaged. */
-export function decompressed(stored: Buffer): Buffer | undefined {
+/** The bytes that `compressed` was given; undefined if the stream is damaged, or they are more than `bytesMax`. */
+export function decompressed(stored: Buffer, bytesMax = Number.POSITIVE_INFINITY): Buffer | undefined {
   if (stored.length < COMPRESSED_HEAD_BYTES || stored.readUInt32LE(0) !== MARK) return stored
   const length = stored.readUInt32LE(LENGTH_AT)
+  if (length > bytesMax) return undefined
   try {
     const stream = stored.subarray(COMPRESSED_HEAD_BYTES)
     const options = {

@@ -29,6 +29,7 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
   keep: 'own',
   retainMs: 'own',
   rememberIdsMs: 'own',
+  exportEvents: 'own',
   snapshotEvery: 'own',
   unhandled: 'own',
   actors: 'own',

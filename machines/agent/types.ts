@@ -133,7 +133,14 @@ type Summary = string | { readonly text: string; readonly usage?: LanguageModelU
 export interface OwnSettings<Tools extends ToolSet>
   extends Pick<
     DefinitionOptions<never, AgentEvent>,
-    'version' | 'previous' | 'retainMs' | 'rememberIdsMs' | 'keep' | 'snapshotEvery' | 'unhandled'
+    | 'version'
+    | 'previous'
+    | 'retainMs'
+    | 'rememberIdsMs'
+    | 'keep'
+    | 'exportEvents'
+    | 'snapshotEvery'
+    | 'unhandled'
   > {
   type: string
   /** For tools without `execute`: the agent, workflow or machine that is started with the tool's input. */

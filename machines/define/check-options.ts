@@ -60,6 +60,8 @@ export function checkOptions(type: string, given: object, kind?: 'workflow'): vo
   checkDuration('retainMs', options.retainMs, problems)
   checkDuration('rememberIdsMs', options.rememberIdsMs, problems)
   checkKeep(options.keep, problems)
+  if (options.exportEvents !== undefined && typeof options.exportEvents !== 'boolean')
+    problems.add('exportEvents', `expected true or false, found ${formatted(options.exportEvents)}`)
   problems.assertNone()
 }
 

@@ -108,6 +108,11 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
    * Its state is not affected. Default: all of it.
    */
   readonly keep?: { readonly entries?: number; readonly ms?: Duration }
+  /**
+   * Whether a cluster also publishes the events of this type and its children on NATS subjects, which costs a message each.
+   * Consumer groups, `on` and `events` work without that. The current version decides for all versions. Default: true.
+   */
+  readonly exportEvents?: boolean
 }
 
 /** Standard Schemas (zod, valibot, arktype) that give a definition its types. Senders pass a schema's input type, and the actor gets what it returns. */
@@ -144,6 +149,7 @@ export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject> & Sch
   retainMs: true,
   rememberIdsMs: true,
   keep: true,
+  exportEvents: true,
 }
 
 type None = Record<never, never>
@@ -469,6 +475,7 @@ export function createDefinition(
     ...(retainMs !== undefined && { retainMs: toMs(retainMs) }),
     ...(definition.rememberIdsMs !== undefined && { rememberIdsMs: toMs(definition.rememberIdsMs) }),
     ...(definition.keep !== undefined && { keep: withMs({ ...definition.keep }) }),
+    ...(definition.exportEvents === false && { exportEvents: false }),
     checkedSchemas: schemas,
     ...checksOf(type, schemas, [executed.parser, ...previous.map(older => older[behavior].parser)]),
   }

@@ -368,10 +368,9 @@ class ClusterBackup {
       journal.materialize()
       if (cut !== undefined && journal.hasErasure) await journal.compact()
       const { position, historyFrom } = journal
-      const left = await this.#outages.retry(async () => last && cut?.unpublishedAt(last))
-      const unpublished = left
-        ? [...journal.published(position - 1)].flatMap(one => one.published).slice(-left)
-        : []
+      const published = () => [...journal.published(position - 1)].flatMap(one => one.published)
+      const unpublished =
+        (await this.#outages.retry(async () => last && cut?.unpublishedAt(last, published))) ?? []
       return { position, historyFrom, taken: journal.taken(), unpublished }
     } finally {
       stopListening()

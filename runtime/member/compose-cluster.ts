@@ -220,7 +220,13 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, clock, limits, storage, stalls, onFailed }
-  const log = new ClusterCommitLog({ ...deps, form: commitForm, member: id, observer: metrics?.cluster })
+  const log = new ClusterCommitLog({
+    ...deps,
+    form: commitForm,
+    member: id,
+    observer: metrics?.cluster,
+    ...logSettings(membership, bindings),
+  })
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
@@ -276,6 +282,14 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   await member.join(parts.initialPause)
   startUpkeep(member, { ...parts, ...checkpointing, client })
   return member
+}
+
+function logSettings(membership: Membership, bindings: Bindings) {
+  return {
+    format: () => membership.format,
+    members: () => membership.announcements().length,
+    isExported: (type: string) => bindings.isExported(type, membership.format),
+  }
 }
 
 function startUpkeep(

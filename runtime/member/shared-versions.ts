@@ -25,6 +25,7 @@ import {
 import { historyIn } from '../engine/verify/versions.js'
 import { shardsIn } from '../shard/directory-mode.js'
 import { waitForServers } from '../transports/cluster/connect-cluster.js'
+import { DESCRIBE } from '../transports/cluster/shard-requests.js'
 import { openToRead, type ShardDirectoryDeps } from './shards/shard-directory.js'
 
 interface SharedVersionsDeps extends ShardDirectoryDeps {
@@ -180,7 +181,8 @@ function assertUnused(one: Behavior, known: VersionHistory, running: readonly Ru
 async function askOwners({ client, layout, limits }: SharedVersionsDeps): Promise<RunningShard[]> {
   const ask = async <Result>(shard: number, verb: 'describe' | 'stats') => {
     const subject = layout.names.owner(shard, verb)
-    const { reply } = client.requests.ask(subject, `the owner of shard ${shard}`, encode({}), limits.leaseMs)
+    const body = encode(verb === 'describe' ? DESCRIBE : {})
+    const { reply } = client.requests.ask(subject, `the owner of shard ${shard}`, body, limits.leaseMs)
     return reply.then(
       bytes => (decodeReceived(bytes) as { readonly result?: Result }).result,
       () => undefined,

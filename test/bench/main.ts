@@ -71,12 +71,12 @@ await new Command('bench')
   .option('--seconds <n>', 'length of a steady run', positive, 60)
   .option(
     '--orders <n>',
-    'orders in flight at once (order, growth: 256; cluster: 2048; recovery: 100000; goals: 2000)',
+    'orders in flight at once (order, growth: 256; cluster, sizing: 2048; recovery: 100000; goals: 2000)',
     positive,
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0)',
+    'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids)', positive, 1_000_000)

@@ -55,7 +55,8 @@ export const segments: Target = dice => {
 }
 
 export const loggedCommits: Target = dice => {
-  const bytes = mutated(dice, commitForm.writer().pack(commitOf(dice)))
+  const packed = commitForm.writer().pack(commitOf(dice))
+  const bytes = mutated(dice, packed.length % 4 === 0 ? commitForm.compress(packed) : packed)
   return returns(() => commitForm.unpack(bytes).whole(() => undefined, { stream: 'JOURNAL', shard: 0 }))
 }
 

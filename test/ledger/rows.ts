@@ -362,6 +362,14 @@ const operators = {
 
 const deploys = {
   sameCode: { weight: 2, hosts: REAL, run: scene => deploy(scene, 'the same code', {}) },
+  switchedExport: {
+    weight: 8,
+    hosts: ['cluster'],
+    run(scene) {
+      const isUnexported = !scene.host.code.isUnexported
+      return deploy(scene, `exportEvents: ${!isUnexported}`, { isUnexported })
+    },
+  },
   takeoverWithGrace: {
     weight: 8,
     hosts: ['directory'],

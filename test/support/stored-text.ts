@@ -1,4 +1,4 @@
-/** Searches files for a text, also where a journal has stored it compressed. */
+/** Searches files for a text, also where a journal or the log of a cluster has stored it compressed. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { brotliDecompressSync, constants } from 'node:zlib'
@@ -26,9 +26,11 @@ export function filesWith(directory: string, text: string): string[] {
 function contains(file: string, text: string): boolean {
   const bytes = readFileSync(file)
   if (bytes.includes(text)) return true
+  // In a block file of NATS a message lies in one piece.
+  const span = file.endsWith('.blk') ? bytes.length : PAGE_BYTES
   // Finds streams in deleted rows, free pages and the write-ahead log too, as far as they lie in one page.
   for (let at = bytes.indexOf(COMPRESSED_MARK); at !== -1; at = bytes.indexOf(COMPRESSED_MARK, at + 1))
-    if (beginningOf(bytes.subarray(at + COMPRESSED_HEAD_BYTES, at + PAGE_BYTES)).includes(text)) return true
+    if (beginningOf(bytes.subarray(at + COMPRESSED_HEAD_BYTES, at + span)).includes(text)) return true
   return basename(file) === 'journal.db' && valuesIn(bytes).some(value => decompressed(value)?.includes(text))
 }
 

@@ -17,10 +17,11 @@ const common = {
 }
 
 /** Orders, by order id, using the given services. */
-export function orderV1(services: OrderServices) {
+export function orderV1(services: OrderServices, { exportEvents = true } = {}) {
   return defineActor({
     machine: orderMachine.provide({ actors: orderActivities(services) }),
     version: '1',
+    exportEvents,
     ...common,
   })
 }

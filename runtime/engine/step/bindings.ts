@@ -6,6 +6,7 @@ import { joined } from '../../../actors/codec/split-bytes.js'
 import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors/errors.js'
 import { idOf, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ChildSource, Policies } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { frozenLogic, readerOf } from '../../../machines/index.js'
@@ -161,6 +162,11 @@ export class Bindings {
 
   has(type: string): boolean {
     return this.#current.has(type)
+  }
+
+  /** Whether the events of a type go to NATS subjects, in a cluster that writes that format. */
+  isExported(type: string, format: number): boolean {
+    return format < FORMAT_OF.unexportedEvents || !this.has(type) || this.current(type).exportEvents !== false
   }
 
   hasVersion(type: string, version: string): boolean {

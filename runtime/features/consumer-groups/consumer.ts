@@ -259,6 +259,7 @@ export class GroupConsumer implements Consumer {
         type: source.type,
         beginAt: isNewLog ? 'incarnation' : 'cut',
         streamReadAt: state.legacy?.readAt ?? 0,
+        streamOffset: state.offset,
       })
       .then(
         ({ stream: _, ...offsets }) => {

@@ -1,6 +1,6 @@
 /** A consumer's copy of the events of its group: pending ones, and in each log a bounded number of those that follow. */
 import { encodedLength } from '../../../actors/codec/codec.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
+import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import {
   type EventPage,
   eventIdOf,
@@ -11,6 +11,7 @@ import {
   parseOffset,
   SKIPPED_MAX,
   shardIn,
+  UNEXPORTED,
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
 import type { ActorService } from '../../handle/service.js'
@@ -90,7 +91,8 @@ export class EventBuffer {
       isLast: false,
       isConnected: false,
     }))
-    for (const reader of this.#readers) this.#run(this.#follow(reader))
+    for (const reader of this.#readers)
+      this.#run(this.#follow(reader).catch(error => this.#stopAtOmission(reader, error)))
   }
 
   /** Whether the group reads other logs now, or this may hold events of an actor that was erased since it read them. */
@@ -185,7 +187,20 @@ export class EventBuffer {
   }
 
   #pages(after: string, signal: AbortSignal): AsyncIterable<EventPage> {
-    return this.#deps.service.api.eventLog({ type: this.#deps.source.type, after, signal })
+    const { service, source } = this.#deps
+    // With a cut, the group gets from the journals what the stream lacks.
+    const skips = this.#state.shards !== undefined && shardIn(after) === undefined
+    return service.api.eventLog({ type: source.type, after, signal, ...(skips && { unexported: 'skip' }) })
+  }
+
+  /** Where the stream lacks events that are not exported, a gap makes the consumer store a cut. @throws any other error */
+  #stopAtOmission(reader: Reader, error: unknown): void {
+    if (!(error instanceof PerdureError) || error.details?.[UNEXPORTED] === undefined) throw error
+    reader.hasGap = true
+    // A group at `START_OFFSET` must first store an offset of the stream.
+    reader.skipped = SKIPPED_MAX
+    reader.wakeup.notify()
+    this.#deps.onPage({ events: [], offset: reader.to })
   }
 
   async #follow(reader: Reader): Promise<void> {

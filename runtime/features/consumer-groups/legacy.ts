@@ -46,7 +46,12 @@ export function isAfterCut({ shards }: GroupState, { entry }: Pick<LoggedEvent, 
   return cut !== undefined && !isAfter(cut, entry)
 }
 
-/** A new group whose first consumer is an older one reads the stream. */
+/** Whether the group reads only the stream, and may not have come to the events of that time. */
+export function mayAwaitInStream({ shards, readAt, legacy }: GroupState, at: number): boolean {
+  return shards === undefined && at > (readAt ?? legacy?.readAt ?? 0)
+}
+
+/** A new group whose first consumer is an older one reads the stream. That of a type that is not exported has no offset there. */
 function mayReadStream({ syncedAt, offset }: GroupState): boolean {
   return syncedAt === undefined && isOfStream(offset)
 }

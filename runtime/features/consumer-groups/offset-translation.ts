@@ -20,7 +20,7 @@ import {
 import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.js'
 import { acknowledgedOffsets } from './group-offsets.js'
 import type { GroupSource, GroupState } from './group-state.js'
-import { belongsToOlderConsumer, isAfterCut } from './legacy.js'
+import { belongsToOlderConsumer, isAfterCut, mayAwaitInStream } from './legacy.js'
 
 /** `id` gives an event's place in a former log, and `originalId` its idempotency keys. */
 interface Ids {
@@ -75,6 +75,8 @@ type Write = (
 export class OffsetTranslation {
   readonly #logs: Logs
   readonly #groups = new Map<Address, Group>()
+  /** Groups that read only the stream, which lacks events that they have not read. */
+  readonly #incomplete = new Set<Group>()
   #missing = 0
 
   constructor(logs: Logs) {
@@ -123,6 +125,7 @@ export class OffsetTranslation {
     for (const group of this.#groups.values()) {
       const { source, key, log, stopped } = group
       if (!isRootOfType(event.address, source.type) || !isWanted(source, event.event.type)) continue
+      if (inLog === undefined && mayAwaitInStream(group.state, event.at)) this.#incomplete.add(group)
       const unread = unreadAs(event, group)
       const needed = unread ?? referencedAs(event, group)
       if (unread !== undefined) stopped.add(log === 'stream' ? 0 : shard)
@@ -159,7 +162,7 @@ export class OffsetTranslation {
         generation: state.generation,
         restore: mintId(),
         moved,
-        ...(this.#lacksHistory(state) && { lostUntil: now }),
+        ...((this.#lacksHistory(state) || this.#incomplete.has(group)) && { lostUntil: now }),
       }
       return { kind: 'message', commandId: mintId(), target, event: { ...event } }
     })

@@ -35,6 +35,7 @@ import { callByName } from '../../views/forwarding-api.js'
 import type { BlobRequest } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { Feed } from './feed.js'
+import { describedToOlderClient } from './legacy.js'
 import { MemberActors } from './member-actors.js'
 import { ShardEvents } from './shard-events.js'
 import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
@@ -51,7 +52,7 @@ export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly eraseCopies: LiveDeps['eraseCopies']
   readonly relay?: LiveDeps['relay']
   readonly historyKeeper: { expectsHistory(shard: MemberShard): boolean }
-  readonly membership: { readonly formatSince: number | undefined }
+  readonly membership: { readonly format: number; readonly formatSince: number | undefined }
   /** Subject of requests to the owner of a shard. */
   verbsOf(shard: number): string
 }
@@ -138,6 +139,7 @@ export class ShardEndpoints {
       service,
       client,
       expectsHistory: () => historyKeeper.expectsHistory(owned),
+      format: () => membership.format,
       formatSince: () => membership.formatSince,
     })
   }
@@ -243,6 +245,8 @@ class ShardVerbs {
     if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
     if (verb === 'eventPage') return this.#deps.events.page(request as PageRequest)
     if (verb === 'shardOffsets') return this.#deps.events.offset(request as Input<'shardOffsets'>)
+    if (verb === 'eventExport') return this.#deps.events.exportOf(request as { address: string })
+    if (verb === 'describe') return this.#describe(request as { format?: number } | undefined)
     if (verb === 'groups') return Promise.resolve(progressOfGroups(this.#deps.service))
     if (verb === 'fork') return this.#fork(request as ForkRequest)
     if (!isShardVerb(verb))
@@ -251,6 +255,13 @@ class ShardVerbs {
         `unknown verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
       )
     return callByName(this.#deps.api, verb, request) as Promise<unknown>
+  }
+
+  async #describe(request: { readonly format?: number } | undefined): Promise<unknown> {
+    const description = await this.#deps.api.describe()
+    return request?.format === undefined
+      ? describedToOlderClient(description, this.#deps.events.isExported)
+      : description
   }
 
   /** The request lacks a restore point that is larger than a message. */

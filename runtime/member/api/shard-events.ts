@@ -1,13 +1,22 @@
 /** Serves the event log of an owned shard to consumer groups (runtime/transports/cluster/cluster-events.ts). */
 
 import type { Input } from '../../../actors/contract/contract.js'
-import { type EventPage, inShard, parseOffset, SKIPPED_MAX } from '../../../actors/ports/event-log.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import {
+  type EventPage,
+  inShard,
+  parseOffset,
+  SKIPPED_MAX,
+  START_OFFSET,
+} from '../../../actors/ports/event-log.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { journalPage, positionAt } from '../../shard/journal-events.js'
 import type { ShardService } from '../../shard/shard-service.js'
 import {
   EVENTS_WAIT_MS,
+  type EventExport,
   type PageRequest,
   type ShardOffset,
 } from '../../transports/cluster/cluster-events.js'
@@ -19,6 +28,7 @@ interface ShardEventsDeps {
   readonly client: ClusterClient
   /** Whether the journal lacks history that may still come. */
   expectsHistory(): boolean
+  format(): number
   /** Since when the cluster writes its present format. */
   formatSince(): number | undefined
 }
@@ -31,7 +41,24 @@ export class ShardEvents {
     this.#deps = deps
   }
 
-  async offset({ beginAt: at, streamReadAt = 0 }: Input<'shardOffsets'>): Promise<ShardOffset> {
+  readonly isExported = (type: string): boolean =>
+    this.#deps.service.bindings.isExported(type, this.#deps.format())
+
+  /** Disregards the cluster's format, which may be raised while the reader follows the actor. */
+  async exportOf({ address }: { readonly address: Address }): Promise<EventExport> {
+    const { bindings, journal } = this.#deps.service
+    return {
+      isExported: bindings.isExported(typeOf(address), CURRENT_FORMAT),
+      seq: journal.stateOf(address)?.seq ?? 0,
+    }
+  }
+
+  async offset({
+    type,
+    beginAt: at,
+    streamReadAt = 0,
+    streamOffset = START_OFFSET,
+  }: Input<'shardOffsets'>): Promise<ShardOffset> {
     const { shard, service, client, expectsHistory, formatSince } = this.#deps
     const { journal } = service
     let position = journal.position + 1
@@ -42,8 +69,14 @@ export class ShardEvents {
       const afterRestore = (journal.rebuiltUpTo ?? 0) + 1
       position = Math.max(afterRestore, positionAt(journal, cutTime(streamReadAt, formatSince(), service)))
       await client.untilEventsCopied()
+      // No consumer reads past an omission notice before the cut.
+      position = Math.min(position, (await client.firstOmitted(type, shard, streamOffset)) ?? position)
     }
-    return { offset: inShard(`${position}.0`, shard), incarnation: client.incarnation }
+    return {
+      offset: inShard(`${position}.0`, shard),
+      incarnation: client.incarnation,
+      isExported: this.isExported(type),
+    }
   }
 
   async page(request: PageRequest): Promise<EventPage> {

@@ -21,20 +21,20 @@ import type {
 import { InvalidEventError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
-import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import type { Command } from '../../../actors/model/command.js'
 import { orderOf } from '../../../actors/model/list.js'
 import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { callerVersionFor } from '../../engine/step/create-actor.js'
 import { toEndCommand, toMessageCommand, toStartCommand } from '../../handle/admission.js'
-import { EventQueue, resumedEvents } from '../../handle/events.js'
 import type { Tracing } from '../../observe/tracing.js'
 import { forwardingApi } from '../../views/forwarding-api.js'
 import { actorView } from '../../views/views.js'
 import { Reconnecting } from '../remote/reconnecting.js'
 import type { Transport } from '../remote/transport.js'
 import { waitingVerbs } from '../remote/waiting-verbs.js'
+import { actorEvents } from './actor-events.js'
 import { ClusterEvents } from './cluster-events.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type CheckCluster, statusVerbs } from './cluster-status.js'
@@ -42,7 +42,7 @@ import { letterId, summariesOfAllShards } from './cluster-summaries.js'
 import { waitVerbs } from './cluster-waits.js'
 import { changesFromFeeds, openFeed } from './feeds.js'
 import { forkFailure, historyByPages, noAuditRecords } from './legacy.js'
-import { ShardRequests } from './shard-requests.js'
+import { DESCRIBE, ShardRequests } from './shard-requests.js'
 
 export interface ClusterApi extends Transport {
   /** What the owner of each shard runs. They differ during a deploy. */
@@ -62,7 +62,7 @@ interface ClusterApiDeps {
 export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): ClusterApi {
   const { limits } = deps
   const requests = new ShardRequests(client, limits)
-  const { eventLog, shardOffsets, page } = new ClusterEvents(client, limits)
+  const { eventLog, shardOffsets, page, exportOf } = new ClusterEvents(client, limits, deps.bindings)
   const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
   const watch: Transport['watch'] = (request, listener) => openFeed(client, limits, request, listener)
   const transport: ClusterApi = {
@@ -80,10 +80,10 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     history: historyByPages(ofOwner, limits),
     audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
     changes: request => changesFromFeeds(request, watch),
-    events: request => events(client, limits, request, ofOwner),
+    events: request => actorEvents(request, { client, limits, api: ofOwner, exportOf }),
     eventLog,
     shardOffsets,
-    describeShards: () => requests.ofAll('describe', {}),
+    describeShards: () => requests.ofAll('describe', DESCRIBE),
     isCluster: true,
     blobs: client.blobs,
     watch,
@@ -151,30 +151,6 @@ async function forkAt(
   }
 }
 
-async function* events(
-  client: ClusterClient,
-  { eventsWaitingMax }: Limits,
-  request: Input<'events'>,
-  { published, get }: Pick<Api, 'published' | 'get'>,
-): AsyncGenerator<ActorEvent> {
-  const { address, onOpen } = request
-  const ending = new AbortController()
-  const live = new EventQueue(request, eventsWaitingMax)
-  live.onClose(() => ending.abort())
-  // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
-  await client.events(address, live.push, ending.signal, request.after === undefined, live.fail)
-  // A stream that begins in the history is established once the owner has responded.
-  if (request.after === undefined) onOpen?.()
-  yield* resumedEvents(request, live, {
-    get,
-    async published(input) {
-      const page = await published(input)
-      onOpen?.()
-      return page
-    },
-  })
-}
-
 /** Verbs about the actors or dead letters of all shards, and those that a cluster does not have. */
 function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsMax }: Limits): Partial<Api> {
   const ofLetter = async <Result>(verb: VerbName, { id, ...request }: { readonly id: string }) => {
@@ -182,7 +158,7 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
     return requests.of<Result>(location.shard, verb, { ...request, id: location.id })
   }
   return {
-    describe: () => requests.of(0, 'describe', {}),
+    describe: () => requests.of(0, 'describe', DESCRIBE),
     stats: async () => sumStats(await requests.ofAll<Stats>('stats', {})),
     /** The page is the first part of all shards' pages, merged. */
     list: async (request = {}) => {

@@ -2,13 +2,16 @@
 
 import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
-import { InvalidEventError } from '../../../actors/errors/errors.js'
+import { InvalidEventError, OlderOwnerError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { type EventPage, parseOffset, shardIn } from '../../../actors/ports/event-log.js'
 import { defined } from '../../../actors/util/defined.js'
 import { onAbort } from '../../../actors/util/listeners.js'
-import type { ClusterClient } from '../../../cluster/index.js'
+import { type ClusterClient, unexportedError } from '../../../cluster/index.js'
 import type { ReadEvents } from '../../api/system/lag.js'
+import type { Bindings } from '../../engine/step/bindings.js'
 import type { GroupProgress } from '../../features/consumer-groups/unread-events.js'
 import { errorIn } from '../control/wire-reply.js'
 import { assertKnowsVerb } from './legacy.js'
@@ -26,19 +29,29 @@ export interface PageRequest {
 export interface ShardOffset {
   readonly offset: string
   readonly incarnation: number
+  readonly isExported: boolean
+}
+
+/** Whether the owner of an actor exports its events, and the actor's last entry; 0 if it has none. */
+export interface EventExport {
+  readonly isExported: boolean
+  readonly seq: number
 }
 
 export class ClusterEvents {
   readonly #client: ClusterClient
   readonly #limits: Limits
+  readonly #bindings: Bindings | undefined
 
-  constructor(client: ClusterClient, limits: Limits) {
+  constructor(client: ClusterClient, limits: Limits, bindings?: Bindings) {
+    this.#bindings = bindings
     this.#client = client
     this.#limits = limits
   }
 
   readonly eventLog: Api['eventLog'] = request => {
-    const { after = '' } = request
+    const { after } = request
+    if (after === undefined) return this.#fromNow(request)
     const shard = shardIn(after)
     if (shard === undefined) return this.#client.eventLog(request)
     parseOffset(after)
@@ -56,16 +69,52 @@ export class ClusterEvents {
     return this.#ask(shard, 'eventPage', { type, after, waits: false })
   }
 
-  readonly shardOffsets: Api['shardOffsets'] = async ({ type, beginAt, streamReadAt }) => {
-    const stream = await this.#client.endOfEvents()
-    const all = await Promise.all(this.#askAll<ShardOffset>('shardOffsets', { type, beginAt, streamReadAt }))
+  readonly shardOffsets: Api['shardOffsets'] = async ({ type, beginAt, streamReadAt, streamOffset }) => {
+    const end = await this.#client.endOfEvents()
+    const all = await Promise.all(
+      this.#askAll<ShardOffset>('shardOffsets', { type, beginAt, streamReadAt, streamOffset }),
+    )
+    const stream = all.every(one => one.isExported) ? end : undefined
     const incarnation = Math.min(...all.map(one => one.incarnation))
     return { shards: all.map(one => one.offset), incarnation, ...defined({ stream }) }
+  }
+
+  readonly exportOf = async (address: Address): Promise<EventExport> => {
+    const shard = this.#client.shardOf(address)
+    try {
+      return await this.#ask(shard, 'eventExport', { address })
+    } catch (error) {
+      if (!(error instanceof OlderOwnerError)) throw error
+      const view = await this.#ask<{ seq: number } | undefined>(shard, 'get', { address })
+      return { isExported: true, seq: view?.seq ?? 0 }
+    }
   }
 
   /** By the shard of each group's actor. */
   groups(): Promise<readonly GroupProgress[]>[] {
     return this.#askAll('groups', {})
+  }
+
+  async *#fromNow(request: Input<'eventLog'>): AsyncGenerator<EventPage> {
+    let isChecked = request.unexported === 'skip'
+    for await (const page of this.#client.eventLog(request)) {
+      if (!isChecked) await this.#assertExported(request.type)
+      isChecked = true
+      yield page
+    }
+  }
+
+  /** For a reader that begins after the omission notices so far. */
+  async #assertExported(type: string): Promise<void> {
+    if (
+      this.#bindings?.isExported(type, CURRENT_FORMAT) !== false &&
+      !(await this.#client.hasOmissions(type))
+    )
+      return
+    const all = await Promise.all(this.#askAll<ShardOffset>('shardOffsets', { type })).catch(error =>
+      error instanceof OlderOwnerError ? [] : Promise.reject(error),
+    )
+    if (all.some(one => !one.isExported)) throw unexportedError(type)
   }
 
   async *#pages(shard: number, from: string, { type, signal }: Input<'eventLog'>): AsyncGenerator<EventPage> {

@@ -6,6 +6,7 @@ import type { ActorView } from '../../../actors/contract/views.js'
 import type { PerdureError, SetupError } from '../../../actors/errors/errors.js'
 import { errorBody } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
@@ -50,6 +51,20 @@ export function stateMessage(address: string, committed: CommittedState, isWhole
   if (isWhole) head.push({ ...actorView(address, committed), state: null })
   else if (committed.failure !== undefined) head.push({ failure: committed.failure })
   return packFrame(head, state)
+}
+
+/** What a feed with `isForEvents` has of an entry. An owner before format 6 sends no `events`. */
+export interface EventsView {
+  readonly seq: number
+  readonly events?: readonly ActorEvent[]
+}
+
+export function eventsMessage(
+  address: string,
+  { seq, version, at }: CommittedState,
+  events: readonly ActorEvent[],
+): Uint8Array {
+  return packFrame([STATE, address, seq, version, at, null, null, [], { events }])
 }
 
 export function errorMessage(error: PerdureError | SetupError): Uint8Array {

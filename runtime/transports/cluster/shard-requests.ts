@@ -6,6 +6,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { encodeToken } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { errorIn } from '../control/wire-reply.js'
 import { assertKnowsFilters, assertKnowsVerb } from './legacy.js'
@@ -15,7 +16,8 @@ export function subjectTypeOf(verb: string, input: unknown): string | undefined 
   const { address, token, type } = (input ?? {}) as Readonly<Record<string, unknown>>
   if (isFiltered(verb) || verb === 'eventPage' || verb === 'shardOffsets')
     return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
-  if (verb !== FEED_VERB && verbOf(verb as VerbName)?.servedBy !== 'owner') return undefined
+  if (verb !== FEED_VERB && verb !== 'eventExport' && verbOf(verb as VerbName)?.servedBy !== 'owner')
+    return undefined
   const actors = [address, typeof token === 'string' ? readAttemptToken(token).actor : undefined]
   const [only, ...others] = new Set(
     actors.filter(one => typeof one === 'string').map(one => one.split('/')[0]),
@@ -24,6 +26,9 @@ export function subjectTypeOf(verb: string, input: unknown): string | undefined 
 }
 
 const FEED_VERB = 'follow'
+
+/** The request `describe`. Clients before format 6 name no format (runtime/member/api/legacy.ts). */
+export const DESCRIBE = { format: CURRENT_FORMAT }
 
 /** Whether the verb takes filters. Its response names the owner's format (legacy.ts). */
 export function isFiltered(verb: string): boolean {

@@ -36,6 +36,8 @@ export interface FeedRequest {
   readonly isCompact?: boolean
   /** Whether the subscriber only waits for the actor's end, so that states before it may be left out. */
   readonly isForEnd?: boolean
+  /** In a cluster: whether the events of each entry are sent instead of its state. */
+  readonly isForEvents?: boolean
 }
 
 export interface FeedListener {

@@ -1,67 +1,76 @@
 /**
- * The sizing bench: what one order of the cluster bench costs each part of a cluster with one, two and four members. Messages and
- * bytes are the server's own counts, CPU time is from /proc. It reports costs, not rates, since all processes share one machine.
+ * The sizing bench: what one order costs each part of a cluster of two members and three NATS servers, with three replicas. The
+ * orders are that of the cluster bench, and that of the demo with and without exported events. `--actors` orders are measured, after
+ * as many for warming up. CPU time is from /proc. It reports costs, not rates, since all processes share one machine.
+ *
+ * The first server leads the log and has no connections. The second leads the commands and events, and has all connections.
  */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import {
-  halfOfTheCores,
-  type NatsServer,
-  startNatsServer,
-} from '../../../runtime/testing/nats-server/start-server.js'
+import { connect, type NatsConnection } from '@nats-io/transport-node'
+import { namesOf } from '../../../cluster/connection/names.js'
+import { halfOfTheCores, type NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { managerOf } from '../../support/nats/nats-fixture.js'
+import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import type { Bench, BenchOptions, Line } from '../bench.js'
 import { round } from '../statistics.js'
-import type { ClientSample } from './client.js'
 import { cpuSeconds } from './cluster.js'
 import { Peer } from './peer.js'
+import type { SizingSetting } from './sizing-peer.js'
 
-const WARM_UP_ORDERS = 15_000
 const LOOK_EVERY_MS = 200
+const { journalStream, commandsStream, eventsStream } = namesOf()
 
 export const sizingBench: Bench = {
   name: 'sizing',
-  question: 'what an order costs in CPU, messages and bytes with one, two and four members',
+  question:
+    "what an order costs in bytes and messages of the log, and in CPU time of the log's leader and the members",
   async *run(options) {
-    for (const members of [1, 2, 4]) {
-      options.progress(`sizing: ${members} members`)
-      yield await measured(members, options)
+    for (const order of ['minimal', 'demo', 'demo, not exported'] as const) {
+      options.progress(`sizing: ${order}`)
+      yield await measured(order, options)
     }
   },
 }
 
 async function measured(
-  count: number,
-  { shards = 16, orders = 2_048, seconds, directory }: BenchOptions,
+  order: SizingSetting['order'],
+  { shards = 16, orders: inFlight = 2_048, actors: count = 10_000, directory }: BenchOptions,
 ): Promise<Line> {
-  const server = await startNatsServer({
-    storeDir: join(directory, `store-${count}`),
-    cores: halfOfTheCores(),
-  })
-  const members: Peer[] = []
-  let client: Peer | undefined
+  const nats = await startNatsCluster({ cores: halfOfTheCores(), advertises: false })
+  const [leader, other] = nats.servers as [NatsServer, NatsServer]
+  const nc = await connect({ servers: other.url })
+  const peers: Peer[] = []
+  const start = async (path?: string) => {
+    const peer = await Peer.start(
+      './sizing-peer.js',
+      { order, servers: [other.url], shards, inFlight, count, path },
+      undefined,
+    )
+    peers.push(peer)
+    return peer
+  }
   try {
-    const setting = { servers: server.url, shards, orders }
-    for (let n = 0; n < count; n++)
-      members.push(
-        await Peer.start(
-          './member.js',
-          { ...setting, path: join(directory, `member-${count}-${n}`) },
-          undefined,
-        ),
-      )
+    const members = [await start(join(directory, order, 'a')), await start(join(directory, order, 'b'))]
     while (!(await isBalanced(members, shards))) await delay(LOOK_EVERY_MS)
-    client = await Peer.start('./client.js', setting, undefined)
-    await client.ask('begin')
-    while ((await client.ask<ClientSample>('sample')).finished < WARM_UP_ORDERS) await delay(LOOK_EVERY_MS)
-    const before = await totals(server, members, client)
-    await delay(seconds * 1000)
-    const after = await totals(server, members, client)
-    const finished = after.orders! - before.orders!
-    const costs = Object.keys(after).map(name => [name, round((after[name]! - before[name]!) / finished)])
-    return { bench: 'sizing', members: count, shards, ...Object.fromEntries(costs), orders: finished }
+    await lead(nc, journalStream, leader)
+    for (const stream of [commandsStream, eventsStream]) await lead(nc, stream, other)
+    const client = await start()
+    await client.ask('run')
+    const before = await totals(nc, nats.servers, members, client)
+    const orders = await client.ask<number>('run')
+    const after = await totals(nc, nats.servers, members, client)
+    if ((await leaderOf(nc, journalStream)) !== (await nameOf(leader)))
+      throw new Error('the log got another leader during the run')
+    const costs = Object.entries(after).map(([name, total]) => [
+      name,
+      round((total - (before[name] ?? 0)) / orders),
+    ])
+    return { bench: 'sizing', order, shards, inFlight, orders, ...Object.fromEntries(costs) }
   } finally {
-    for (const peer of [client, ...members]) peer?.kill()
-    await server.stop()
+    for (const peer of peers) peer.kill()
+    await nc.close()
+    await nats.stop()
   }
 }
 
@@ -70,23 +79,43 @@ async function isBalanced(members: readonly Peer[], shards: number): Promise<boo
   return !owned.includes(0) && owned.reduce((sum, one) => sum + one) === shards
 }
 
+async function nameOf({ monitorUrl }: NatsServer): Promise<string> {
+  return ((await (await fetch(`${monitorUrl}/varz`)).json()) as { server_name: string }).server_name
+}
+
+async function leaderOf(nc: NatsConnection, stream: string): Promise<string | undefined> {
+  return (await (await managerOf(nc)).streams.info(stream)).cluster?.leader
+}
+
+async function lead(nc: NatsConnection, stream: string, server: NatsServer): Promise<void> {
+  const preferred = await nameOf(server)
+  while ((await leaderOf(nc, stream)) !== preferred) {
+    await nc.request(
+      `$JS.API.STREAM.LEADER.STEPDOWN.${stream}`,
+      JSON.stringify({ placement: { preferred } }),
+      { timeout: 10_000 },
+    )
+    await delay(5 * LOOK_EVERY_MS)
+  }
+}
+
 async function totals(
-  server: NatsServer,
+  nc: NatsConnection,
+  servers: readonly NatsServer[],
   members: readonly Peer[],
   client: Peer,
 ): Promise<Record<string, number>> {
-  const varz = (await (await fetch(`${server.monitorUrl}/varz`)).json()) as Record<string, number>
-  const membersUs = (of: (pid: number) => string) =>
-    members.reduce((sum, { pid }) => sum + cpuSeconds(pid, of(pid)) * 1e6, 0)
+  const { state } = await (await managerOf(nc)).streams.info(journalStream)
+  if (state.messages !== state.last_seq) throw new Error('the log was purged during the run')
+  const cpuUs = (all: readonly { pid: number }[], isMain = false) =>
+    all.reduce((sum, { pid }) => sum + cpuSeconds(pid, isMain ? `task/${pid}` : '') * 1e6, 0)
   return {
-    orders: (await client.ask<ClientSample>('sample')).finished,
-    membersCpuUs: membersUs(() => ''),
-    membersMainCpuUs: membersUs(pid => `task/${pid}`),
-    serverCpuUs: cpuSeconds(server.pid) * 1e6,
-    clientCpuUs: cpuSeconds(client.pid) * 1e6,
-    messagesToServer: varz.in_msgs!,
-    messagesFromServer: varz.out_msgs!,
-    bytesToServer: varz.in_bytes!,
-    bytesFromServer: varz.out_bytes!,
+    logBytes: state.bytes,
+    logMessages: state.messages,
+    leaderCpuUs: cpuUs(servers.slice(0, 1)),
+    serversCpuUs: cpuUs(servers),
+    membersCpuUs: cpuUs(members),
+    membersMainCpuUs: cpuUs(members, true),
+    clientCpuUs: cpuUs([client]),
   }
 }

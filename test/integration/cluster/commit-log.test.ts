@@ -1,5 +1,8 @@
 /** Writing to the commit log of a cluster, on a real server. */
+
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import {
   CommitTooLargeError,
@@ -11,10 +14,14 @@ import {
 import type { Command } from '../../../actors/model/command.js'
 import { shardOf } from '../../../cluster/connection/names.js'
 import { ClusterCommitLog, type ShardLog } from '../../../cluster/log/commit-log.js'
+import { COMPRESSED_MARK, compressed } from '../../../journal/segment/compression.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
+import { CommitMaker } from '../../support/journal-commits.js'
+import { commitBatch, openBatch } from '../../support/nats/atomic-batch.js'
+import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
+import { filesWith } from '../../support/stored-text.js'
 import { until } from '../../support/until.js'
 
 let server: NatsServer
@@ -390,3 +397,62 @@ test('a deleted or recreated log is detected as a mismatch', async t => {
 function isMismatch(kind: string): (error: unknown) => boolean {
   return error => error instanceof LogMismatchError && error.kind === kind
 }
+
+test('the next owner leaves out the events that the owner before it did not export', async t => {
+  const options = { name: 'left-omitted', limits: { atomicPublishMessagesMax: 10 } }
+  const member = await memberFor(t, server.url, 'm1', options)
+  let written = 0
+  const appended = () => void (written++ === 1 && queueMicrotask(() => queueMicrotask(() => log.release())))
+  const deps = { ...member, observer: { appended }, isExported: (type: string) => type !== 'a b' }
+  const log = await claimed({ ...member, log: new ClusterCommitLog(deps) }, 1)
+  const { numbers, commit } = commitWithEvents()
+  await log.append({
+    ...commit,
+    published: commit.published.flatMap(one => [one, { ...one, address: 'a%20b/1' }]),
+  })
+  const count = async (type: string) =>
+    (await stored(member)).filter(({ subject }) => subject.includes(`.event.${type}.`)).length
+  assert.equal(await count('order'), 8)
+  await claimed(member, 1, 2)
+  assert.deepEqual([await count('order'), await count('a%20b')], [numbers.length, 1])
+})
+
+test('commits are compressed once all members read format 6, and a search of the files still finds their text', async t => {
+  const member = await memberFor(t, server.url, 'm1', { name: 'compressed' })
+  let format = 5
+  const log = await claimed({ ...member, log: new ClusterCommitLog({ ...member, format: () => format }) }, 1)
+  const maker = new CommitMaker()
+  for (; format <= 6; format++) {
+    const text = `${Array.from({ length: 1_000 }, (_, n) => hash('sha256', `${n}`)).join('')} secret of ${format}`
+    const commit = maker.make([{ address: 'order/o-1', event: { type: 'NOTE', text } }])
+    await log.append(commit)
+    const { body } = (await stored(member)).at(-1)!
+    assert.deepEqual([body.indexOf(COMPRESSED_MARK) === 0, body.includes(text)], [format === 6, format === 5])
+    assert.deepEqual(member.form.unpack(body).entries, commit.entries)
+    await until(
+      () =>
+        filesWith(join(server.storeDir, 'jetstream/$G/streams/COMPRESSED_JOURNAL'), `secret of ${format}`)[0],
+    )
+  }
+  assert.throws(() => member.form.unpack(compressed(Buffer.alloc(33 * 2 ** 20))), /has more than \d+ bytes/)
+})
+
+test('while 50 atomic publishes are open, commits of one message are written, and the others when one has ended', async t => {
+  const member = await memberFor(t, server.url, 'm1', { name: 'crowded' })
+  // With replicas, commits of one message are gathered too.
+  member.layout.durability.replicas = 3
+  const outcomes: string[] = []
+  const log = new ClusterCommitLog({
+    ...member,
+    observer: { appended: ({ outcome }) => outcomes.push(outcome) },
+  })
+  const [plain, sending] = [await claimed({ ...member, log }, 0), await claimed({ ...member, log }, 1)]
+  const nc = await connectionTo(t, server.url)
+  const other = { subject: 'crowded.j.other' }
+  await Promise.all(Array.from({ length: 50 }, (_, n) => openBatch(nc, `open-${n}`, other)))
+  const waiting = sending.append({ ...commitsOf('order/b')(), sent: [hello('s', 'order/c')] })
+  assert.equal((await plain.append(commitsOf('order/a')())).sequence, 3)
+  await commitBatch(nc, [other], { id: 'open-0', from: 2 })
+  assert.equal((await waiting).sequence, 6)
+  assert.deepEqual(new Set(outcomes), new Set(['stored', 'busy']))
+})

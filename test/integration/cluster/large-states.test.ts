@@ -56,7 +56,7 @@ test('a command adds only its changes to the log, and killing members loses noth
   assert.equal(await write(handle, 1, 29), 30)
   const each = Math.round(((await bytes()) - atFirst - whole) / 29)
   t.diagnostic(`bytes of the log: ${whole} for the first command, ${each} for each of the next 29`)
-  assert.ok(whole > 100_000 && each < 10_000, `${whole}, ${each}`)
+  assert.ok(whole > 50_000 && each < 5_000, `${whole}, ${each}`)
 
   // m1 starts from the log and becomes the owner.
   await members.start('m1')

@@ -32,7 +32,11 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
   const kept = settings.hasRetention
 
   function ofVersion(version: string, old?: Definitions): Definitions {
-    const after = (type: keyof Definitions) => ({ version, ...(old && { previous: [old[type]] }) })
+    const after = (type: keyof Definitions) => ({
+      version,
+      exportEvents: !code.isUnexported,
+      ...(old && { previous: [old[type]] }),
+    })
     const migrate = old && { migrate: ({ context }: { context: unknown }) => ({ context: context as never }) }
     return {
       order: workflow({

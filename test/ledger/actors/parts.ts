@@ -12,6 +12,8 @@ export const RECORD_BYTES_MAX = 64 * 1024
 /** What a deploy can change. */
 export interface Code {
   version: 1 | 2
+  /** Whether all types have `exportEvents: false`. */
+  isUnexported?: boolean
   /** The changes of `payout` nodes, or for `first` of an order's first node, by their names, under the same version. */
   changes: Record<string, 'list' | 'flag' | 'step' | 'twice' | 'first'>
 }

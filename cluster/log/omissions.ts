@@ -1,0 +1,118 @@
+/**
+ * The events of a type with `exportEvents: false` are only inside their commits. An **omission notice** stands for them among the
+ * type's subjects, so that readers of the stream `EVENTS` fail there. Its body is not JSON, which also stops readers that know no notices.
+ *
+ * Invariant: an owner writes a notice atomically with the first commit in which it omits events of a type.
+ */
+
+import { PerdureError } from '../../actors/errors/errors.js'
+import { encodeToken, typeOf } from '../../actors/model/address.js'
+import type { PublishedEvent } from '../../actors/model/commit.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { parseOffset, UNEXPORTED } from '../../actors/ports/event-log.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+import { HEADER, type LogMessage } from './log-message.js'
+import type { LogDeps } from './stream-reads.js'
+
+/** Notices expire like events, so they are repeated. */
+const REPEAT_MS = 10 * 60_000
+/** Short enough for the error of a JSON parser to quote it. */
+const BODY = Buffer.from('exportEvents: false')
+
+/** What one commit omits. */
+export interface Omitted {
+  readonly types: readonly string[]
+  readonly notices: readonly LogMessage[]
+}
+
+export interface OmissionDeps {
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  /** Whether the events of a type are written as messages now. Default: all are. */
+  isExported?(type: string): boolean
+}
+
+/** Decides for the commits of one shard since a claim. */
+export class Omissions {
+  readonly #deps: OmissionDeps
+  readonly #shard: number
+  /** By type, on the steady clock. */
+  readonly #nextNoticeAt = new Map<string, number>()
+
+  constructor(deps: OmissionDeps, shard: number) {
+    this.#deps = deps
+    this.#shard = shard
+  }
+
+  /** @param prepare makes the messages of the commit. If it throws, the notices remain due. */
+  apply<Result>(events: readonly PublishedEvent[], prepare: (omitted: Omitted) => Result): Result {
+    const firsts = new Map<string, number>()
+    for (const { address, position } of events) {
+      const type = typeOf(address)
+      if (!firsts.has(type) && this.#deps.isExported?.(type) === false) firsts.set(type, position)
+    }
+    const now = this.#deps.clock.elapsed()
+    const due = [...firsts].filter(([type]) => now >= (this.#nextNoticeAt.get(type) ?? now))
+    const result = prepare({ types: [...firsts.keys()], notices: due.map(first => this.#notice(...first)) })
+    for (const [type] of due) this.#nextNoticeAt.set(type, now + REPEAT_MS)
+    return result
+  }
+
+  #notice(type: string, position: number): LogMessage {
+    const { names, incarnation } = this.#deps.layout
+    return {
+      subject: names.published(incarnation, this.#shard, noticeAddress(type), `${this.#shard}`),
+      body: BODY,
+      headers: [
+        [HEADER.omitted, encodeToken(type)],
+        [HEADER.address, noticeAddress(type)],
+        [HEADER.position, `${position}`],
+      ],
+    }
+  }
+}
+
+/** No key is encoded as `%`. */
+function noticeAddress(type: string): string {
+  return `${encodeToken(type)}/%`
+}
+
+export function isNotice(headers: { get(name: string): string } | undefined): boolean {
+  return Boolean(headers?.get(HEADER.omitted))
+}
+
+export function withoutTypes(
+  events: readonly PublishedEvent[],
+  types: readonly string[] = [],
+): readonly PublishedEvent[] {
+  return types.length === 0 ? events : events.filter(({ address }) => !types.includes(typeOf(address)))
+}
+
+export async function hasNotices({ connection, layout: { names } }: LogDeps, type: string): Promise<boolean> {
+  const subjects_filter = names.event(noticeAddress(type), '0').replace(/0$/, '*')
+  const { state } = await connection.jsm.streams.info(names.eventsStream, { subjects_filter })
+  return Object.keys(state.subjects ?? {}).length > 0
+}
+
+/** The position of the first entry of a shard whose events were omitted after an offset of the stream. Only members may ask. */
+export async function firstOmitted(
+  { connection, layout: { names } }: LogDeps,
+  type: string,
+  shard: number,
+  after: string,
+): Promise<number | undefined> {
+  const next = {
+    seq: (parseOffset(after)[2] ?? 0) + 1,
+    next_by_subj: names.event(noticeAddress(type), `${shard}`),
+  }
+  const notice = await connection.jsm.streams.getMessage(names.eventsStream, next)
+  return notice === null ? undefined : Number(notice.header.get(HEADER.position))
+}
+
+export function unexportedError(type: string): PerdureError {
+  return new PerdureError(
+    'InvalidEvent',
+    `the stream of events lacks events of '${type}', which has or had 'exportEvents: false': read them with a consumer group`,
+    { details: { [UNEXPORTED]: type } },
+  )
+}

@@ -1,0 +1,149 @@
+/**
+ * Follows the events of one actor in a cluster. They come from the stream `EVENTS` while the owner of its shard exports them. From the
+ * first owner on that does not, they come from the journal, by feeds.
+ *
+ * Invariant: the first feed continues after the last event from the stream, however late the change is noticed.
+ */
+
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { EventQueue, resumedEvents } from '../../handle/events.js'
+import { isRemoved } from '../remote/subscriptions.js'
+import type { FeedListener } from '../remote/transport.js'
+import type { EventExport } from './cluster-events.js'
+import { type EventsView, openFeed } from './feeds.js'
+
+/** The announcement of a new owner may be lost. */
+const CHECK_EVERY_MS = 30_000
+
+interface Deps {
+  readonly client: ClusterClient
+  readonly limits: Limits
+  readonly api: Pick<Api, 'published' | 'get'>
+  exportOf(address: Address): Promise<EventExport>
+}
+
+export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncGenerator<ActorEvent> {
+  const { address, onOpen } = request
+  const ending = new AbortController()
+  const queue = new EventQueue(request, deps.limits.eventsWaitingMax)
+  queue.onClose(() => ending.abort())
+  try {
+    // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
+    await new EventFollower(address, queue, ending.signal, deps).open(request.after === undefined)
+    // A stream that begins in the history is established once the owner has responded.
+    if (request.after === undefined) onOpen?.()
+    yield* resumedEvents(request, queue, {
+      get: deps.api.get,
+      async published(input) {
+        const page = await deps.api.published(input)
+        onOpen?.()
+        return page
+      },
+    })
+  } finally {
+    ending.abort()
+  }
+}
+
+class EventFollower {
+  readonly #address: Address
+  readonly #queue: EventQueue
+  readonly #signal: AbortSignal
+  readonly #deps: Deps
+  readonly #leavingStream = new AbortController()
+  /** The last entry whose events were all passed on, and how many of the next. */
+  #after = 0
+  #passed = 0
+  #closeFeed = () => {}
+
+  constructor(address: Address, queue: EventQueue, signal: AbortSignal, deps: Deps) {
+    this.#address = address
+    this.#queue = queue
+    this.#signal = signal
+    this.#deps = deps
+  }
+
+  /** No event is missed after this resolves. */
+  async open(onlyNew: boolean): Promise<void> {
+    const { client, exportOf } = this.#deps
+    const { isExported, seq } = await exportOf(this.#address)
+    if (this.#signal.aborted) return
+    onAbort(this.#signal, () => {
+      this.#leavingStream.abort()
+      this.#closeFeed()
+    })
+    this.#after = seq
+    client.liveEvents.subscribe(this.#address, this.#queue.push, this.#signal)
+    if (!isExported) return this.#readFeed()
+    this.#watchOwners()
+    await client.events(
+      this.#address,
+      this.#fromStream,
+      this.#leavingStream.signal,
+      onlyNew,
+      this.#queue.fail,
+    )
+  }
+
+  readonly #fromStream = (event: ActorEvent, seq: number): void => {
+    if (this.#leavingStream.signal.aborted) return
+    this.#passed = seq === this.#after + 1 ? this.#passed + 1 : 1
+    this.#after = seq - 1
+    this.#queue.push(event, seq)
+  }
+
+  #watchOwners(): void {
+    const { client, exportOf } = this.#deps
+    const { signal } = this.#leavingStream
+    const check = async () => {
+      cancel()
+      cancel = client.clock.after(CHECK_EVERY_MS, check)
+      // A failure is left to the next check.
+      const found = await exportOf(this.#address).catch(() => undefined)
+      if (found?.isExported !== false || signal.aborted) return
+      this.#leavingStream.abort()
+      this.#readFeed()
+    }
+    let cancel = client.clock.after(CHECK_EVERY_MS, check)
+    const shard = client.shardOf(this.#address)
+    const slot = client.ownershipNotices.on(shard, { begins: check })
+    onAbort(signal, () => {
+      cancel()
+      client.ownershipNotices.forget(shard, slot)
+    })
+  }
+
+  #readFeed(): void {
+    if (this.#signal.aborted) return
+    const request = { address: this.#address, after: this.#after, isCompact: true, isForEvents: true }
+    const listener: FeedListener = {
+      answered() {},
+      next: view => this.#fromFeed(view ?? { seq: 0, events: [] }),
+      ended: () => this.#readFeed(),
+      lost: error => {
+        if (!isRemoved(error, this.#after)) return this.#queue.fail(error as Error)
+        listener.next(undefined)
+        listener.ended()
+      },
+    }
+    try {
+      this.#closeFeed = openFeed(this.#deps.client, this.#deps.limits, request, listener)
+    } catch (error) {
+      listener.lost(error)
+    }
+  }
+
+  #fromFeed({ seq, events }: EventsView): void {
+    if (events === undefined)
+      throw new UnavailableError('the shard has moved to an earlier version of Perdure')
+    for (const event of events.slice(seq === this.#after + 1 ? this.#passed : 0)) this.#queue.push(event, seq)
+    this.#after = seq
+    this.#passed = 0
+  }
+}

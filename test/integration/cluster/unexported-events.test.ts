@@ -1,0 +1,180 @@
+/** Types with `exportEvents: false`: their events are read from the journals, and readers of the stream get an error. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { decode, encode } from '../../../actors/codec/codec.js'
+import { type Client, connect, defineActor, type Runtime, workflow } from '../../../runtime/index.js'
+import { BackupFixture, report } from '../../support/bank.js'
+import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
+import { type News, newsroom, publish } from '../../support/newsroom.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const OLDER_SYNC = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
+const LACKS = /lacks events of 'newsroom', which has or had 'exportEvents: false'/
+const numberOf = (event: News) => (event.type === 'story' ? event.n : -1)
+const has = (list: readonly unknown[], count: number) => until(() => list.length >= count || undefined)
+
+const part = workflow({
+  type: 'part',
+  types: { emitted: {} as News },
+  *run({ emit, sleep }) {
+    yield* sleep(1)
+    emit({ type: 'story', n: 1 })
+  },
+})
+const whole = workflow({
+  type: 'whole',
+  version: '1',
+  exportEvents: false,
+  actors: { part },
+  *run({ part }) {
+    yield* part(undefined)
+  },
+})
+
+async function open(t: TestContext) {
+  const fixture = await BackupFixture.open(t, [])
+  const { url } = await serverFor(t)
+  const nc = await connectionTo(t, url)
+  const deploy = async (exportEvents: boolean, name = 'perdure') => {
+    await fixture.stopAll()
+    const type = defineActor({
+      machine: newsroom.machine,
+      version: '1',
+      create: () => undefined,
+      exportEvents,
+    })
+    return fixture.start(name, { actors: [type, whole], cluster: { servers: url, name, shards: 2 } })
+  }
+  return { fixture, url, nc, deploy }
+}
+
+/** Returns the numbers of the stories by actor, once the group has handled that many. */
+async function consumed(client: Client, name: string, count: number): Promise<Record<string, number[]>> {
+  const group = await client.consumerGroup(name, newsroom)
+  const got: Record<string, number[]> = {}
+  await using _ = group.consume(({ key, event }) => (got[key] = [...(got[key] ?? []), numberOf(event)]), {
+    leaseMs: TIMEOUT_MS,
+  })
+  await until(async () => (await group.status()).handled >= count || undefined)
+  return got
+}
+
+async function sendAsOlder(runtime: Runtime, group: string, event: object): Promise<string> {
+  const init = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(event),
+  }
+  return (
+    await runtime.fetch(new Request(`http://localhost/actors/perdure:group/${group}/send`, init))
+  ).text()
+}
+
+/** The response of `GET /events/newsroom`, up to its end or the pattern. */
+async function streamed(runtime: Runtime, query: string, upTo?: RegExp): Promise<string> {
+  const { body } = await runtime.fetch(new Request(`http://localhost/events/newsroom${query}`))
+  let all = ''
+  for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+    all += text
+    if (upTo?.test(all)) break
+  }
+  return all
+}
+
+test('groups, on and events get every event once while deploys turn the export off and on', async t => {
+  const { url, deploy } = await open(t)
+  await deploy(true)
+  await using client = await connect({ actors: [newsroom], servers: url, limits: testLimits })
+  await publish(client, 'a', 0)
+  await client.consumerGroup('readers', newsroom)
+  const actor = client.actor(newsroom, 'a')
+  const heard: number[] = []
+  actor.on('story', ({ n }) => heard.push(n))
+  const read: string[] = []
+  const reading = (async () => {
+    for await (const { id, event } of actor.events({ after: '0' }))
+      if (read.push(`${id.split('.')[1]}:${numberOf(event)}`) === 6) break
+  })()
+  await publish(client, 'a', 1, 2)
+  await has(heard, 2)
+  await publish(await deploy(false), 'a', 3, 4)
+  await has(heard, 4)
+  const member = await deploy(true)
+  await publish(client, 'a', 5)
+  await Promise.all([reading, has(heard, 5)])
+  assert.deepEqual(await consumed(client, 'readers', 5), { a: [1, 2, 3, 4, 5] })
+  assert.deepEqual(heard, [1, 2, 3, 4, 5])
+  assert.deepEqual(read, ['1:0', '1:1', '2:2', '1:3', '2:4', '1:5'])
+
+  const failed = await streamed(member, '?after=0.0')
+  assert.match(failed, LACKS)
+  assert.deepEqual(failed.match(/(?<="n":)\d/g), ['0', '1', '2'])
+  const skipped = await streamed(member, '?after=0.0&unexported=skip', /"n":5/)
+  assert.deepEqual(skipped.match(/(?<="n":)\d/g), ['0', '1', '2', '5'])
+  assert.match(await streamed(member, '', /"offset"/), /"offset"/)
+})
+
+test('only notices reach the subjects, and older clients and consumers are refused', async t => {
+  const { nc, deploy } = await open(t)
+  const member = await deploy(false)
+  assert.match(await streamed(member, ''), LACKS)
+  await member.consumerGroup('readers', newsroom)
+  assert.match(await sendAsOlder(member, 'readers', OLDER_SYNC), /upgrade this consumer/)
+  const { data } = await nc.request('perdure.o.0.describe', encode({}), { timeout: TIMEOUT_MS })
+  assert.match(JSON.stringify(decode(data)), /this client needs a newer version/)
+
+  await publish(member, 'a', 0)
+  const heard: number[] = []
+  member.actor(newsroom, 'a').on('story', ({ n }) => heard.push(n))
+  await publish(member, 'a', 1, 2)
+  await has(heard, 2)
+  await member.actor(whole, 'w').start(undefined, { until: 'done' })
+  const { state } = await (await managerOf(nc)).streams.info('PERDURE_JOURNAL', {
+    subjects_filter: 'perdure.j.*.*.event.>',
+  })
+  assert.deepEqual(
+    Object.entries(state.subjects ?? {})
+      .map(([subject, count]) => [...subject.split('.').slice(5, 7), count].join(' '))
+      .sort(),
+    ['newsroom % 1', 'whole % 1'],
+  )
+  await member.actor(newsroom, 'a').erase()
+  await publish(member, 'a', 3)
+  await has(heard, 3)
+  assert.deepEqual(heard, [1, 2, 3], 'a listener goes on with the next actor at its address')
+})
+
+test('a group that reads the stream drains it, and gets the rest from the journals', async t => {
+  const { fixture, url, deploy } = await open(t)
+  const everywhere = async (member: Runtime, n: number) => {
+    for (const key of ['a', 'b']) await publish(member, key, n)
+    return member
+  }
+  const first = await everywhere(await deploy(true), 0)
+  await first.consumerGroup('newer', newsroom)
+  const offset = /"offset":"(.+?)"/.exec(await streamed(first, '', /"offset":".+?"/))?.[1]
+  await everywhere(first, 1)
+  await everywhere(await deploy(false), 2)
+  const member = await everywhere(await deploy(true), 3)
+  // By time alone, its cut would come after the events that the stream lacks.
+  await sendAsOlder(member, 'older', { type: 'CREATE', source: { type: 'newsroom' }, offset })
+  await sendAsOlder(member, 'older', OLDER_SYNC)
+  await sendAsOlder(member, 'oldest', { type: 'CREATE', source: { type: 'newsroom' }, offset: '0.0' })
+  await report('backup', fixture.path('backup'), '--nats', url)
+  assert.deepEqual(await consumed(member, 'older', 6), { a: [1, 2, 3], b: [1, 2, 3] })
+  assert.deepEqual(await consumed(member, 'oldest', 8), { a: [0, 1, 2, 3], b: [0, 1, 2, 3] })
+
+  await report('restore', fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
+  const second = await deploy(false, 'second')
+  assert.deepEqual(await consumed(second, 'newer', 6), { a: [1, 2, 3], b: [1, 2, 3] })
+  const oldest = await second.consumerGroup('oldest', newsroom)
+  await until(async () => (await oldest.status()).missed)
+})
+
+test('the option must be true or false', () => {
+  assert.throws(
+    () => defineActor({ machine: newsroom.machine, exportEvents: 'no' as never }),
+    /exportEvents.*expected true or false/,
+  )
+})

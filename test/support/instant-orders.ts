@@ -1,0 +1,42 @@
+/** The order of `examples/orders` from purchase to delivery, with services that respond at once. */
+import { hash } from 'node:crypto'
+import { noServices, type OrderServices } from '../../examples/orders/actors/order-activities.js'
+import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import type { Purchase } from '../../examples/orders/harness/verdict-time.js'
+import type * as Perdure from '../../runtime/index.js'
+
+/** The bundle, which the example's definitions import too. */
+export const bundle: typeof Perdure = await import(new URL('../../bundle/index.js', import.meta.url).href)
+
+const services: OrderServices = {
+  ...noServices,
+  charge: async ({ key }) => ({ receiptId: hash('md5', key) }),
+  notify: async ({ key }) => ({ messageId: hash('md5', key) }),
+  askReviewer: async ({ key }) => ({ messageId: hash('md5', key) }),
+  book: async ({ key }) => ({ bookingId: hash('md5', key) }),
+}
+
+const order = orderV1(services)
+
+export function demoActors(exportEvents: boolean): Perdure.AnyDefinition[] {
+  return [orderV1(services, { exportEvents }), riskProfileActor]
+}
+
+/** Each event is sent when the one before is fully processed. The few doubtful orders are left to their reviewer. */
+export async function runOrder(
+  client: Perdure.Client,
+  { orderId, event }: Purchase,
+  timeoutMs: number,
+): Promise<void> {
+  const actor = client.actor(order, orderId)
+  const later = (['PAYMENT_APPROVED', 'HANDED_TO_CARRIER', 'DELIVERED'] as const).map((type, index) => ({
+    type,
+    at: event.at + index + 1,
+  }))
+  for (const next of [event, ...later]) {
+    let { snapshot } = await actor.ask(next, { timeoutMs })
+    if (snapshot.hasTag('working'))
+      snapshot = await actor.waitFor(state => !state.hasTag('working'), { timeoutMs })
+    if (snapshot.status !== 'active' || snapshot.hasTag('review')) return
+  }
+}
