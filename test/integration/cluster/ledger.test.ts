@@ -1,6 +1,8 @@
 /** The ledger (test/ledger) on a cluster of two members. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { drawPlan } from '../../ledger/plan.js'
+import { play } from '../../ledger/play.js'
 import { playSeed } from '../../ledger/seeds.js'
 import { runs } from '../../support/effort.js'
 
@@ -9,3 +11,13 @@ for (let seed = 1; seed <= Math.ceil(runs(60) / 2); seed++)
     const { failure } = await playSeed(seed, { onCluster: true })
     if (failure !== undefined) assert.fail(failure)
   })
+
+test('and for a consumer group while deploys turn the export of events off and on', async () => {
+  const plan = drawPlan(1, 'cluster')
+  const account = plan.actors.filter(({ type }) => type === 'account')
+  const rows = ['send', 'switchedExport', 'send', 'switchedExport', 'send'] as const
+  const moves = account.flatMap(({ key }) => rows.map(row => ({ row, key, step: key, choice: 0 })))
+  const { lines, findings } = await play({ ...plan, actors: account, groups: ['account'], moves })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(lines.join(), /exportEvents: false: accepted.*exportEvents: true: accepted/)
+})

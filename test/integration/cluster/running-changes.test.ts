@@ -1,5 +1,6 @@
 /** What changes under running members and clients: owners, credentials, limits of the servers, ids, and the cluster itself. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { existsSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
@@ -23,14 +24,17 @@ const page = defineActor({
   store: { context: { n: 0 }, on: { add: ({ n }: { n: number }) => ({ n: n + 1 }) } },
 })
 
+/** Compression leaves three quarters of it. */
+const noise = (seed: number) =>
+  createHash('shake256', { outputLength: 300_000 }).update(`${seed}`).digest('base64')
+
 /** Its first step commits 400 KB for each page. */
 const book = workflow({
   type: 'book',
   version: '1',
   types: { events: {} as { type: 'GO' } },
   *run({ sendTo, receive }, pages: number) {
-    for (let at = 0; at < pages; at++)
-      sendTo(ref('page', `p-${at}`), { type: 'add', text: `${at}`.repeat(400_000) })
+    for (let at = 0; at < pages; at++) sendTo(ref('page', `p-${at}`), { type: 'add', text: noise(at) })
     yield* receive('GO')
     return 'printed'
   },
