@@ -53,6 +53,17 @@ export async function retryAll(scene: Scene, kind: 'failed' | 'retrying' | 'dead
   return sum
 }
 
+/** "Retry" of a selected row in the console, pressed again after a lost response. */
+export async function retrySelected(scene: Scene, actor: Actor): Promise<string> {
+  const resume = (await scene.stateOf(actor))?.status === 'error'
+  const url = `http://localhost/actors/${actor.type}/${actor.key}/retry?resume=${resume}&commandId=${scene.newId('r')}`
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' } }
+  const press = async () => (await scene.host.awaited(scene.host.client.fetch(new Request(url, init)))).status
+  const statuses = [await press(), await press()]
+  if (resume && statuses.includes(200)) for (const request of scene.requests) request.isToFailed = false
+  return statuses.join(', ')
+}
+
 /** A batch only counts, so the operator is not told which actors got the event. */
 export async function sendToAll(scene: Scene, { type }: Actor): Promise<string> {
   const name = scene.newId('e')

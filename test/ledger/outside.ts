@@ -21,6 +21,7 @@ export interface Call {
   readonly key: string
   /** Whether the gateway has carried it out, now or at an earlier call with its key. */
   readonly isDone: boolean
+  readonly isAction?: true
 }
 
 export interface Mail {
@@ -129,7 +130,7 @@ export class Outside {
 
   /** What a custom action does: it has no key and no result. */
   act(step: string): void {
-    this.calls.push({ step, key: `none-${this.calls.length}`, isDone: true })
+    this.calls.push({ step, key: `none-${this.calls.length}`, isDone: true, isAction: true })
   }
 
   mail(mail: Mail): void {

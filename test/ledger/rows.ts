@@ -298,6 +298,7 @@ const operators = {
       return why && `an operator asks why ${addresses[0]} waits: ${why.kind}`
     },
   },
+  retrySelected: operation(1, 'retries twice', operator.retrySelected),
   retryWaiting: retryAll(0.5, 'retrying'),
   retryDeadLetters: retryAll(1, 'deadLetter'),
   reset: {
@@ -446,7 +447,7 @@ const machine = {
   timePasses: { weight: 3, hosts: ['virtual'], run: timePasses([1, 1, 30, 70]) },
 } satisfies Record<string, Row>
 
-/** Once a pause has drained, nothing reaches the outside world until the resume, whatever else happens. */
+/** Once a pause has drained, no activity reaches the outside world until the resume. A custom action is part of its event's step. */
 const pause: Row = {
   weight: 2,
   async run(scene, draw) {
@@ -463,7 +464,7 @@ const pause: Row = {
     const between = draw.pick([machine.crash.run, machine.crash.run, cancels, sends]) ?? sends
     const meanwhile = await inTurn(sends, between, sends)(scene, draw)
     if (isDrained)
-      for (const { step } of outside.calls.slice(before))
+      for (const { step } of outside.calls.slice(before).filter(call => !call.isAction))
         scene.findings.push(`promise 2: ${step} was called during a pause, so a move would repeat it`)
     await host.awaited(host.client.resume())
     return `an operator pauses${isDrained ? '' : ' while attempts run'}; ${meanwhile}; the operator resumes`
