@@ -6,6 +6,7 @@ import { type Page, readPages } from '../manual.js'
 import { ApiReference } from './api.js'
 import { commands, commonOptions, objects, routes } from './interfaces.js'
 import { paragraphs } from './markdown.js'
+import { llmsText, publicTypes } from './release-files.js'
 import { limits, memberMetrics, requestErrors, runtimeMetrics, setupErrors } from './values.js'
 
 const PART = /^(<!-- generated: (.+) -->)$[\s\S]*?^(<!-- end generated -->)$/gm
@@ -37,4 +38,5 @@ export function generatedPages(): Page[] {
         return paragraphs(begin, part(names), end)
       }),
     }))
+    .concat(llmsText(), publicTypes())
 }
