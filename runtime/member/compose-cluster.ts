@@ -219,14 +219,9 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const service = new RemoteService({ ...parts, transport: api })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
+  const observer = metrics?.cluster
   const deps = { connection, layout, clock, limits, storage, stalls, onFailed }
-  const log = new ClusterCommitLog({
-    ...deps,
-    form: commitForm,
-    member: id,
-    observer: metrics?.cluster,
-    ...logSettings(membership, bindings),
-  })
+  const log = new ClusterCommitLog({ ...deps, ...logSettings(id, membership, parts), observer })
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
@@ -284,8 +279,10 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   return member
 }
 
-function logSettings(membership: Membership, bindings: Bindings) {
+function logSettings(member: string, membership: Membership, { bindings }: ConnectedParts) {
   return {
+    member,
+    form: commitForm,
     format: () => membership.format,
     members: () => membership.announcements().length,
     isExported: (type: string) => bindings.isExported(type, membership.format),

@@ -5,24 +5,27 @@ import { test } from 'node:test'
 import { isFull } from '../support/effort.js'
 import { playSeed } from './seeds.js'
 
-const SEEDS = isFull ? 300 : 60
+const ALL_SEEDS = 300
+const SEEDS = isFull ? ALL_SEEDS : 60
 
 // No fault of the ledger concerns the disk, so it need not wait for one.
 if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm'
 
 const happened: string[] = []
 
+async function play(seed: number): Promise<void> {
+  const { lines, failure } = await playSeed(seed)
+  happened.push(...lines)
+  if (failure !== undefined) assert.fail(failure)
+}
+
 for (let from = 1; from <= SEEDS; from += 30)
   test(`the six promises hold for the seeds ${from} to ${from + 29}`, async () => {
-    for (let seed = from; seed < from + 30; seed++) {
-      const { lines, failure } = await playSeed(seed)
-      happened.push(...lines)
-      if (failure !== undefined) assert.fail(failure)
-    }
+    for (let seed = from; seed < from + 30; seed++) await play(seed)
   })
 
 // An operation that is always refused would break no promise.
-test('the operations of those seeds took effect', () => {
+test('the operations of those seeds took effect', async () => {
   const expected = [
     /retries all that is 'failed': [1-9]/,
     /resets .*: done/,
@@ -33,8 +36,8 @@ test('the operations of those seeds took effect', () => {
     /a deploy of a changed .*: accepted/,
     /repeats .*: acknowledged/,
   ]
-  assert.deepEqual(
-    expected.filter(pattern => !happened.some(line => pattern.test(line))),
-    [],
-  )
+  const missing = () => expected.filter(pattern => !happened.some(line => pattern.test(line)))
+  // A short run may not have drawn a rare one.
+  for (let seed = SEEDS + 1; seed <= ALL_SEEDS && missing().length > 0; seed++) await play(seed)
+  assert.deepEqual(missing(), [])
 })
