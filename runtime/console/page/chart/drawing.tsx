@@ -192,7 +192,9 @@ function Contents({
         </text>
       ))}
       {count && count.count > 0 && <Count {...count} right={width - 7} />}
-      {count && box.children.length === 0 && <Problems text={problemText(count)} right={width - 7} />}
+      {count && box.children.length === 0 && (
+        <Problems text={problemText(count)} right={width - 7} top={height - 5} />
+      )}
     </>
   )
 }
@@ -203,14 +205,14 @@ function shortCount(count: number): string {
   return count < 10_000 ? String(count) : compact.format(count)
 }
 
-/** On the upper edge of its state, so that the layout does not change during an incident. */
-function Problems({ text, right }: { text: string; right: number }) {
+/** On the lower edge of its state, so that the layout does not change during an incident. */
+function Problems({ text, right, top }: { text: string; right: number; top: number }) {
   if (text === '') return null
   const width = widthOf(text, 'small') + 14
   return (
     <g class="chart-problems">
-      <rect x={right - width} y={-13} width={width} height={18} rx={9} />
-      <text x={right - width / 2} y={-4} text-anchor="middle">
+      <rect x={right - width} y={top} width={width} height={18} rx={9} />
+      <text x={right - width / 2} y={top + 9} text-anchor="middle">
         {text}
       </text>
     </g>

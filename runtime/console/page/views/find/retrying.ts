@@ -17,10 +17,16 @@ interface Retrying {
 
 export function useRetrying({ retrying = false, type, ...others }: Filter): Retrying {
   const problems = useQuery('problems', { type }, { enabled: retrying }).data?.problems ?? []
+  // A cluster refuses it until all members read format 6.
+  const probe = useQuery(
+    'list',
+    { type, problem: 'retrying', limit: 1 },
+    { enabled: retrying, everyMs: false },
+  )
   if (!retrying) return {}
   const total = problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
   const isNarrowed = Object.values(others).some(one => one !== undefined)
-  if (isNarrowed && total > SEARCHED_MAX)
+  if ((isNarrowed && total > SEARCHED_MAX) || (probe.error !== undefined && !probe.isLoaded))
     return {
       notice: `${formatCount(total)} activities are retrying. This search leaves out those of children, and those whose attempt runs now.`,
     }
