@@ -93,6 +93,10 @@ export class FailureDetector {
     return (this.#view.entries.get(PAUSE_KEY)?.value as PauseRecord | undefined)?.pause
   }
 
+  get hasPauseRecord(): boolean {
+    return this.#view.entries.has(PAUSE_KEY)
+  }
+
   async storePause(wanted: Pause | undefined): Promise<void> {
     const { value = {}, revision } = await writeClusterPause(this.#view.kv, wanted)
     this.#view.learn(PAUSE_KEY, value, revision, this.#deps.clock.now())

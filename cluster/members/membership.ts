@@ -185,6 +185,11 @@ export class Membership {
     return this.#failureDetector.pause
   }
 
+  /** A resume leaves a record too, so false means that there never was a pause, or that the bucket was lost. */
+  get hasPauseRecord(): boolean {
+    return this.#failureDetector.hasPauseRecord
+  }
+
   /** Pauses the cluster, or with undefined resumes it. Resolves with its pause. @throws UnavailableError */
   async storePause(wanted: Pause | undefined): Promise<Pause | undefined> {
     const older = this.#failureDetector.members.find(({ record }) => ignoresPauses(record))?.record.id

@@ -274,7 +274,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       client,
     }),
   )
-  await member.join(parts.initialPause)
+  await member.join(parts.path, parts.initialPause)
   startUpkeep(member, { ...parts, ...checkpointing, client })
   return member
 }

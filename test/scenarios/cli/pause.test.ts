@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { jetstreamManager } from '@nats-io/jetstream'
 import { createRuntime, type Runtime, type RuntimeOptions } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
+import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 import { callsOf, payments } from '../../support/payments.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -106,4 +107,28 @@ test('a paused cluster takes in a member and gets other shards, and no activity 
 
   await start('m4', { paused: true, cluster: { servers, name: 'new' } })
   await until(() => third.membership.pause)
+})
+
+test('a pause and its end outlast the loss of the members bucket while no member runs', async t => {
+  const { payment, calls, start } = shop(t)
+  const { url: servers } = await serverFor(t)
+  const { streams } = await jetstreamManager(await connectionTo(t, servers))
+  const member = (id: string) => start(id, { cluster: { servers, name: 'shop', shards: 1, member: id } })
+  const afterLoss = async (last: Runtime) => {
+    await last.stop()
+    await streams.delete('KV_shop_members')
+    return member('m1')
+  }
+  const first = await member('m1')
+  await first.pause({ reason: 'moved' })
+  await first.actor(payment, 'a').start({ name: 'a' })
+  await (await member('away')).stop()
+  const second = await afterLoss(first)
+  assert.equal((await second.stats()).paused?.reason, 'moved')
+  assert.deepEqual(calls, [])
+  await second.resume()
+  // It has missed the resume, and must not pause again.
+  await (await member('away')).stop()
+  await second.actor(payment, 'a').output()
+  assert.equal((await (await afterLoss(second)).stats()).paused, undefined)
 })
