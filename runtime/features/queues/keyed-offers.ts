@@ -27,18 +27,26 @@ interface Key<Attempt> {
   refillAt: number | undefined
 }
 
+interface LowKey {
+  readonly name: string
+  /** Of its first attempt in the overflow. */
+  readonly priority: number
+  readonly turn: number
+}
+
 export class KeyedOffers<Attempt extends Offer> {
   readonly #keys = new Map<string, Key<Attempt>>()
   readonly #changed = new Set<string>()
   readonly #overflow = new OfferOverflow()
-  /** Keys with attempts in the overflow that are running out of others, in the order in which they get them. */
-  readonly #low = new Set<string>()
+  /** Keys with attempts in the overflow that are running out of others. */
+  readonly #low = new Map<string, LowKey>()
+  /** The order in which they get them. Also holds removed entries until they are skipped. */
+  readonly #refills = new TinyQueue<LowKey>([], (a, b) => a.priority - b.priority || a.turn - b.turn)
+  #turns = 0
   readonly #hasPriorities: boolean
   /** How many attempts remain after a cut. */
   readonly #kept: number
   #waitingKeys = 0
-  /** The priority of the last key that lost all its attempts in a cut. */
-  #cutPriority = Number.POSITIVE_INFINITY
 
   constructor(hasPriorities: boolean, offersMax: number) {
     this.#hasPriorities = hasPriorities
@@ -73,9 +81,11 @@ export class KeyedOffers<Attempt extends Offer> {
     if (this.#overflow.size === 0) return true
     const [first] = this.#overflow.first(attempt.key, 1)
     if (first === undefined) {
-      const isFull = this.#waitingKeys >= this.#kept && attempt.priority >= this.#cutPriority
+      const next = this.#nextLow()
+      const isFull =
+        this.#waitingKeys >= this.#kept && next !== undefined && attempt.priority >= next.priority
       if (!isFull || this.first(attempt.key) !== undefined) return true
-      this.#low.add(attempt.key)
+      this.#markLow(attempt.key, attempt)
     } else if (compare(attempt, first) < 0) return true
     this.#overflow.add(attempt)
     return false
@@ -95,7 +105,8 @@ export class KeyedOffers<Attempt extends Offer> {
     if (isWaiting(attempt)) key.offers.push(attempt)
     if (key.offers.length > 2 * key.waiting) key.offers = heapOf(key.offers.data.filter(isWaiting))
     this.#waitingKeys += Number(key.waiting > 0) - Number(wasWaiting)
-    if (key.refillAt !== undefined && key.waiting <= key.refillAt) this.#low.add(attempt.key)
+    if (key.refillAt !== undefined && key.waiting <= key.refillAt && !this.#low.has(attempt.key))
+      this.#markLow(attempt.key, this.#overflow.first(attempt.key, 1)[0])
     if (key.waiting + key.running > 0) this.#keys.set(attempt.key, key)
     else this.#keys.delete(attempt.key)
     this.#changed.add(attempt.key)
@@ -116,7 +127,8 @@ export class KeyedOffers<Attempt extends Offer> {
     for (const { key, attempt, index } of removed.toReversed()) {
       this.#overflow.add(attempt)
       key.refillAt = Math.floor(index / 2)
-      if (index === 0) this.#cutPriority = attempt.priority
+      const low = this.#low.get(attempt.key)
+      if (low !== undefined && attempt.priority < low.priority) this.#markLow(attempt.key, attempt)
     }
     return removed.map(({ attempt }) => attempt)
   }
@@ -125,7 +137,8 @@ export class KeyedOffers<Attempt extends Offer> {
   refill(max: number, restore: (place: StoredPlace) => void): void {
     const share = Math.max(1, Math.floor(this.#kept / (this.#waitingKeys + this.#low.size)))
     let left = max
-    for (const name of this.#low) {
+    for (let low = this.#nextLow(); low !== undefined; low = this.#nextLow()) {
+      const { name } = low
       if (left <= 0 || !this.wantsRefill) return
       const count = Math.min(left, Math.max(1, share - (this.#keys.get(name)?.waiting ?? 0)))
       const places = this.#overflow.first(name, count + 1)
@@ -138,8 +151,24 @@ export class KeyedOffers<Attempt extends Offer> {
       const key = this.#keys.get(name)
       if (key !== undefined) key.refillAt = hasMore ? Math.floor(share / 2) : undefined
       this.#low.delete(name)
-      if (hasMore && (key?.waiting ?? 0) <= share / 2) this.#low.add(name)
+      if ((key?.waiting ?? 0) <= share / 2) this.#markLow(name, places[count])
     }
+  }
+
+  /** @param first of the key's attempts in the overflow, if there are any */
+  #markLow(name: string, first: StoredPlace | undefined): void {
+    if (first === undefined) return
+    const low = { name, priority: first.priority, turn: this.#turns++ }
+    this.#low.set(name, low)
+    this.#refills.push(low)
+  }
+
+  #nextLow(): LowKey | undefined {
+    for (let low = this.#refills.peek(); low !== undefined; low = this.#refills.peek()) {
+      if (this.#low.get(low.name) === low) return low
+      this.#refills.pop()
+    }
+    return undefined
   }
 
   /** The next reports will contain every key. */

@@ -93,6 +93,15 @@ for (const keyCount of [3, 150])
     assert.equal(scans.mock.callCount(), 0)
   })
 
+for (const keyCount of [20, 61])
+  test(`priorities hold among ${keyCount} keys, which are more than the index has space for`, async t => {
+    const priority = (n: number) => (n * 17) % 61
+    const job = queuedJob({ queue: 'mail', limitKey: (n: number) => n % keyCount, priority })
+    const { rt, work } = fixture(t, { actors: [job], queues: 'elsewhere', limits: { queueOffersMax: 8 } })
+    await startJobs(rt, job, 61)
+    assert.deepEqual(((await work(61)) as number[]).map(priority), [...Array(61).keys()])
+  })
+
 test('keys take turns for the slots of the runtime too', async t => {
   const job = queuedJob({ concurrency: 100, limitKey: thousands }, ({ input }) =>
     input === 0 ? new Promise(resolve => rt.clock.after(10, () => resolve(0))) : Promise.resolve(input),
