@@ -9,7 +9,7 @@
  * idempotency keys, whatever happened since. Running it beside the original duplicates every actor.
  */
 
-import { mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
+import { mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
@@ -81,8 +81,8 @@ function copy(
 /**
  * Creates a directory atomically: it is filled under a temporary name and then renamed.
  *
- * Invariant: a failure leaves nothing behind. Only a killed process leaves `<name>.unfinished`, which is never used as
- * the result.
+ * Invariant: a failure leaves nothing behind. Only a process that is killed, or cannot remove it, leaves `<name>.unfinished`, which is
+ * never used as the result.
  * @throws SetupError `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`; whatever `fill` throws.
  */
 export async function atomicDirectory<Filled>(
@@ -104,9 +104,23 @@ export async function atomicDirectory<Filled>(
     syncDirectory(target)
     return filled
   } catch (error) {
-    rmSync(unfinished, { recursive: true, force: true })
+    discard(unfinished)
     throw translated(error, journalFiles(target).journal)
   }
+}
+
+/** Does not throw, which would hide why the copy failed. */
+function discard(unfinished: string): void {
+  // The first needs no file descriptor.
+  for (const remove of [
+    () => rmdirSync(unfinished),
+    () => rmSync(unfinished, { recursive: true, force: true }),
+  ])
+    try {
+      remove()
+    } catch {
+      // The next copy to this target names what is left.
+    }
 }
 
 function begin(unfinished: string): void {

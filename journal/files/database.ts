@@ -198,7 +198,7 @@ export function translated(error: unknown, file: string): unknown {
   )
     return new SetupError(
       'DirectoryUnwritable',
-      `${dirname(file)} is not a writable directory: ${because}`,
+      `${dirname(file)} is not a writable directory: ${because}${code === 'SQLITE_CANTOPEN' ? '. If it is writable, this process may have too many open files' : ''}`,
       details,
       error,
     )

@@ -86,7 +86,7 @@ export async function inWorker<Done>(
       worker.once('message', (result: JobResult<Done>) =>
         'done' in result ? resolve(result.done) : reject(errorOf(result.failure, what)),
       )
-      worker.once('error', reject)
+      worker.once('error', error => reject(explained(error, what)))
       worker.once('exit', code => reject(new Error(`the thread of ${what} exited with code ${code}`)))
     })
   } catch (error) {
@@ -97,4 +97,11 @@ export async function inWorker<Done>(
     signal?.removeEventListener('abort', stop)
     void worker.terminate()
   }
+}
+
+/** A thread that cannot start for lack of file descriptors reports that under various codes. */
+function explained(cause: unknown, what: string): unknown {
+  if (!/\bEMFILE\b|too many open files/.test(String(cause))) return cause
+  const message = `${what} failed: this process has too many open files. Close some, or raise the limit (ulimit -n)`
+  return Object.assign(new Error(message, { cause }), { code: 'EMFILE' })
 }
