@@ -19,7 +19,7 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
     return { rows: statement.all(...parameters) }
   } catch (error) {
     const { code = 'SQLITE_ERROR', message } = error as NodeJS.ErrnoException
-    if (code !== 'SQLITE_ERROR') throw error
+    if (!/^SQLITE_(ERROR|MISMATCH|TOOBIG)$/.test(code)) throw error
     return { refused: message }
   } finally {
     db.close()

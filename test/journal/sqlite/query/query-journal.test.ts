@@ -3,6 +3,7 @@ import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { queryJournal } from '../../../../journal/index.js'
+import { readingThreads } from '../../../../journal/threads/reading-threads.js'
 import { CommitMaker } from '../../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
 import { ended } from '../../../support/until.js'
@@ -24,6 +25,8 @@ test('the views of a journal that is open can be queried in its process, and not
   ])
   await assert.rejects(queryJournal(path, 'DELETE FROM actor RETURNING address'), /only reads/)
   await assert.rejects(queryJournal(path, 'SELECT * FROM histroy'), { name: 'TypeError', message: /histroy/ })
+  await assert.rejects(queryJournal(path, 'SELECT 1 LIMIT ?', ['all']), { name: 'TypeError' })
+  await assert.rejects(queryJournal(path, 'SELECT ?', 'a' as never), /an array of parameters/)
   await assert.rejects(queryJournal(join(path, 'none'), 'SELECT 1'), { code: 'JournalMissing' })
   await journal.append(maker.make([{ address: 'order/1' }]))
   assert.equal(journal.verifyChain(), 4)
@@ -67,4 +70,19 @@ test('a compaction waits for a query that names the directory by a link', async 
     journal.compact().then(() => order.push('compaction')),
   ])
   assert.deepEqual(order, ['query', 'compaction'])
+})
+
+test('a burst of queries runs in four threads, each with the parameters of its call', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  openForTest(path).close()
+  const numbers = [1, 2, 3, 4, 5, 6]
+  const reused = [0]
+  const queries = numbers.map(n => queryJournal(path, 'SELECT ? AS n', reused.fill(n)))
+  const threads = readingThreads(path).length
+  assert.deepEqual(
+    await Promise.all(queries),
+    numbers.map(n => [{ n }]),
+  )
+  assert.equal(threads, 4)
 })
