@@ -2,7 +2,8 @@
  * A hot reload evaluates the program again, and its new runtime takes over from one in the same process. Nothing stops the consumers
  * and workers that the old code has started, so they would go on handling events and attempts with it. They are noted here.
  */
-import { resolve } from 'node:path'
+import { realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 
 /** A data directory, or a cluster. */
 export interface Location {
@@ -69,5 +70,14 @@ export function hasRuntime(at: Location): boolean {
 }
 
 function keyOf({ path, servers, name = 'perdure' }: Location): string {
-  return typeof path === 'string' ? resolve(path) : `${name} at ${servers}`
+  return typeof path === 'string' ? withoutLinks(resolve(path)) : `${name} at ${servers}`
+}
+
+/** The same before and after the directory is created. */
+function withoutLinks(path: string): string {
+  try {
+    return realpathSync(path)
+  } catch {
+    return dirname(path) === path ? path : join(withoutLinks(dirname(path)), basename(path))
+  }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
@@ -131,6 +131,16 @@ suite("ifHeld: 'take'", () => {
     for (const key of 'abcdef') await first.runtime.actor(counter, key).send({ type: 'ADD', n: 1 })
     await until(() => handledBy.length >= 6 || undefined)
     assert.deepEqual(new Set(handledBy), new Set(['third']))
+  })
+
+  test('in a hot reload that names the directory by a link, stops the consumers of the old code', async () => {
+    await using data = directory()
+    const old = await data.start('old', 'take', { path: join(data.path, 'data') })
+    const consumer = (await old.consumerGroup('sums', counter)).consume(() => {})
+    symlinkSync('data', join(data.path, 'link'))
+    await data.start('new', 'take', { path: join(data.path, 'link') })
+    assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
+    assert.equal(await consumer.closed, undefined)
   })
 
   test('in a hot reload, stops a worker of the old code that is still starting', async () => {
