@@ -48,7 +48,7 @@ import {
 } from './transports/control/control-socket.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
 import { httpHandler } from './transports/http/handler.js'
-import { inEmptyContext } from './util/async-context.js'
+import { inEmptyContext, startInEmptyContext } from './util/async-context.js'
 import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { hasRuntime, noteStarted, reload } from './util/hot-reload.js'
@@ -209,7 +209,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   }
   // The process may change its working directory later.
   const path = resolve(options.path ?? DEFAULT_PATH)
-  const runtime = await inEmptyContext(() => startRuntime({ ...options, path, inspect, ...logging }))
+  const runtime = await startInEmptyContext(() => startRuntime({ ...options, path, inspect, ...logging }))
   // Programs without the hook read through their handler what they hide from the inspector.
   const all = inspect?.redact ?? redact
   return Object.assign(runtime, {

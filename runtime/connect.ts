@@ -12,7 +12,7 @@ import { Bindings } from './engine/step/bindings.js'
 import { builtInDefinitions } from './features/built-in.js'
 import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
-import { inEmptyContext } from './util/async-context.js'
+import { startInEmptyContext } from './util/async-context.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { noteStarted } from './util/hot-reload.js'
@@ -60,7 +60,7 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
  *   version, or a cluster that denies access or does not exist.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
-  const client = await inEmptyContext(() => openClient(options))
+  const client = await startInEmptyContext(() => openClient(options))
   client.handlerDeps.onEnd?.(noteStarted('client', options, () => client.groups.stopRunning()))
   return client
 }

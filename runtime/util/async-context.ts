@@ -8,14 +8,33 @@ const TYPE = 'Perdure'
 
 /**
  * This module may be loaded within a request too, and Node has no public way to leave all contexts. So the stores that the resource has
- * inherited are removed: one symbol for each until Node 22, and one for all since.
+ * inherited are removed: all its symbols but those of its ids, since the names of the others change between versions of Node.
  */
-const empty = new AsyncResource(TYPE)
+let empty = new AsyncResource(TYPE)
 for (const key of Object.getOwnPropertySymbols(empty))
-  if (key.description === 'kResourceStore' || key.description === 'context_frame')
-    Reflect.set(empty, key, undefined)
+  if (!key.description?.endsWith('async_id_symbol')) Reflect.set(empty, key, undefined)
 
 const newScope = (): AsyncResource => new AsyncResource(TYPE)
+
+/** `(module (import "host" "run" (func)) (start 0))` */
+const CALLS_ITS_IMPORT = '0061736d01000000010401600000020c0104686f73740372756e0000080100'
+
+/** Bun hides a resource's stores, and passes them to all timers and listeners. But it starts a WebAssembly module in no context. */
+function emptyUnderBun(): Promise<unknown> {
+  const run = () => {
+    empty = newScope()
+  }
+  return Reflect.get(globalThis, 'WebAssembly').instantiate(Buffer.from(CALLS_ITS_IMPORT, 'hex'), {
+    host: { run },
+  })
+}
+
+const emptied = 'Bun' in globalThis ? emptyUnderBun() : undefined
+
+/** As `inEmptyContext`, for work that may begin right after this module was loaded. */
+export function startInEmptyContext<Result>(start: () => Promise<Result>): Promise<Result> {
+  return emptied?.then(() => inEmptyContext(start)) ?? inEmptyContext(start)
+}
 
 /** Each call has a scope of its own, so that a store which `work` sets with `enterWith` reaches nobody else. */
 export function inEmptyContext<Result>(work: () => Result): Result {

@@ -24,7 +24,7 @@ import { EngineObserver, tracingFor } from '../observe/engine-observer.js'
 import { CONNECTION_NAMES } from '../transports/cluster/connection-options.js'
 import { mayChangeOwner } from '../transports/control/socket-path.js'
 import { Reconnecting } from '../transports/remote/reconnecting.js'
-import { inEmptyContext } from '../util/async-context.js'
+import { startInEmptyContext } from '../util/async-context.js'
 import { mintCommandId } from '../util/command-id.js'
 import { type HostLogger, processName, quietLogger } from '../util/default-logger.js'
 import { type Location, noteStarted } from '../util/hot-reload.js'
@@ -96,7 +96,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
     starting.then(worker => worker.stop()).catch(() => {})
     return 1
   })
-  const starting = inEmptyContext(() => startWorker(options))
+  const starting = startInEmptyContext(() => startWorker(options))
   starting.catch(forget)
   const worker = await starting
   const stop = (how?: StopOptions) => {

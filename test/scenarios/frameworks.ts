@@ -272,6 +272,19 @@ await runtime.actor(seat, 's-1').cancel('the customer has left')
 console.log((await runtime.actor(seat, 's-1').waitFor('done')).status)
 `
 
+const LOADED_IN_A_REQUEST = `import { AsyncLocalStorage } from 'node:async_hooks'
+
+const tenant = new AsyncLocalStorage()
+await tenant.run('acme', async () => {
+  const { activity, createRuntime, workflow } = require('perdure')
+  const actors = { read: activity(async () => tenant.getStore() ?? 'none') }
+  const report = workflow({ type: 'report', version: '1', actors, *run({ read }) { return yield* read() } })
+  await using runtime = await createRuntime({ actors: [report], path: './data' })
+  await runtime.actor(report, 'r').start()
+  console.log(await runtime.actor(report, 'r').output())
+})
+`
+
 suite('bun', () => {
   const withBun = (command: string) =>
     command
@@ -293,6 +306,12 @@ suite('bun', () => {
         assert.equal(stdout, page[index + 1]?.code, code)
       }
     })
+
+  test('runs no activity in the context of the request that has loaded Perdure', async () => {
+    const cwd = project('bun-context', /^orders/)
+    writeFileSync(join(cwd, 'report.ts'), LOADED_IN_A_REQUEST)
+    assert.equal((await run(BUN, ['report.ts'], { cwd, env })).stdout, 'none\n')
+  })
 
   test('runs the finally blocks of a canceled workflow, and no other code', async () => {
     const cwd = project('bun-cancellation', /^orders/)

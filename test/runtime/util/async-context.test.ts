@@ -149,6 +149,14 @@ test('the context is empty also if Perdure is loaded within a request', async ()
     const [tenant, module] = [new AsyncLocalStorage(), {}]
     tenant.run('acme', () => new Function('module', 'require', code)(module, createRequire(file)))
     console.log(String(module.exports.inEmptyContext(() => tenant.getStore())))`
-  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program])
-  assert.equal(stdout, 'undefined\n')
+  const withHooks = ['--no-async-context-frame'].filter(flag => process.allowedNodeEnvironmentFlags.has(flag))
+  for (const flags of [[], withHooks]) {
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      ...flags,
+      '--input-type=module',
+      '-e',
+      program,
+    ])
+    assert.equal(stdout, 'undefined\n')
+  }
 })
