@@ -185,7 +185,8 @@ function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
       .join('')
       .includes(FILL)
   ) {
-    if (!isNanoid) note(unknownCallers)
+    const isOwnSource = /\.[cm]?tsx?$/.test(file) && text.includes(FILL)
+    if (!isNanoid && !isOwnSource) note(unknownCallers)
     return text.includes(BEFORE_POOL_FILL) && TO_STRING.test(text) && outer?.getFunctionName() !== 'random'
   }
   return sites.some(site => {

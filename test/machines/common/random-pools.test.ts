@@ -233,6 +233,14 @@ test('a pool in a bundle that was deleted or replaced causes a warning', async t
   }
 })
 
+test('a TypeScript file that a loader has transformed fills a Buffer without a warning', async t => {
+  const folder = mkdtempSync(join(tmpdir(), 'perdure-pool-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  const [filename, code] = [join(folder, 'orders.ts'), '() => crypto.getRandomValues(Buffer.alloc(16))']
+  writeFileSync(filename, `${'// A loader removes comments.\n'.repeat(5)}${code}`)
+  assert.deepEqual(await warningsOf(runInThisContext(code, { filename })), [])
+})
+
 test('a replay that changes the context of a workflow causes one warning', async () => {
   const span: { id?: number } = {}
   const messages = await warningsOf(() => {
