@@ -9,7 +9,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { plainRecord } from '../../../actors/model/record.js'
-import type { Journal, ListedActor } from '../../../actors/ports/journal.js'
+import type { Journal, ListedActor, StoredRecord } from '../../../actors/ports/journal.js'
 import { inputHash } from '../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
@@ -17,6 +17,8 @@ import type { Applied } from '../step/application.js'
 import type { Bindings } from '../step/bindings.js'
 import { coversEffects, coversState, digestDifference } from '../step/entry.js'
 import { entriesOf, isStartEntry, lastEntryLost, replay, versionBegunBy } from '../step/history.js'
+
+const REPLAYS_MAX = 5
 
 export interface VerifyReport {
   readonly actors: number
@@ -54,8 +56,7 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
       withoutCode++
       continue
     }
-    const verified = new VerifyingReplay(address, undefined, deps)
-    const difference = verified.takeAll()
+    const { verified, difference } = verifyActor(address, deps)
     actors++
     entries += verified.entries
     digests += verified.digests
@@ -71,6 +72,21 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
     differences,
     ...(withoutCode > 0 && { withoutCode }),
     ...(incomplete > 0 && { incomplete: { actors: incomplete, historyFrom: journal.historyFrom } }),
+  }
+}
+
+/** A running runtime may prune or remove the history meanwhile. The replay then begins again. */
+function verifyActor(
+  address: Address,
+  deps: VerifyDeps,
+): { verified: VerifyingReplay; difference?: Difference } {
+  const firstPosition = () => deps.journal.entries(address, 0, 1)[0]?.position
+  for (let tries = 1; ; tries++) {
+    const first = firstPosition()
+    const verified = new VerifyingReplay(address, undefined, deps)
+    const difference = verified.takeAll()
+    if (difference === undefined || first === firstPosition() || tries === REPLAYS_MAX)
+      return { verified, difference }
   }
 }
 
@@ -97,12 +113,16 @@ function isIncomplete(address: Address, journal: Journal): boolean {
 }
 
 function isRetired(address: Address, { journal, bindings }: VerifyDeps): boolean {
+  const stored = readableRecord(address, journal)
+  return stored !== undefined && stored.stale === undefined && !bindings.hasCode(stored.record)
+}
+
+function readableRecord(address: Address, journal: Journal): StoredRecord | undefined {
   try {
-    const stored = journal.read(address)
-    return stored !== undefined && stored.stale === undefined && !bindings.hasCode(stored.record)
+    return journal.read(address)
   } catch {
     // The replay reports the damage.
-    return false
+    return undefined
   }
 }
 
@@ -139,11 +159,16 @@ export class VerifyingReplay {
 
   /** Replays all retained entries, up to the first difference. */
   takeAll(): Difference | undefined {
-    for (const entry of entriesOf(this.#deps.journal, this.#address, this.seq, this.#deps.limits)) {
+    const { journal, limits } = this.#deps
+    // Read first, since a running runtime may add entries.
+    const stored = readableRecord(this.#address, journal)
+    const readSeq = stored?.stale === undefined ? stored?.record.seq : undefined
+    for (const entry of entriesOf(journal, this.#address, this.seq, limits)) {
+      if (this.seq === readSeq && readableRecord(this.#address, journal)?.record.seq !== readSeq) break
       const difference = this.take(entry)
       if (difference !== undefined) return difference
     }
-    return this.end()
+    return this.end(stored)
   }
 
   /** Replays the next entry. Must not be called again after a difference. */
@@ -197,9 +222,9 @@ export class VerifyingReplay {
   }
 
   /** After the last entry: compares the record itself. */
-  end(): Difference | undefined {
+  end(stored?: StoredRecord): Difference | undefined {
     if (this.#skippedTo !== undefined) return undefined
-    const what = recordDifference(this.#address, this.#deps.journal, this.#instance)
+    const what = recordDifference(this.#address, this.#deps.journal, this.#instance, stored)
     return what === undefined ? undefined : this.#differs(this.seq, what)
   }
 
@@ -213,9 +238,10 @@ function recordDifference(
   address: Address,
   journal: Journal,
   instance: ActorInstance | undefined,
+  known: StoredRecord | undefined,
 ): string | undefined {
   try {
-    const stored = journal.read(address)
+    const stored = known ?? journal.read(address)
     if (stored === undefined) return undefined
     if (stored.stale !== undefined) return `its record is damaged: ${stored.stale.reason}`
     // The journal was created from a checkpoint, which omits this actor's history.

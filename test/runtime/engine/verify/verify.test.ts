@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -306,4 +306,29 @@ test('a missing history or damaged record is reported for its actor, and verify 
   )
   assert.match(differences[0]!.what, /checksum/)
   assert.match(differences[1]!.what, /its record is at entry 2, but none of its entries is retained/)
+})
+
+test('an actor that takes a step while it is verified has no difference', async t => {
+  const root = mkdtempSync(join(tmpdir(), 'perdure-verify-'))
+  t.after(() => rmSync(root, { recursive: true }))
+  const after = async (name: string) => {
+    const runtime = await createRuntime({ actors: [rich, pal], path: join(root, 'data') })
+    await runtime.actor(rich, 'a').send({ type: 'TICK' })
+    await runtime.stop()
+    cpSync(join(root, 'data'), join(root, name), { recursive: true })
+    return openJournal({ path: join(root, name), readOnly: true })
+  }
+  const [older, newer] = [await after('older'), await after('newer')]
+  for (let stepAt = 0; stepAt < 12; stepAt++) {
+    let reads = 0
+    const journal = new Proxy(older, {
+      get(_, name) {
+        const now = reads++ < stepAt ? older : newer
+        const value = Reflect.get(now, name)
+        return typeof value === 'function' ? value.bind(now) : value
+      },
+    })
+    assert.deepEqual(verifyJournal(journal, new Bindings([rich, pal]), limits).differences, [])
+  }
+  for (const journal of [older, newer]) journal.close()
 })
