@@ -19,6 +19,7 @@ import {
   ClusterCommitLog,
   type ClusterConnection,
   type ClusterLayout,
+  type ClusterObserver,
   type ClusterOptions,
   type ClusterShape,
   CommandsRetention,
@@ -219,9 +220,8 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   const service = new RemoteService({ ...parts, transport: api })
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
-  const observer = metrics?.cluster
   const deps = { connection, layout, clock, limits, storage, stalls, onFailed }
-  const log = new ClusterCommitLog({ ...deps, ...logSettings(id, membership, parts), observer })
+  const log = new ClusterCommitLog({ ...deps, ...logSettings(id, membership, parts, metrics?.cluster) })
   const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
   const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
   const recovery = await recoveryOf(id, parts, log)
@@ -279,9 +279,15 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   return member
 }
 
-function logSettings(member: string, membership: Membership, { bindings }: ConnectedParts) {
+function logSettings(
+  member: string,
+  membership: Membership,
+  { bindings }: ConnectedParts,
+  observer?: ClusterObserver,
+) {
   return {
     member,
+    observer,
     form: commitForm,
     format: () => membership.format,
     members: () => membership.announcements().length,
