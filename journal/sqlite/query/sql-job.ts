@@ -16,7 +16,12 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
   try {
     const statement = db.prepare(sql)
     if (!statement.reader || !statement.readonly) return { refused: 'expected a statement that only reads' }
-    return { rows: statement.all(...parameters) }
+    const rows = statement.safeIntegers().all(...parameters) as Record<string, unknown>[]
+    // An integer stays a bigint only if a number would round it.
+    for (const row of rows)
+      for (const [name, value] of Object.entries(row))
+        if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) row[name] = Number(value)
+    return { rows }
   } catch (error) {
     const { code = 'SQLITE_ERROR', message } = error as NodeJS.ErrnoException
     if (!/^SQLITE_(ERROR|MISMATCH|TOOBIG)$/.test(code)) throw error

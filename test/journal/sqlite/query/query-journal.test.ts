@@ -85,4 +85,7 @@ test('a burst of queries runs in four threads, each with the parameters of its c
     numbers.map(n => [{ n }]),
   )
   assert.equal(threads, 4)
+  assert.deepEqual(await queryJournal(path, 'SELECT 1 AS small, 9007199254740993 AS large'), [
+    { small: 1, large: 9007199254740993n },
+  ])
 })
