@@ -38,7 +38,7 @@ const LoadView = object({
 })
 export type LoadView = Described<typeof LoadView>
 
-const QueueView = object(
+export const QueueView = object(
   {
     activity: string,
     waiting: integer,
@@ -49,6 +49,8 @@ const QueueView = object(
   },
   {
     queue: described(string, 'Absent for an activity that only has limits.'),
+    isComputed: described(boolean, 'A function of the input names the queue, so `redact` hides the name.'),
+    isPartial: described(boolean, 'More attempts may wait than are counted.'),
     hasWorker: described(boolean, 'Whether a worker has polled or held a lease in the last seconds.'),
     workers: described(array(string), 'The names of those that have polled.'),
     concurrency: described(number, 'The lower limit of queue and activity.'),

@@ -153,6 +153,7 @@ export const UnservedQueue = object(
   {
     queue: string,
     computedQueue: described(computedFromUserData(string), 'In place of `queue`, if a function names it.'),
+    isPartial: described(boolean, 'More attempts may wait than are counted.'),
   },
 )
 export type UnservedQueue = Described<typeof UnservedQueue>

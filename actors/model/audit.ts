@@ -10,9 +10,16 @@ import type { Caller } from './caller.js'
 /** The reason with which an erasure terminates its actor. */
 export const ERASED = 'erased'
 
-/** Whether the event approves or denies an agent's tool call. */
-export function isApproval({ type, approved }: Readonly<Record<string, unknown>>): boolean {
-  return type === 'TOOL_APPROVAL' && typeof approved === 'boolean'
+type Event = Readonly<Record<string, unknown>>
+
+/** The approvals and denials of an agent's tool calls: the event itself, or the responses of a message. */
+export function approvalsIn(event: Event): readonly Event[] {
+  if (isApproval(event)) return [event]
+  return event.type === 'MESSAGE' && Array.isArray(event.responses) ? event.responses.filter(isApproval) : []
+}
+
+function isApproval(event: Event | undefined): boolean {
+  return event?.type === 'TOOL_APPROVAL' && typeof event.approved === 'boolean'
 }
 
 export interface AuditRecord {

@@ -15,7 +15,7 @@ import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { auditRecordOf, erasureRecord } from '../engine/commit/audit-records.js'
+import { auditRecordsOf, erasureRecord } from '../engine/commit/audit-records.js'
 import { durableState, indexOf, OpenCommit } from '../engine/commit/open-commit.js'
 import { refusalOfErased } from '../engine/commit/unapplied.js'
 import { erasingCommit } from '../engine/maintenance/retention.js'
@@ -67,7 +67,7 @@ export async function commitOperation(operation: OperatorCommand, deps: OfflineD
     // An operation for a child must not overtake an earlier one, such as its spawn.
     for (const sent of sends) (awaitingOperations.has(sent.target) ? pending : operations).push(sent)
   }
-  const audit = entries.flatMap(({ command, seq }) => auditRecordOf(command, deps.clock.now(), seq) ?? [])
+  const audit = entries.flatMap(({ command, seq }) => auditRecordsOf(command, deps.clock.now(), seq))
   if (entries.length > 0)
     await commitOffline({ entries, records, audit, pending: [...released, ...pending] }, deps)
   return { id: operation.commandId, position: journal.position, durability: 'disk', duplicate: false }

@@ -10,6 +10,7 @@ import { AuditView } from '../../actors/contract/audit.js'
 import { type Api, type VerbName, verbOf } from '../../actors/contract/contract.js'
 import { ProblemView } from '../../actors/contract/problems.js'
 import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '../../actors/contract/schema.js'
+import { QueueView } from '../../actors/contract/system.js'
 import { STATE_FIELD } from '../../actors/contract/views.js'
 import { type ErrorValue, PerdureError } from '../../actors/errors/errors.js'
 import { AccessError, errorOf } from '../../actors/errors/wire-error.js'
@@ -108,15 +109,20 @@ function along(schema: Schema, value: unknown, names: Names): unknown {
       ]
     if (name === STATE_FIELD && field instanceof Uint8Array) return []
     if (name === 'stack') return [[name, inStack(field, names)]]
-    // The reason of an approval is a field of its event.
-    if (schema === AuditView && name === 'reason' && value.operation === 'send' && names.has(name))
-      return [[name, REDACTED]]
+    if (isCopied(schema, value, name, names)) return [[name, REDACTED]]
     if (name === 'command') return [[name, inCommand(field, names)]]
     const isError = name === 'error' || name === 'failure'
     return [[name, isError ? inError(field, names) : along(declared, field, names)]]
   })
   const shown = Object.fromEntries(fields)
   return schema === ProblemView ? withPatternsOfExample(shown as ProblemView) : shown
+}
+
+/** Whether a field of the contract may repeat a hidden one: a computed queue its input, the record of an approval its event. */
+function isCopied(schema: Schema, value: Fields, name: string, names: Names): boolean {
+  if (schema === QueueView) return name === 'queue' && value.isComputed === true
+  if (schema !== AuditView || value.operation !== 'send') return false
+  return name === 'reason' ? names.has(name) : name === 'caller' && value.via === 'program' && names.has('by')
 }
 
 /** A pattern has lost the names of the fields in its message, but not always their values. So it is made again of the redacted example. */

@@ -8,8 +8,16 @@ export function sentenceOf(wait: Wait): string {
   return `${wait.path.join(' › ')} ${predicateOf(wait)}`.trimStart()
 }
 
-export function unservedText({ queue, computedQueue, forMs, count, type, activity }: UnservedQueue): string {
-  const waiting = `${type} › ${activity} has ${counted(count, 'waiting attempt')}`
+export function unservedText({
+  queue,
+  computedQueue,
+  forMs,
+  count,
+  isPartial,
+  type,
+  activity,
+}: UnservedQueue): string {
+  const waiting = `${type} › ${activity} has ${isPartial ? 'at least ' : ''}${counted(count, 'waiting attempt')}`
   return `'${queue ?? computedQueue}' has had no worker for ${duration(forMs)}: ${waiting}`
 }
 

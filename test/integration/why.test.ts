@@ -9,7 +9,7 @@ import { jsonSchema, tool } from 'ai'
 import { assign, createMachine } from 'xstate'
 import type { WhyView } from '../../actors/contract/waits.js'
 import { callsTools, modelAt, startModelServer } from '../../examples/agents/model-server.js'
-import { agent } from '../../machines/agent/index.js'
+import { agent, chatResponse } from '../../machines/agent/index.js'
 import {
   type AnyDefinition,
   activity,
@@ -125,7 +125,7 @@ async function embedded(t: TestContext): Promise<Host> {
         ...options,
         actors,
         path,
-        limits: testLimits,
+        limits: { ...testLimits, ...options.limits },
         logger: { warn() {}, error() {} },
       })
       return runtime
@@ -283,6 +283,29 @@ for (const open of [embedded, cluster])
       await http('/resume', {})
     })
 
+    await t.test('the audit log has the decision that ends a wait for approval', async () => {
+      const chat = runtime.actor(clerk, 'c')
+      const toolCallId = (await chat.waitFor('#waiting')).context.waiting[0]?.toolCallId ?? assert.fail()
+      const page = (init?: RequestInit) =>
+        chatResponse(chat, new Request('http://localhost/?messages', init), { mayApprove: true, by: 'kim' })
+      const answer = Object(await (await page()).json()).at(-1)
+      answer.parts.at(-1).approval = { approved: true, reason: 'saw the photo' }
+      await (await page({ method: 'POST', body: JSON.stringify({ messages: [answer] }) })).text()
+      const responses = [
+        { type: 'TOOL_APPROVAL', toolCallId, approved: false, reason: 'too much', by: 'bob' },
+      ]
+      await http('/actors/clerk/c/send', { type: 'MESSAGE', message: 'no', responses })
+      const { records } = await http('/audit?type=clerk&key=c')
+      assert.deepEqual(
+        records.map(({ caller, detail, reason }: Record<string, string>) => [caller, detail, reason]),
+        [
+          ['ann', 'MESSAGE: denied, if the call was waiting', 'too much'],
+          ['kim', 'TOOL_APPROVAL: approved', 'saw the photo'],
+          ['ann', 'MESSAGE', undefined],
+        ],
+      )
+    })
+
     await t.test('the command line', async () => {
       assert.equal(await cli('why', 'order/o'), `parcel › ${FAILS}\n`)
       if (open === embedded) assert.match(await cli('list', 'door', '--why'), /door\/d .* waits for SHUT/)
@@ -304,13 +327,23 @@ for (const open of [embedded, cluster])
     await t.test('missing code, and keys and queues that may come from redacted fields', async () => {
       await start('routed/r', { tenant: 'acme' })
       await says('routed/r', "pack waits in the queue 'acme', which has had no worker for a while")
-      runtime = await host.start([...actors, clerk, nap('2')], { ...options, redact: ['tenant'] })
+      runtime = await host.start([...actors, clerk, nap('2')], { ...options, redact: ['tenant', 'by'] })
       await says('nap/n', 'waits for the code of nap@1')
       await says('routed/r', "pack waits in the queue '[redacted]', which has had no worker for a while")
       await says('sync/s5', "push waits under a limit (1 at once), behind 3 others of the key '[redacted]'")
-      for (const route of ['/problems', '/doctor'])
+      for (const route of ['/problems', '/doctor', '/system'])
         assert.doesNotMatch(JSON.stringify(await http(route)), /acme/)
+      assert.doesNotMatch(JSON.stringify(await http('/audit?type=clerk')), /kim/)
     })
+
+    if (open === embedded)
+      await t.test('a backlog beyond queueOffersMax is counted as a minimum', async () => {
+        runtime = await host.start([...actors, clerk], { ...options, limits: { queueOffersMax: 2 } })
+        for (const key of ['s', 't']) await start(`routed/${key}`, { tenant: 'acme' })
+        await says('routed/t', "pack waits in the queue 'acme', which has had no worker for a while")
+        assert.match(await cli('problems'), /pack has at least 2 waiting attempts/)
+        assert.match(await cli('system'), /acme +pack +2 or more/)
+      })
 
     if (open === embedded)
       await t.test('on a stopped runtime, without definitions', async () => {

@@ -46,7 +46,8 @@ export function queueProblems(
     const forMs = unserved.get(group)
     if (forMs === undefined || (type ?? row.type) !== row.type) continue
     const name = JSON.stringify([row.type, row.activity, row.queue, row.computedQueue])
-    rows.set(name, { ...row, forMs, count: row.count + (rows.get(name)?.count ?? 0) })
+    const sum = rows.get(name)
+    rows.set(name, { ...sum, ...row, forMs, count: row.count + (sum?.count ?? 0) })
   }
   if (rows.size === 0) return {}
   return { queues: [...rows.values()].sort((a, b) => b.count - a.count).slice(0, PROBLEMS_MAX) }

@@ -37,7 +37,12 @@ async function system(flags: SourceFlags): Promise<void> {
     'time zone': one => one.timeZone,
     'next tick': ({ paused, ticks }) => (paused === undefined ? formatTime(ticks[0]) : `paused: ${paused}`),
   })
-  printSection(queues, { ...fields('queue', 'activity', 'waiting', 'running'), 'runs on': runsOn })
+  printSection(queues, {
+    ...fields('queue', 'activity'),
+    waiting: one => (one.isPartial ? `${one.waiting} or more` : one.waiting),
+    running: one => one.running,
+    'runs on': runsOn,
+  })
   printSection(groups, {
     'consumer group': one => one.name,
     reads: one => one.type,

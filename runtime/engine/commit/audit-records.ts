@@ -1,8 +1,8 @@
 /** Decides which commands the audit log records, and what it says about them. */
 
-import { type Address, typeOf } from '../../../actors/model/address.js'
-import { type AuditRecord, auditKeyOf, ERASED, isApproval } from '../../../actors/model/audit.js'
-import { CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/caller.js'
+import { type Address, rootOf, typeOf } from '../../../actors/model/address.js'
+import { type AuditRecord, approvalsIn, auditKeyOf, ERASED } from '../../../actors/model/audit.js'
+import { CALLER_CHARS_MAX, CALLER_REASON_CHARS_MAX, type Caller } from '../../../actors/model/caller.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { defined } from '../../../actors/util/defined.js'
@@ -16,33 +16,47 @@ interface Action {
   readonly operation: string
   readonly reason?: string | undefined
   readonly detail?: string | undefined
+  /** Who the program says has decided. */
+  readonly by?: string
 }
 
 export const auditLog: Extension = {
   tookEffect(command, seq, open) {
+    if (open.format < FORMAT_OF.audit) return
     const isApplied = seq === undefined || open.entries.at(-1)?.outcome === 'applied'
-    const record =
-      open.format < FORMAT_OF.audit ? undefined : auditRecordOf(command, open.now, seq, isApplied)
-    if (record !== undefined && !isSameRetry(open.audit.at(-1), record)) open.audit.push(record)
+    for (const record of auditRecordsOf(command, open.now, seq, isApplied))
+      if (!isSameRetry(open.audit.at(-1), record)) open.audit.push(record)
   },
 }
 
-/** The record of a command that has taken effect; undefined if it needs none. */
-export function auditRecordOf(
-  command: Command,
-  at: number,
-  seq?: number,
-  isApplied = true,
-): AuditRecord | undefined {
-  const caller = command.caller ?? (isIntervention(command) ? PROGRAM : undefined)
+/** The records of a command that has taken effect: one for each decision in it, or else one at most. */
+export function auditRecordsOf(command: Command, at: number, seq?: number, isApplied = true): AuditRecord[] {
   // The redrive of a dead letter has its own record.
-  if (caller === undefined || command.redriven !== undefined) return undefined
-  const { target } = command
-  return {
-    ...recordOf(target, actionOf(command, isApplied), caller, at),
+  if (command.redriven !== undefined) return []
+  const { target, caller } = command
+  const actions = decisionsIn(command, isApplied)
+  if (actions.length === 0 && (caller !== undefined || isIntervention(command)))
+    actions.push(actionOf(command))
+  return actions.map(action => ({
+    ...recordOf(target, action, caller ?? { ...PROGRAM, ...defined({ name: action.by }) }, at),
     address: target,
     ...defined({ seq }),
-  }
+  }))
+}
+
+function decisionsIn(command: Command, isApplied: boolean): Action[] {
+  if (command.kind !== 'message') return []
+  const { event, sender, target } = command
+  // An agent passes on to its sub-agent what has a record already.
+  if (sender !== undefined && rootOf(sender) === rootOf(target)) return []
+  // The outcome of a message says nothing about each of its responses.
+  const condition = event.type === 'MESSAGE' ? ', if the call was waiting' : ''
+  return approvalsIn(event).map(({ approved, reason, by }) => ({
+    operation: 'send',
+    detail: `${event.type}: ${approved ? 'approved' : 'denied'}${isApplied ? condition : ', without effect'}`,
+    ...(typeof reason === 'string' && { reason }),
+    ...(typeof by === 'string' && by !== '' && { by: by.slice(0, CALLER_CHARS_MAX).toWellFormed() }),
+  }))
 }
 
 /** Names the type of the actor, but not its key. */
@@ -77,15 +91,12 @@ function recordOf(address: Address, action: Action, caller: Caller, at: number):
   }
 }
 
-function actionOf(command: Command, isApplied: boolean): Action {
+function actionOf(command: Command): Action {
   const isBuiltIn = command.target.startsWith('perdure:')
   if (command.kind === 'start') return { operation: 'start', ...(isBuiltIn && planIn(command.input)) }
   if (command.kind === 'message') {
-    const { type, reason, approved } = command.event
-    const why = typeof reason === 'string' && { reason }
-    if (!isApproval(command.event)) return { operation: 'send', detail: type, ...(isBuiltIn && why) }
-    const decision = `${approved ? 'approved' : 'denied'}${isApplied ? '' : ', without effect'}`
-    return { operation: 'send', detail: `${type}: ${decision}`, ...why }
+    const { type, reason } = command.event
+    return { operation: 'send', detail: type, ...(isBuiltIn && typeof reason === 'string' && { reason }) }
   }
   return command.kind === 'operator' ? operationOf(command.order) : { operation: command.kind }
 }

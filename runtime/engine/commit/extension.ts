@@ -32,7 +32,7 @@ export interface Extension {
   beforeStep?(command: Command, open: OpenCommit): Command | undefined
   /** Refuses a command whose actor does not exist. It has a dead letter already, and gets no other. */
   refuseStart?(command: Command): PerdureError | undefined
-  /** Called only for operations and commands with a caller. @param seq of its entry, if it has one */
+  /** Called only for operations, approvals and commands with a caller. @param seq of its entry, if it has one */
   tookEffect?(command: Command, seq: number | undefined, open: OpenCommit): void
   /** Called with the index of the first entry that this turn has added. Returns true if the commit should wait for one more turn. */
   afterSteps?(open: OpenCommit, from: number): boolean

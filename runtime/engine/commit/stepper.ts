@@ -6,6 +6,7 @@
 import { encodedLength, toTracedError } from '../../../actors/codec/codec.js'
 import type { ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
+import { approvalsIn } from '../../../actors/model/audit.js'
 import type { Command } from '../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { droppingBaggage } from '../../../actors/model/trace-context.js'
@@ -219,7 +220,8 @@ export class Stepper implements Steps {
   }
 
   tookEffect(command: Command, seq?: number): void {
-    if (command.kind === 'operator' || command.caller !== undefined)
+    const isApproval = command.kind === 'message' && approvalsIn(command.event).length > 0
+    if (command.kind === 'operator' || command.caller !== undefined || isApproval)
       for (const extension of this.#extensions.tookEffect) extension.tookEffect?.(command, seq, this.open)
   }
 

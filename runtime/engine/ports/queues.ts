@@ -44,6 +44,8 @@ export interface KeyBacklog {
 
 /** The attempts of one activity in one shard. */
 export interface Backlog {
+  /** Further attempts may wait in the journal. Not reported to the coordinator. */
+  readonly isPartial?: true
   readonly activity: QueuedActivity
   readonly waiting: number
   /** How long the first of them has waited. */

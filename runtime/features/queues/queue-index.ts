@@ -125,7 +125,14 @@ export class QueueIndex {
 
   backlogs(): Backlog[] {
     const now = this.#options.clock.now()
-    return Array.from(this.#groups.values(), group => backlogOf(group, now))
+    return Array.from(this.#groups.values(), group => ({
+      ...backlogOf(group, now),
+      ...(this.#isPartial(group) && { isPartial: true as const }),
+    }))
+  }
+
+  #isPartial(group: Group | undefined): boolean {
+    return !this.isComplete || (group !== undefined && this.#partial.has(group))
   }
 
   /**
@@ -176,20 +183,29 @@ export class QueueIndex {
       return {
         count: counts.get(place) ?? 0,
         types: [...(group?.waitingByType.keys() ?? [])],
-        isPartial: !this.isComplete || (group !== undefined && this.#partial.has(group)),
+        isPartial: this.#isPartial(group),
       }
     })
   }
 
   /** What waits for workers, by activity and type. */
   forWorkers(): QueueState['backlogs'] {
-    return [...this.#groups.values()].flatMap(({ activity, offers, waitingByType }) =>
-      [...waitingByType].flatMap(([type, count]) => {
+    return [...this.#groups.values()].flatMap(group =>
+      [...group.waitingByType].flatMap(([type, count]) => {
+        const { activity, offers } = group
         if (count === 0 || activity.queueOptions.elsewhere !== true) return []
         const example = offers.toArray().find(one => one.state === 'waiting' && one.type === type)
           ?.token.actor
         if (example === undefined) return []
-        return { group: activity.id, type, activity: activity.src, count, example, ...queueNameOf(activity) }
+        return {
+          group: activity.id,
+          type,
+          activity: activity.src,
+          count,
+          example,
+          ...queueNameOf(activity),
+          ...(this.#isPartial(group) && { isPartial: true }),
+        }
       }),
     )
   }

@@ -51,15 +51,18 @@ export function queueViews({
   const declared = activitiesOf(definitions).flatMap(([name, { policy }]) => {
     const { queue, throttle } = policy
     if (typeof queue === 'function')
-      return served.flatMap(([one, src]) => (src === name ? row(one, name, throttle) : []))
+      return served.flatMap(([one, src]) =>
+        src === name ? { ...row(one, name, throttle), isComputed: true } : [],
+      )
     return queue === undefined && throttle === undefined ? [] : row(queue, name, throttle)
   })
-  const busy = backlogs.map(({ activity, waiting, waitedMs, running, leased }) => ({
+  const busy = backlogs.map(({ activity, waiting, waitedMs, running, leased, isPartial }) => ({
     ...row(activity.queue, activity.src, activity.throttle),
     waiting,
     waitedMs,
     running,
     leased,
+    ...defined({ isComputed: activity.isQueueComputed, isPartial }),
   }))
   return mergeQueues([...declared, ...busy])
 }

@@ -17,7 +17,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { isApproval } from '../../../actors/model/audit.js'
+import { approvalsIn } from '../../../actors/model/audit.js'
 import { type Caller, callerIn } from '../../../actors/model/caller.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -241,7 +241,7 @@ async function authorizedInput(
     const allowed = guard && (await guard.verb(request, name, input))
     const [known, grant] = typeof allowed === 'object' ? [allowed.caller, allowed] : [allowed]
     const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
-    const isDecision = via === 'console' && isApproval(Object(input.event))
+    const isDecision = approvalsIn(Object(input.event)).length > 0
     const remote = known === undefined ? (isOperation || isDecision) && { via } : { name: known, via }
     const caller = isLocal === true ? callerIn(headers[CALLER_HEADER]) : remote
     // Consumers acknowledge events all the time.

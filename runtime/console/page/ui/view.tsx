@@ -80,7 +80,7 @@ interface TableProps<Row> {
   readonly label: string
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
-  rowKey(row: Row): string | number
+  rowKey(row: Row, index: number): string | number
 }
 
 export function Table<Row>({ label, columns, rows, rowKey }: TableProps<Row>) {
@@ -99,8 +99,8 @@ export function Table<Row>({ label, columns, rows, rowKey }: TableProps<Row>) {
           </tr>
         </thead>
         <tbody>
-          {rows.map(row => (
-            <tr key={rowKey(row)}>
+          {rows.map((row, index) => (
+            <tr key={rowKey(row, index)}>
               {columns.map(column => (
                 <td key={column.title} class={classOf(column)}>
                   {column.cell(row)}

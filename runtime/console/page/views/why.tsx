@@ -72,22 +72,26 @@ function LastError({ address }: { address: string }) {
 export function UnservedQueues({ queues }: { queues: readonly UnservedQueue[] }) {
   return (
     <ul class="card status" aria-label="Queues without a worker">
-      {queues.map(({ queue, computedQueue = '', type, activity, count, forMs, example }, index) => (
-        <Line
-          key={index}
-          tone="warning"
-          icon="alert"
-          title={
-            <>
-              The queue <Name>{queue ?? computedQueue}</Name> has had no worker for {formatDuration(forMs, 1)}
-              <div class="small muted">
-                <Text>{`${type} › ${activity}`}</Text> has {plural(count, 'waiting attempt')}, for example in{' '}
-                <ActorLink address={example} />. Start a worker that runs it.
-              </div>
-            </>
-          }
-        />
-      ))}
+      {queues.map(
+        ({ queue, computedQueue = '', type, activity, count, isPartial, forMs, example }, index) => (
+          <Line
+            key={index}
+            tone="warning"
+            icon="alert"
+            title={
+              <>
+                The queue <Name>{queue ?? computedQueue}</Name> has had no worker for{' '}
+                {formatDuration(forMs, 1)}
+                <div class="small muted">
+                  <Text>{`${type} › ${activity}`}</Text> has {isPartial && 'at least '}
+                  {plural(count, 'waiting attempt')}, for example in <ActorLink address={example} />. Start a
+                  worker that runs it.
+                </div>
+              </>
+            }
+          />
+        ),
+      )}
     </ul>
   )
 }

@@ -75,7 +75,16 @@ const QUEUE_COLUMNS: readonly Column<QueueView>[] = [
   { title: 'Runs on', cell: runsOn },
   { title: 'Limits', isMinor: true, cell: limitsOf },
   { title: 'Running', isNumber: true, isMinor: true, cell: row => count(row.running) },
-  { title: 'Waiting', isNumber: true, cell: row => count(row.waiting) },
+  {
+    title: 'Waiting',
+    isNumber: true,
+    cell: row => (
+      <>
+        {row.isPartial && 'at least '}
+        {count(row.waiting)}
+      </>
+    ),
+  },
   {
     title: 'Longest wait',
     isNumber: true,
@@ -113,7 +122,8 @@ export function Queues({ queues }: { queues: readonly QueueView[] }) {
       title="Queues and workers"
       columns={QUEUE_COLUMNS}
       rows={queues}
-      rowKey={row => JSON.stringify([row.queue, row.activity])}
+      // Redacted queues have the same name.
+      rowKey={(_, index) => index}
     >
       None. Give an activity a <code>queue</code> to run it on workers, or a <code>concurrency</code> to limit
       it.
