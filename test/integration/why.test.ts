@@ -65,6 +65,7 @@ const nap = (version: string) =>
       yield* sleep(DAY_MS)
     },
   })
+const pack = activity(async () => {}, { ...patient, queue: input => Object(input).tenant })
 const jam = assign(() => assert.fail('jammed'))
 const actors = [
   order,
@@ -87,11 +88,7 @@ const actors = [
     'label',
     activity(async () => {}, { ...patient, queue: 'printer' }),
   ),
-  oneStep(
-    'routed',
-    'pack',
-    activity(async () => {}, { ...patient, queue: input => Object(input).tenant }),
-  ),
+  oneStep('routed', 'pack', pack),
   oneStep(
     'sync',
     'push',
@@ -338,11 +335,17 @@ for (const open of [embedded, cluster])
 
     if (open === embedded)
       await t.test('a backlog beyond queueOffersMax is counted as a minimum', async () => {
-        runtime = await host.start([...actors, clerk], { ...options, limits: { queueOffersMax: 2 } })
+        const late = oneStep('late', 'pack', pack)
+        runtime = await host.start([...actors, clerk, late], { ...options, limits: { queueOffersMax: 2 } })
         for (const key of ['s', 't']) await start(`routed/${key}`, { tenant: 'acme' })
         await says('routed/t', "pack waits in the queue 'acme', which has had no worker for a while")
         assert.match(await cli('problems'), /pack has at least 2 waiting attempts/)
         assert.match(await cli('system'), /acme +pack +2 or more/)
+        await start('late/l', { tenant: 'acme' })
+        assert.equal(
+          (await until(async () => (await http('/problems?type=late')).queues))[0].example,
+          'late/l',
+        )
       })
 
     if (open === embedded)

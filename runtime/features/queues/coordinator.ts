@@ -118,10 +118,12 @@ export class Coordinator {
     return this.#workers
   }
 
-  /** The queues and activities that the shards have last reported. */
+  /** The computed queues, with their activities, that the shards have last reported. */
   served(): (readonly [queue: string, src: string])[] {
     const activities = this.#shards.flatMap(({ reply }) => reply?.backlogs.map(one => one.activity) ?? [])
-    return activities.flatMap(({ queue, src }) => (queue === undefined ? [] : [[queue, src] as const]))
+    return activities.flatMap(({ queue, src, isQueueComputed }) =>
+      queue === undefined || !isQueueComputed ? [] : [[queue, src] as const],
+    )
   }
 
   /** The activities whose attempts wait for workers, and have none. Before its own start it knows of no worker. */

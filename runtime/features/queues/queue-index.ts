@@ -27,6 +27,7 @@ import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { StoredPlace } from '../../../journal/sqlite/offer-overflow.js'
 import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/ports/queues.js'
 import type { ShardOptions } from '../../engine/ports/shard-options.js'
+import { currentTask } from '../../engine/step/apply-result.js'
 import { resultOf } from '../../engine/step/attempt-commands.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { ByTask } from '../../util/by-task.js'
@@ -69,6 +70,8 @@ interface Group {
   readonly keyed: KeyedOffers<IndexedAttempt> | undefined
   readonly counts: Record<State, number>
   readonly waitingByType: Map<string, number>
+  /** By type, so that a type is known to wait when other types fill the memory. */
+  readonly lastLeftOut: Map<string, InvocationToken>
   /** Whether an attempt was left out since the last scan began. */
   hasOverflowed: boolean
   cursor: WorkCursor | undefined
@@ -191,23 +194,35 @@ export class QueueIndex {
   /** What waits for workers, by activity and type. */
   forWorkers(): QueueState['backlogs'] {
     return [...this.#groups.values()].flatMap(group =>
-      [...group.waitingByType].flatMap(([type, count]) => {
+      [...new Set([...group.waitingByType.keys(), ...group.lastLeftOut.keys()])].flatMap(type => {
         const { activity, offers } = group
-        if (count === 0 || activity.queueOptions.elsewhere !== true) return []
-        const example = offers.toArray().find(one => one.state === 'waiting' && one.type === type)
-          ?.token.actor
+        if (activity.queueOptions.elsewhere !== true) return []
+        const count = group.waitingByType.get(type) ?? 0
+        const example =
+          count === 0
+            ? this.#leftOut(group, type)
+            : offers.toArray().find(one => one.state === 'waiting' && one.type === type)?.token.actor
         if (example === undefined) return []
         return {
           group: activity.id,
           type,
           activity: activity.src,
-          count,
+          count: Math.max(1, count),
           example,
           ...queueNameOf(activity),
           ...(this.#isPartial(group) && { isPartial: true }),
         }
       }),
     )
+  }
+
+  /** An actor of the type whose attempt waits only in the journal. */
+  #leftOut(group: Group, type: string): Address | undefined {
+    const token = this.#partial.has(group) ? group.lastLeftOut.get(type) : undefined
+    const record = token && this.#options.journal.read(token.actor)?.record
+    return token && record && currentTask(record.invocations, token)?.state === 'offered'
+      ? token.actor
+      : undefined
   }
 
   /** The next waiting attempt of an activity, or of one of its keys. It counts as running from now on. */
@@ -353,9 +368,11 @@ export class QueueIndex {
   /** While attempts are left out, new ones do not pass them. */
   #admits(attempt: IndexedAttempt, scanned: Group | undefined): boolean {
     const { group } = attempt
-    if (group.keyed !== undefined) return group.keyed.admits(attempt)
     const hasSpace = group.counts.waiting < this.#options.limits.queueOffersMax
-    if (hasSpace && (group === scanned || !this.#partial.has(group))) return true
+    if (group.keyed?.admits(attempt) ?? (hasSpace && (group === scanned || !this.#partial.has(group))))
+      return true
+    group.lastLeftOut.set(attempt.type, attempt.token)
+    if (group.keyed !== undefined) return false
     group.hasOverflowed = true
     this.#partial.add(group)
     return false
@@ -366,7 +383,10 @@ export class QueueIndex {
     const { queueOffersMax } = this.#options.limits
     for (const group of this.#overfull) {
       if (group.counts.waiting <= queueOffersMax) continue
-      for (const attempt of group.keyed!.cut()) this.#remove(attempt)
+      for (const attempt of group.keyed!.cut()) {
+        group.lastLeftOut.set(attempt.type, attempt.token)
+        this.#remove(attempt)
+      }
       this.#partial.add(group)
     }
     this.#overfull.clear()
@@ -447,6 +467,7 @@ export class QueueIndex {
         keyed: order.takesTurns && new KeyedOffers(hasPriorities, this.#options.limits.queueOffersMax),
         counts: noAttempts(),
         waitingByType: new Map(),
+        lastLeftOut: new Map(),
         hasOverflowed: false,
         cursor: undefined,
       }

@@ -10,10 +10,14 @@ import type { TypeView } from '../../../actors/contract/views.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
 import { currentOrLast } from '../../views/last-described.js'
 import type { HttpRequest } from './exchange.js'
 import { assertGranted, type Grant, isGrantable, problemOfGrant } from './grants.js'
 import { type Permission, permissionsFor } from './permissions.js'
+
+const LISTED_BUILT_INS = [BATCH_TYPE, SCHEDULE_TYPE]
 
 type Decision = string | Grant | false | null | undefined
 
@@ -101,6 +105,14 @@ export class Guard {
     if (caller === undefined) throw answers[0]
     const types =
       scope.type === undefined ? await this.onlyTypes(request, 'list', await this.#typesIfKnown()) : undefined
+    // A description has no built-in types.
+    types?.push(
+      ...((await this.onlyTypes(
+        request,
+        'list',
+        LISTED_BUILT_INS.map(type => ({ type })),
+      )) ?? LISTED_BUILT_INS),
+    )
     return {
       caller,
       roles: ROLES.filter((_, index) => typeof answers[index] === 'string'),

@@ -68,8 +68,9 @@ export async function problemTasks(t: TestContext, fixture: Fixture): Promise<vo
 
   await t.test('the team of one type follows an incident from Problems to Find, and retries it', async t => {
     const { api, handlerDeps } = runtime as unknown as LocalClient
+    const types = ['order']
     const authorize = (_: unknown, { verb, type }: Permission) =>
-      (type === 'order' || ['describe', 'stats', 'caller'].includes(verb)) && 'team'
+      (types.includes(type ?? '') || ['describe', 'stats', 'caller'].includes(verb)) && 'team'
     const origin = await serve(t, consoleHandler(httpHandler(api, { ...handlerDeps, access: { authorize } })))
     const expired = named('GatewayError', 'the payment gateway responded with 401')
     expired.stack = `${expired}\n    at settle (/app/node_modules/client/settle.js:1:1)\n    at pay (/app/src/pay.js:2:2)`
@@ -99,6 +100,13 @@ export async function problemTasks(t: TestContext, fixture: Fixture): Promise<vo
     if (fixture.isCluster) return
     await tab.page.goto(`${origin}/#/types/order`)
     await tab.page.locator('[data-problem=retrying]').getByText('3 retrying', { exact: true }).waitFor()
+
+    types.push('perdure:batch', 'perdure:schedule')
+    await tab.page.goto(`${origin}/#/schedules`)
+    await tab.page.reload()
+    await tab.shows('No schedules')
+    await tab.click('Batches')
+    await tab.shows('You may not see this batch.')
   })
 
   if (fixture.isCluster) return

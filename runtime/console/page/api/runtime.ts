@@ -4,6 +4,7 @@ import type { CallerView } from '../../../../actors/contract/audit.js'
 import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Description } from '../../../../actors/contract/views.js'
+import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
 import { parameters, path } from '../links.js'
 import { call, callerWith } from './client.js'
 import { type Query, useLoaded } from './queries.js'
@@ -40,7 +41,11 @@ export function useProblems(): Query<ProblemsReply> {
   const { data, error } = useCaller()
   const load = async (abort: AbortSignal): Promise<ProblemsReply> => {
     if (data?.types === undefined) return call('problems', {}, abort)
-    const replies = await Promise.all(data.types.map(type => call('problems', { type }, abort)))
+    const replies = await Promise.all(
+      data.types
+        .filter(type => !type.startsWith(BUILT_IN_PREFIX))
+        .map(type => call('problems', { type }, abort)),
+    )
     const queues = replies.flatMap(reply => reply.queues ?? [])
     return {
       problems: replies.flatMap(reply => reply.problems).sort((one, other) => other.count - one.count),

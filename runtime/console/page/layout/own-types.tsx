@@ -30,5 +30,9 @@ export function WithOwnType({ children }: { children: ComponentChildren }) {
 export function useRefusedLinks(): string[] {
   const types = useOwnTypes()
   if (types === undefined) return []
-  return [href.system(), href.schedules(), ...(types.includes('perdure:batch') ? [] : [href.batches()])]
+  return [
+    href.system(),
+    ...(types.includes('perdure:schedule') ? [] : [href.schedules()]),
+    ...(types.includes('perdure:batch') ? [] : [href.batches()]),
+  ]
 }

@@ -112,7 +112,9 @@ function BatchBadge({ status, isPaused }: { status: ActorView['status']; isPause
 
 /** `Send SHIP to actors of order` */
 function Purpose({ address }: { address: string }) {
-  const { query, order: operation } = Object(useStartOf(address).data?.input) as Partial<BatchInput>
+  const { data, error } = useStartOf(address)
+  if (Object(error).status === 403) return <Text>You may not see this batch.</Text>
+  const { query, order: operation } = Object(data?.input) as Partial<BatchInput>
   if (typeof operation !== 'object') return null
   const verb = 'send' in operation ? `send ${operation.send.type} to` : Object.keys(operation).join()
   return <Text>{`${verb.charAt(0).toUpperCase()}${verb.slice(1)} actors of ${query?.type}`}</Text>

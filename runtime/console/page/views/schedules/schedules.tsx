@@ -3,19 +3,21 @@ import type { ActorView } from '../../../../../actors/contract/views.js'
 import { addressOf, idOf } from '../../../../../actors/model/address.js'
 import type { RunsContext, ScheduleContext } from '../../../../features/schedules/types.js'
 import { useQuery } from '../../api/queries.js'
-import { href } from '../../links.js'
+import { useOwnTypes } from '../../api/runtime.js'
+import { href, parameters } from '../../links.js'
 import { Badge, StatusBadge } from '../../ui/controls.js'
 import { Figures } from '../../ui/figures.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { ActorLink, formatCount, plural, Text } from '../../ui/text.js'
 import { Json } from '../../ui/values.js'
-import { Card, Facts, View } from '../../ui/view.js'
+import { Card, Facts, Pager, Table, View } from '../../ui/view.js'
 import { BuiltIn, HistoryLinks, Interruption } from '../built-in.js'
 import { Results } from '../find/results.js'
 import { quoted } from '../find/search.js'
 import { NextTick, Schedules } from '../system/tables.js'
 import { ScheduleOperations } from './operations.js'
 
+const PAGE_ROWS = 50
 const RUNS_SHOWN = 10
 const OVERLAPS = { skip: 'Skips the tick', queue: 'The tick waits', allow: 'Starts another' }
 const MISSED = { last: 'Starts the last', all: 'Starts all', skip: 'Skips them' }
@@ -30,10 +32,43 @@ const HALTS: Readonly<Record<string, string>> = {
 export function SchedulesView() {
   return (
     <View title="Schedules" description="Each starts an actor at the ticks of a cron pattern.">
-      <Loaded query={useQuery('system', {}, { everyMs: 3_000 })}>
-        {({ schedules, position }) => <Schedules schedules={schedules} isComplete={position !== undefined} />}
-      </Loaded>
+      {useOwnTypes() === undefined ? <AllSchedules /> : <ScheduleNames />}
     </View>
+  )
+}
+
+function AllSchedules() {
+  return (
+    <Loaded query={useQuery('system', {}, { everyMs: 3_000 })}>
+      {({ schedules, position }) => <Schedules schedules={schedules} isComplete={position !== undefined} />}
+    </Loaded>
+  )
+}
+
+/** For a user of some types, who may not call `system`. */
+function ScheduleNames() {
+  const after = parameters.value.get('after') ?? undefined
+  const query = useQuery('list', { type: 'perdure:schedule', status: 'active', after, limit: PAGE_ROWS + 1 })
+  return (
+    <Card isFlush>
+      <Loaded query={query}>
+        {rows =>
+          rows.length === 0 ? (
+            <Empty title="No schedules" icon="clock" />
+          ) : (
+            <Table
+              label="Schedules"
+              rows={rows.slice(0, PAGE_ROWS)}
+              columns={[
+                { title: 'Schedule', cell: ({ id, key }) => <ActorLink address={id}>{key}</ActorLink> },
+              ]}
+              rowKey={({ id }) => id}
+            />
+          )
+        }
+      </Loaded>
+      <Pager next={query.data?.[PAGE_ROWS] && query.data[PAGE_ROWS - 1]?.id} />
+    </Card>
   )
 }
 
