@@ -30,7 +30,7 @@ interface SectionProps<Row> {
   readonly title: string
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
-  rowKey(row: Row): string
+  rowKey(row: Row, index: number): string | number
   /** False while some shards are missing. */
   readonly isComplete?: boolean
   /** What to do if there are none. */
