@@ -27,6 +27,8 @@ export class AnswerChunks {
   /** For each block in `compared`, what came after the text that was sent. */
   #unsent: string[] = []
   readonly #stages = new Map<string, number>()
+  /** The inputs that the page has posted. Its edit may have lost against another decision. */
+  readonly #postedInputs = new Map<string, unknown>()
   /** Calls that the page must not run: it has, or another page has. */
   readonly #handedOver = new Set<string>()
   /** The data parts as they were sent, by type and id. */
@@ -51,6 +53,7 @@ export class AnswerChunks {
     for (const [index, { parts }] of pieces.slice(0, this.steps).entries())
       for (const part of parts) {
         if (isDataUIPart(part)) this.#data.set(`${part.type} ${part.id}`, part.data)
+        if (isToolUIPart(part) && part.approval) this.#postedInputs.set(part.toolCallId, part.input)
         // The page may have changed its last step. It gets the decisions and results that count.
         if (isToolUIPart(part)) this.#stages.set(part.toolCallId, index < this.steps - 1 ? RESULT : INPUT)
       }
@@ -193,8 +196,11 @@ export class AnswerChunks {
     }
     const isQuiet = !part.providerExecuted && (hasResult || isForPage)
     const available: UIMessageChunk = { ...headOf(part), type: 'tool-input-available', input: part.input }
+    const posted = stage === INPUT ? this.#postedInputs.get(toolCallId) : undefined
+    const isOutdated =
+      part.isEdited || (posted !== undefined && !isDeepStrictEqual(posted, asJson(part.input)))
     if (stage < INPUT && !isQuiet) chunks.push(available)
-    else if (stage < INPUT ? !(isDue && approval === undefined) : stage < DECIDED && part.isEdited)
+    else if (stage < INPUT ? !(isDue && approval === undefined) : stage < DECIDED && isOutdated)
       chunks.push(
         { ...headOf(part), type: 'tool-input-start' },
         { type: 'tool-input-delta', toolCallId, inputTextDelta: JSON.stringify(part.input) ?? '' },
