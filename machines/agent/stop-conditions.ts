@@ -60,7 +60,7 @@ export async function withAnswers(
   recorded: RecordedStep,
   log: ActivityCall['log'],
 ): Promise<RecordedStep> {
-  const { toolChoice, stopWhen = DEFAULT_STOP } = settings
+  const { toolChoice } = settings
   const mustCall = toolChoice === 'required'
   const answerCalls: string[] = []
   let { parts, calls, record } = recorded
@@ -71,7 +71,7 @@ export async function withAnswers(
     if (isNamed && mustCall) {
       answerCalls.push(toolCallId)
       if (isReady) parts = withUpdate(parts, { toolCallId, state: 'output-available', output: null })
-    } else if (isReady && (isNamed || (mustCall && stopWhen === DEFAULT_STOP)))
+    } else if (isReady && (isNamed || mustCall || typeof toolChoice === 'object'))
       log.warn({ toolName }, NO_ANSWER_TOOL)
   }
   if (answerCalls.length === 0) return recorded
