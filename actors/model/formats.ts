@@ -168,6 +168,8 @@ export const FORMAT_OF = {
   agentCalls: 6,
   /** `RestorePoint.archive`. */
   forkedArchives: 6,
+  /** `isRestored` in the open calls of an agent. */
+  restoredCalls: 6,
   /** A cluster's pause. Older members ignore it, so it is enough that all live ones read this format. */
   pauses: 6,
   /** Compressed commits in the log of a cluster. */

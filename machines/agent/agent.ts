@@ -47,9 +47,9 @@ import { REJECTED } from './model-error.js'
 import { type Rules, TOOL_SOURCE } from './open-calls.js'
 import { checkedOptions } from './prepare-call.js'
 import { checkedSettings, MESSAGE_BYTES_MAX, type Settings } from './settings.js'
-import { type AgentData, noUsage } from './state.js'
+import { type AgentData, noUsage, type OpenCall } from './state.js'
 import { ATTEMPT_MS, toolSource } from './tool-call.js'
-import { NEW_AGENT, type Transition } from './transition.js'
+import { activeWith, NEW_AGENT, type Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
 
 /** For inspectors, and for the names that a client may wait for. */
@@ -103,6 +103,7 @@ export function agent(settings: object): AnyDefinition {
     migration: agentMigration,
     create: () => undefined,
     archive: (state, stateOf) => archiveOf(logic as Logic, state, stateOf),
+    restored: (state, rerun, present) => withRestoredCalls(logic as Logic, state, rerun, present),
     newerEvent,
     // What fits stays as it is, so that it can be sent to a cluster in which large values are not available yet.
     packInput: input => (fits(input, checked) ? input : packInput(input)),
@@ -132,6 +133,36 @@ function archiveOf(
     state: logic.encode({ ...state, data: { ...state.data, context: { ...data, copiedFrom } } }),
     children: pages.map(([id, input]) => ({ id, src: 'messages', input })),
   }
+}
+
+/** A call that continues stays as it is now, with what its sub-agents wait for. Any other is a new call. */
+function withRestoredCalls(
+  logic: Logic,
+  bytes: Uint8Array,
+  rerun: readonly string[],
+  present: unknown,
+): Uint8Array | undefined {
+  const state = logic.decode(bytes)
+  const data = state.data.context as Partial<AgentData>
+  if (!data.answer?.calls.length) return undefined
+  const open: readonly OpenCall[] = Object(present).data?.context?.answer?.calls ?? []
+  const calls = data.answer.calls.map((call): OpenCall => {
+    if (call.state === 'running' && !rerun.includes(call.toolCallId))
+      return open.find(one => one.toolCallId === call.toolCallId) ?? call
+    const { nested: _, answered: __, ...kept } = call
+    return { ...kept, isRestored: true }
+  })
+  const waiting = calls.flatMap(({ toolCallId, nested = {} }) => [
+    ...(data.waiting ?? []).filter(one => one.toolCallId === toolCallId),
+    ...Object.values(nested).flat(),
+  ])
+  return logic.encode({
+    ...state,
+    data: {
+      ...state.data,
+      ...activeWith({ ...data, answer: { ...data.answer, calls }, waiting } as AgentData),
+    },
+  })
 }
 
 function fits(value: unknown, { messageBytesMax }: Settings): boolean {

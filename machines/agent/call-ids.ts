@@ -25,8 +25,7 @@ export function withOwnIds(
   let sentPrompt: unknown
   let responseId = ''
   const nextId = (providerId: string, content: readonly unknown[]) => {
-    // 37 characters: some providers take at most 40.
-    const own = `call_${digest([idempotencyKey, count++, content])}`
+    const own = ownId([idempotencyKey, count++, content])
     providerIds.set(own, providerId)
     return own
   }
@@ -96,6 +95,11 @@ function parsed(input = ''): unknown {
 function withoutBytes(_: string, value: unknown): unknown {
   const { data } = Object(value) as { data?: unknown }
   return data instanceof Uint8Array ? { ...(value as object), data: data.length } : value
+}
+
+/** 37 characters: some providers take at most 40. */
+export function ownId(source: unknown): string {
+  return `call_${digest(source)}`
 }
 
 export function isOwnId(id: string): boolean {

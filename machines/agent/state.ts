@@ -117,6 +117,8 @@ export interface OpenCall {
   readonly edit?: { readonly reason?: string }
   /** Why the last such input was refused. */
   readonly editError?: string
+  /** A reset or fork has opened it again, so its id may have been used as an idempotency key. */
+  readonly isRestored?: true
 }
 
 export interface RecordedStep {

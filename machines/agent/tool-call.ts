@@ -4,6 +4,7 @@ import { normalize } from '../../actors/codec/codec.js'
 import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { activityPolicy } from '../invoke/activity-policy.js'
+import { ownId } from './call-ids.js'
 import { Prompt } from './compaction.js'
 import { offeredTools } from './event-tools.js'
 import { INLINE_BYTES_MAX, largestFileBytes, packFiles, withoutFiles } from './files.js'
@@ -106,7 +107,9 @@ async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecor
   try {
     const scope = { ...scopeOf(call, history), messages }
     toolCall.input = await restoredInput(settings, toolName, { ...toolPart(parts, toolCallId), input })
-    const output = await executeTool({ ...settings, activeTools }, call, toolCall, scope, progress)
+    const isRestored = history.answer.calls.some(one => one.toolCallId === toolCallId && one.isRestored)
+    const keyed = isRestored ? { ...toolCall, toolCallId: ownId(call.idempotencyKey) } : toolCall
+    const output = await executeTool({ ...settings, activeTools }, call, keyed, scope, progress)
     const result = recorder.result(await endedCall(settings, toolCall, output, progress))
     await notifyEnd({ type: 'tool-result', output })
     return result

@@ -110,14 +110,7 @@ export class Transition {
     this.#report()
     if (this.#result !== undefined)
       return { ...this.#result, waits: [], receives: [], context: data, events: [] }
-    const isWaiting = data.waiting.length > 0
-    const receives = [
-      ...(data.isConversation ? ['MESSAGE'] : []),
-      ...(data.answer === undefined ? [] : ['STOP']),
-      ...(isWaiting ? ['waiting', 'TOOL_APPROVAL', 'TOOL_OUTPUT'] : []),
-    ]
-    const value = isWaiting ? 'waiting' : (data.answer?.phase ?? (data.queued.length > 0 ? 'model' : 'idle'))
-    return { status: 'active', waits: [value], receives, context: data, events: [] }
+    return activeWith(data)
   }
 
   #receive(given: ActorEvent): boolean {
@@ -455,6 +448,18 @@ export class Transition {
     const event: Report = { type: REPORT, from, toolCallId: caller.toolCallId, usage: this.#used, waiting }
     this.effects.push({ type: 'send', to: caller.agent, event })
   }
+}
+
+/** The state of an agent that has not ended. */
+export function activeWith(data: AgentData): WorkflowData {
+  const isWaiting = data.waiting.length > 0
+  const receives = [
+    ...(data.isConversation ? ['MESSAGE'] : []),
+    ...(data.answer === undefined ? [] : ['STOP']),
+    ...(isWaiting ? ['waiting', 'TOOL_APPROVAL', 'TOOL_OUTPUT'] : []),
+  ]
+  const value = isWaiting ? 'waiting' : (data.answer?.phase ?? (data.queued.length > 0 ? 'model' : 'idle'))
+  return { status: 'active', waits: [value], receives, context: data, events: [] }
 }
 
 /** A timer runs while its key is truthy, and starts again when the key changes. */

@@ -143,7 +143,7 @@ function restore(
   now: ActorRecord,
   point: RestorePoint,
   binding: Binding,
-  { command, deps }: Revision<OperationOf<'reset' | 'fork'>>,
+  { before, command, deps }: Revision<OperationOf<'reset' | 'fork'>>,
 ): Revised {
   const isSameActor = point.address === now.address && point.incarnation === now.incarnation
   const present = [...now.invocations, ...now.children]
@@ -162,9 +162,17 @@ function restore(
           state: binding.logic.reader?.relocated(point.state, point.address, now.address) ?? point.state,
           relocate: value => value,
         }
-  const draft = new Draft(revive({ ...recordAt(point, now), state }, binding), command, deps)
+  const adjusted =
+    deps.format >= FORMAT_OF.restoredCalls
+      ? binding.behavior.restored?.(state, [...instances.keys()], before?.state)
+      : undefined
+  const draft = new Draft(
+    revive({ ...recordAt(point, now), state: adjusted ?? state }, binding),
+    command,
+    deps,
+  )
   const { record } = draft
-  draft.mayUse(FORMAT_OF.revisions)
+  draft.mayUse(adjusted === undefined ? FORMAT_OF.revisions : FORMAT_OF.restoredCalls)
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // An upgrade since the point may have renamed them.
   record.invocations = itemsOf(record.invocations).map(one => {

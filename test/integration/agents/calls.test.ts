@@ -109,6 +109,78 @@ test('a page edits an input only with mayEdit, and within what it may approve', 
   )
 })
 
+test('a page whose edit comes after another approval shows the input that was used', async () => {
+  const { paid, settings } = refunds()
+  await using fixture = await agentFixture([REFUND, says('Paid')], () => settings)
+  const page = new ChatPage(request =>
+    chatResponse(fixture.actor, request, { mayApprove: true, mayEdit: true }),
+  )
+  await page.sendMessage({ text: 'Go' })
+  const { toolCallId, approval } = page.lastCall
+  await fixture.actor.ask({ type: 'TOOL_APPROVAL', toolCallId, approved: true }, { until: 'idle' })
+  await page.addToolApprovalResponse({ id: approval!.id, approved: true })
+  page.lastCall.input = { amount: 20 }
+  await page.sendMessage()
+  assert.deepEqual(
+    [paid, page.text, page.lastCall.input],
+    [[80], 'Go | [output-available]Paid', { amount: 80 }],
+  )
+})
+
+for (const isNested of [false, true])
+  test(`after a fork or reset, the waiting call of ${isNested ? 'a sub-agent' : 'an agent'} is a new one, with a key of its own`, async () => {
+    const paid = new Map<string, number>()
+    const refund = tool({
+      inputSchema: z.object({ amount: z.number() }),
+      needsApproval: true,
+      execute: ({ amount }, { toolCallId }) => void paid.set(toolCallId, amount),
+    })
+    await using fixture = await agentFixture(
+      ({ messages, tools }) =>
+        messages.length > 1 ? says('Done') : tools?.[0]?.function.name === 'refund' ? REFUND : DELEGATE,
+      (model): TestSettings =>
+        isNested
+          ? {
+              tools: { delegate },
+              actors: { delegate: agent({ type: 'cashier', model, tools: { refund } }) },
+            }
+          : { tools: { refund } },
+    )
+    const { actor, runtime, definition } = fixture
+    async function approve(chat: typeof actor, amount: number): Promise<void> {
+      const { toolCallId } = (await chat.waitFor('#waiting')).context.waiting[0]!
+      await chat.ask(
+        { type: 'TOOL_APPROVAL', toolCallId, approved: true, input: { amount } },
+        { until: 'idle' },
+      )
+    }
+    await fixture.say('Go', '#waiting')
+    const toSeq = (await actor.getSnapshot())!.seq
+    await actor.fork('fork', { rerun: isNested })
+    await approve(runtime.actor(definition, 'fork'), 10)
+    await approve(actor, 20)
+    await actor.reset({ toSeq, rerun: isNested, reason: 'too little' })
+    await approve(actor, 30)
+    assert.deepEqual([...paid.values()], [10, 20, 30])
+  })
+
+test('after a reset, an agent waits for what its continuing sub-agent waits for now', async () => {
+  const { paid, settings } = refunds()
+  await using fixture = await agentFixture(
+    [DELEGATE, REFUND, callsTools(['refund', { amount: 5 }]), says('Paid'), says('Done')],
+    model => ({ tools: { delegate }, actors: { delegate: agent({ type: 'cashier', model, ...settings }) } }),
+  )
+  const { actor } = fixture
+  const first = (await fixture.say('Go', '#waiting')).waiting[0]!
+  const toSeq = (await actor.getSnapshot())!.seq
+  await actor.send({ type: 'TOOL_APPROVAL', toolCallId: first.toolCallId, approved: true })
+  await actor.waitFor(({ context }) => Object(context.waiting[0]?.input).amount === 5)
+  await actor.reset({ toSeq, reason: 'approved by mistake' })
+  const { toolCallId } = (await actor.waitFor('#waiting')).context.waiting[0]!
+  await actor.ask({ type: 'TOOL_APPROVAL', toolCallId, approved: true }, { until: 'idle' })
+  assert.deepEqual(paid, [80, 5])
+})
+
 const done = tool({ inputSchema: z.object({ answer: z.number() }) })
 const DONE = ['done', { answer: 42 }] as const
 
@@ -169,7 +241,7 @@ for (const [setting, steps] of [
     const warn = (_: object, message: string) => void warnings.push(message)
     await using fixture = await agentFixture(
       () => callsTools(DONE),
-      () => ({ tools: { done }, [setting]: answering[setting] }),
+      () => ({ tools: { done }, stopWhen: isStepCount(steps), [setting]: answering[setting] }),
       { logger: { warn, error: warn } },
     )
     const { actor } = fixture
