@@ -16,7 +16,10 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
   try {
     const statement = db.prepare(sql)
     if (!statement.reader || !statement.readonly) return { refused: 'expected a statement that only reads' }
-    const rows = statement.safeIntegers().all(...parameters) as Record<string, unknown>[]
+    const names = statement.columns().map(column => column.name)
+    const repeated = names.find((name, index) => names.indexOf(name) < index)
+    if (repeated !== undefined) return { refused: `two columns are named '${repeated}': rename one with AS` }
+    const rows = statement.safeIntegers().all(...parameters.map(withIntegers)) as Record<string, unknown>[]
     // An integer stays a bigint only if a number would round it.
     for (const row of rows)
       for (const [name, value] of Object.entries(row))
@@ -29,4 +32,13 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
   } finally {
     db.close()
   }
+}
+
+/** The driver binds every number as a float, so 42 would be compared with text as '42.0'. An object holds named parameters. */
+function withIntegers(parameter: unknown): unknown {
+  if (Number.isSafeInteger(parameter)) return BigInt(parameter as number)
+  if (Array.isArray(parameter)) return parameter.map(withIntegers)
+  if (!(parameter instanceof Object) || Object.getPrototypeOf(parameter) !== Object.prototype)
+    return parameter
+  return Object.fromEntries(Object.entries(parameter).map(([name, value]) => [name, withIntegers(value)]))
 }

@@ -89,3 +89,17 @@ test('a burst of queries runs in four threads, each with the parameters of its c
     { small: 1, large: 9007199254740993n },
   ])
 })
+
+test('a whole number means the same as in the text of a query, and no column hides another', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  openForTest(path).close()
+  const sql = "SELECT 'order/' || ? AS address, ? AS part, hex(?) AS bytes, 7 / @size AS bucket"
+  assert.deepEqual(await queryJournal(path, sql, [42, 0.5, Buffer.of(1), { size: 2 } as never]), [
+    { address: 'order/42', part: 0.5, bytes: '01', bucket: 3 },
+  ])
+  await assert.rejects(queryJournal(path, 'SELECT * FROM history JOIN actors USING (address)'), {
+    name: 'TypeError',
+    message: /two columns are named/,
+  })
+})
