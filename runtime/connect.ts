@@ -1,6 +1,7 @@
 /** Builds a client for a runtime in another process from a transport, the definitions and the local clock. */
 
 import { resolve } from 'node:path'
+import { refuseOption } from '../actors/contract/queues.js'
 import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
@@ -77,6 +78,7 @@ async function openClient(options: ConnectOptions): Promise<Client & LocalClient
   // Imported lazily: embedded programs do not load NATS, and most never connect.
   const { RemoteClient } = await import('./client/remote-client.js')
   if (options.servers === undefined) {
+    if (typeof options.path !== 'string') refuseOption('path', "a data directory, or 'servers'", options.path)
     const { controlApi } = await import('./transports/control/control-api.js')
     const transport = controlApi({ path: resolve(options.path), clock, limits })
     return Object.assign(await RemoteClient.open(transport, transport.describe(), deps), { access })

@@ -369,3 +369,10 @@ test('ids with half a surrogate pair arrive unchanged', async () => {
   assert.equal((await send(w.runtime, '\ud83e')).duplicate, true)
   assert.equal(await client.deadLetters.get('\ud83d'), undefined)
 })
+
+test('connect without a path or servers names both options', async () => {
+  await assert.rejects(connect({ actors: [counter] } as never), {
+    code: 'InvalidDefinition',
+    message: /path.*servers/,
+  })
+})
