@@ -83,8 +83,14 @@ export interface Behavior {
   /**
    * Adjusts the state that a reset or fork restores; undefined if it fits.
    * @param rerun the ids of the work that runs again @param present the decoded state before a reset
+   * @param revision unique to this reset or fork
    */
-  restored?(state: Uint8Array, rerun: readonly string[], present: unknown): Uint8Array | undefined
+  restored?(
+    state: Uint8Array,
+    rerun: readonly string[],
+    present: unknown,
+    revision: string,
+  ): Uint8Array | undefined
   /** The ended children that belong to a state, for a fork. @param stateOf reads a child */
   archive?(state: Uint8Array, stateOf: (id: string) => Uint8Array | undefined): Archive | undefined
   /** Turn the large parts of what a caller sends into Blobs, before its size is checked. */

@@ -26,6 +26,7 @@ import { assertNotRunning } from '../statechart/migration/resume-machine.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { isWorkflowState, readWorkflowState, workflowReader } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-data.js'
+import { ownId } from './call-ids.js'
 import { checkEdit } from './edited-input.js'
 import { storedBytes } from './files.js'
 import { rewind } from './history.js'
@@ -41,7 +42,7 @@ import * as legacy from './legacy.js'
 import { runLoop } from './legacy.js'
 import { inPresentForm, modelCallFor, newerEvent, toolRecorderFor, transitionFor } from './legacy-formats.js'
 import { streamedParts } from './live-text.js'
-import { pageDefinition, pagesFrom } from './messages.js'
+import { type Part, pageDefinition, pagesFrom, withUpdate } from './messages.js'
 import { callModel } from './model-call.js'
 import { REJECTED } from './model-error.js'
 import { type Rules, TOOL_SOURCE } from './open-calls.js'
@@ -103,7 +104,7 @@ export function agent(settings: object): AnyDefinition {
     migration: agentMigration,
     create: () => undefined,
     archive: (state, stateOf) => archiveOf(logic as Logic, state, stateOf),
-    restored: (state, rerun, present) => withRestoredCalls(logic as Logic, state, rerun, present),
+    restored: (...given) => withRestoredCalls(logic as Logic, ...given),
     newerEvent,
     // What fits stays as it is, so that it can be sent to a cluster in which large values are not available yet.
     packInput: input => (fits(input, checked) ? input : packInput(input)),
@@ -141,6 +142,7 @@ function withRestoredCalls(
   bytes: Uint8Array,
   rerun: readonly string[],
   present: unknown,
+  revision: string,
 ): Uint8Array | undefined {
   const state = logic.decode(bytes)
   const data = state.data.context as Partial<AgentData>
@@ -156,13 +158,28 @@ function withRestoredCalls(
     ...(data.waiting ?? []).filter(one => one.toolCallId === toolCallId),
     ...Object.values(nested).flat(),
   ])
+  const messages = data.messages?.map((message, index, all) =>
+    index === all.length - 1
+      ? { ...message, parts: withNewApprovals(message.parts, calls, revision) }
+      : message,
+  )
   return logic.encode({
     ...state,
     data: {
       ...state.data,
-      ...activeWith({ ...data, answer: { ...data.answer, calls }, waiting } as AgentData),
+      ...activeWith({ ...data, messages, answer: { ...data.answer, calls }, waiting } as AgentData),
     },
   })
+}
+
+/** A page posts its earlier approvals with every request. They must not count for a new call. */
+function withNewApprovals(parts: Part[], calls: readonly OpenCall[], revision: string): Part[] {
+  return calls
+    .filter(({ state, runner }) => state === 'approval' && runner !== 'provider')
+    .reduce((updated, { toolCallId }) => {
+      const approval = { id: ownId([toolCallId, revision]) }
+      return withUpdate(updated, { toolCallId, state: 'approval-requested', approval })
+    }, parts)
 }
 
 function fits(value: unknown, { messageBytesMax }: Settings): boolean {

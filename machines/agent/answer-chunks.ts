@@ -29,6 +29,8 @@ export class AnswerChunks {
   readonly #stages = new Map<string, number>()
   /** The inputs that the page has posted. Its edit may have lost against another decision. */
   readonly #postedInputs = new Map<string, unknown>()
+  /** The approval ids that were sent, by call. A reset changes them. */
+  readonly #approvalIds = new Map<string, string>()
   /** Calls that the page must not run: it has, or another page has. */
   readonly #handedOver = new Set<string>()
   /** The data parts as they were sent, by type and id. */
@@ -207,7 +209,7 @@ export class AnswerChunks {
       )
     if (approval !== undefined) {
       const { id: approvalId, requestReason, isAutomatic, approved, reason } = approval
-      if (stage < REQUESTED)
+      if (this.#approvalIds.get(toolCallId) !== approvalId || stage < REQUESTED)
         chunks.push({
           type: 'tool-approval-request',
           approvalId,
@@ -215,6 +217,7 @@ export class AnswerChunks {
           reason: requestReason,
           isAutomatic,
         })
+      this.#approvalIds.set(toolCallId, approvalId)
       if (stage < DECIDED && approved !== undefined)
         chunks.push({ type: 'tool-approval-response', approvalId, approved, reason })
     }

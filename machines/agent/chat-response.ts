@@ -16,7 +16,7 @@ import {
   streamOf,
 } from './chat.js'
 import { packEvent } from './inputs.js'
-import { asJson } from './messages.js'
+import { asJson, toolPart } from './messages.js'
 import { type ChatViewOptions, VIEW_OPTIONS } from './page-view.js'
 import type { AgentData } from './state.js'
 import type { AgentEvent, ToolResponse, WaitingCall } from './types.js'
@@ -220,11 +220,13 @@ class ChatRequest {
 
   /** The page has added tool outputs or approvals to an answer. */
   async #continue(message: UIMessage): Promise<Response> {
-    let { snapshot, allowed, forbidden } = await this.#responsesIn(message)
+    let { snapshot, allowed, forbidden, isOutdated } = await this.#responsesIn(message)
     const data = dataOf(snapshot)
     if (data === undefined) throw new Refusal(404, `there is no answer ${message.id}`)
     if (findAnswer(data, message.id) === undefined && !data.queued.some(one => one.answerId === message.id))
       throw new Refusal(409, `answer ${message.id} was replaced or has ended; load the messages again`)
+    if (isOutdated)
+      throw new Refusal(409, 'this approval was requested before a reset or fork; load the messages again')
     if (forbidden.length > 0)
       throw new Refusal(
         403,
@@ -264,6 +266,7 @@ class ChatRequest {
     const snapshot = await this.#chat.getSnapshot()
     const allowed: ToolResponse[] = []
     const forbidden: string[] = []
+    let isOutdated = false
     for (const call of dataOf(snapshot)?.waiting ?? []) {
       const { toolCallId } = call
       const part = parts.filter(isToolUIPart).findLast(one => one.toolCallId === toolCallId)
@@ -278,7 +281,8 @@ class ChatRequest {
         approved && input !== undefined && !isDeepStrictEqual(input, asJson(call.input))
           ? { input }
           : undefined
-      if (approved && !(await this.#mayApprove(call, edit)))
+      if (predatesRestore(snapshot, toolCallId, parts)) isOutdated = true
+      else if (approved && !(await this.#mayApprove(call, edit)))
         forbidden.push(edit ? `${call.toolName} with this input, which also needs mayEdit` : call.toolName)
       else
         allowed.push({
@@ -290,7 +294,7 @@ class ChatRequest {
           ...(by && { by }),
         })
     }
-    return { snapshot, allowed, forbidden }
+    return { snapshot, allowed, forbidden, isOutdated }
   }
 
   async #ask(
@@ -370,4 +374,18 @@ async function readPosted(request: Request, bytesMax = REQUEST_BYTES_MAX): Promi
   )
   if (invalid !== -1) throw new Refusal(400, `messages.${invalid}: expected a UIMessage with an id and parts`)
   return { messages, trigger, messageId: messageId ?? undefined }
+}
+
+/** Whether a reset or fork has asked again for the approval that a page posts. */
+function predatesRestore(
+  snapshot: Snapshot | undefined,
+  toolCallId: string,
+  parts: UIMessage['parts'],
+): boolean {
+  const data = dataOf(snapshot)
+  if (!data?.answer?.calls.some(one => one.toolCallId === toolCallId && one.isRestored)) return false
+  const posted = toolPart(parts, toolCallId)
+  const requested = toolPart(data.messages.at(-1)?.parts ?? [], toolCallId)
+  // The approval of a provider's tool keeps its id, so only the state shows that it was used.
+  return posted?.state !== 'approval-responded' || posted.approval?.id !== requested?.approval?.id
 }

@@ -162,9 +162,10 @@ function restore(
           state: binding.logic.reader?.relocated(point.state, point.address, now.address) ?? point.state,
           relocate: value => value,
         }
+  const revision = `${now.address} ${now.incarnation} ${now.seq}`
   const adjusted =
     deps.format >= FORMAT_OF.restoredCalls
-      ? binding.behavior.restored?.(state, [...instances.keys()], before?.state)
+      ? binding.behavior.restored?.(state, [...instances.keys()], before?.state, revision)
       : undefined
   const draft = new Draft(
     revive({ ...recordAt(point, now), state: adjusted ?? state }, binding),

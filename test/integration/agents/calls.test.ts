@@ -164,6 +164,32 @@ for (const isNested of [false, true])
     assert.deepEqual([...paid.values()], [10, 20, 30])
   })
 
+test('an approval that a page gave before a reset does not pay again', async () => {
+  const { paid, settings } = refunds()
+  await using fixture = await agentFixture(
+    ({ messages }) => (messages.length > 1 ? says('Done') : REFUND),
+    () => settings,
+  )
+  const { actor } = fixture
+  const page = new ChatPage(request => chatResponse(actor, request, { mayApprove: true }))
+  await page.sendMessage({ text: 'Go' })
+  const point = { toSeq: (await actor.getSnapshot())!.seq, reason: 'approved by mistake' }
+  for (const payments of [[80], [80, 80]]) {
+    page.messages = JSON.parse(JSON.stringify(await chatMessages(actor)))
+    await page.addToolApprovalResponse({ id: page.lastCall.approval!.id, approved: true })
+    const posted = structuredClone(page.messages)
+    await page.sendMessage()
+    await actor.reset(point)
+    await page.sendMessage({ text: 'Thanks' })
+    assert.deepEqual(paid, payments)
+    await actor.reset(point)
+    page.messages = posted
+    await page.sendMessage()
+    assert.match(String(page.error), /before a reset or fork/)
+    assert.deepEqual(paid, payments)
+  }
+})
+
 test('after a reset, an agent waits for what its continuing sub-agent waits for now', async () => {
   const { paid, settings } = refunds()
   await using fixture = await agentFixture(
