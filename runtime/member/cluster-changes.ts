@@ -14,13 +14,15 @@ import {
 } from '../../cluster/index.js'
 import type { HostLogger } from '../util/default-logger.js'
 import type { AdmittedDirectory } from './admit-directory.js'
+import { restoreRedactedFields } from './api/backup-notes.js'
 
-interface ChangesDeps extends Pick<AdmittedDirectory, 'layout' | 'directory'> {
+interface ChangesDeps extends Pick<AdmittedDirectory, 'layout' | 'directory' | 'notes'> {
   readonly connection: ClusterConnection
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
   readonly cluster: { readonly blobQuotaBytes?: number }
+  readonly about: { readonly redact?: readonly string[] | undefined }
 }
 
 /** @returns a function that stops it. */
@@ -55,6 +57,7 @@ export function followClusterChanges(
     // Not awaited by the next comparison, which may be urgent.
     if (replicas > 1) void blobs.raiseReplicas(replicas).catch(warn)
     void blobs.restoreQuota(deps.cluster.blobQuotaBytes).catch(() => {})
+    void restoreRedactedFields(deps.notes, deps.about.redact).catch(() => {})
   })
   // Servers that do not respond are reported by the work that needs them.
   const check = () => compare().catch(() => {})

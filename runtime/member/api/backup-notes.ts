@@ -23,6 +23,14 @@ export async function shareRedactedFields(notes: ClusterNotes, names: readonly s
   )
 }
 
+/** Shares them only if there is no note, as after the loss of its bucket. */
+export async function restoreRedactedFields(
+  notes: ClusterNotes,
+  names: readonly string[] = [],
+): Promise<void> {
+  if (names.length > 0) await notes.update(REDACT, known => (known === undefined ? names : undefined))
+}
+
 export function sharedRedactedFields(notes: ClusterNotes): Promise<readonly string[] | undefined> {
   return notes.get(REDACT)
 }

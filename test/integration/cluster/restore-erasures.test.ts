@@ -9,6 +9,7 @@ import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report, textsIn, vault } from '../../support/bank.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { person } from '../../support/note-taker.js'
+import { OperatedCluster } from '../../support/operated-cluster.js'
 import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -107,6 +108,18 @@ test('a stopped directory of an earlier release keeps its hidden fields, and a w
   }
   await report('restore', backup, path)
   assert.match((await perdure(path, 'export', 'person/bob')).stdout, /\[redacted\]/)
+})
+
+test('a backup keeps the hidden fields after NATS has lost them', async t => {
+  const cluster = await OperatedCluster.open(t, [person])
+  const member = await cluster.member('a', {}, {}, { redact: ['text'] })
+  await member.actor(person, 'bob').send({ type: 'NOTE', text: 'hidden' })
+  const { streams } = (await cluster.access()).connection.jsm
+  const [bucket, filter] = ['KV_perdure_shards', '$KV.perdure_shards.redact']
+  assert.equal((await streams.purge(bucket, { filter })).purged, 1)
+  await until(async () => (await streams.getMessage(bucket, { last_by_subj: filter })) ?? undefined)
+  await member.backup(cluster.path('backup'))
+  assert.match((await perdure(cluster.path('backup/shard-0'), 'export', 'person/bob')).stdout, /\[redacted\]/)
 })
 
 const desk = defineActor({
