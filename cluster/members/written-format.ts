@@ -14,8 +14,9 @@ import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
 import type { BucketEntry } from './bucket-view.js'
-import { isRevisionConflict, updateKey } from './buckets.js'
+import { ClusterNotes, isRevisionConflict, openBucket, updateKey } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'
 
 export interface WrittenFormat {
@@ -29,6 +30,8 @@ export interface WrittenFormat {
 
 /** No member can have this id. */
 export const WRITTEN_FORMAT = 'format.written'
+/** A copy of a held format among the notes, which are in another bucket. */
+const HOLD_COPY = 'format-hold'
 
 /** Undefined for a malformed record. */
 export function readWrittenFormat(bytes: Uint8Array): WrittenFormat | undefined {
@@ -43,11 +46,24 @@ export async function holdFormat(
   now: number,
 ): Promise<WrittenFormat | undefined> {
   const kv = await new Kvm(connection.js).open(names.membersBucket)
+  const notes = new ClusterNotes(connection, names)
+  if (!isHeld) await notes.delete(HOLD_COPY)
   const first: WrittenFormat = { written: FIRST_FORMAT, member: '', at: now }
   const { value } = await updateKey<WrittenFormat>(kv, WRITTEN_FORMAT, known =>
     isHeld ? { heldSince: now, ...(known ?? first) } : known && { ...known, heldSince: undefined },
   )
+  if (isHeld) await notes.update(HOLD_COPY, () => value)
   return value
+}
+
+/** Call it before joining: the members bucket may have been lost while no member ran that knew of the hold. */
+export async function restoreFormatHold(connection: ClusterConnection, layout: ClusterLayout): Promise<void> {
+  const held = await new ClusterNotes(connection, layout.names).get<WrittenFormat>(HOLD_COPY)
+  if (held === undefined) return
+  const kv = await openBucket(connection.nc, layout.names.membersBucket, layout.durability.replicas)
+  await updateKey<WrittenFormat>(kv, WRITTEN_FORMAT, known =>
+    known?.heldSince === undefined && (known?.written ?? FIRST_FORMAT) <= held.written ? held : undefined,
+  )
 }
 
 /** Whether a member may own shards: it is not leaving, its clock is right, and it reads all formats that may have been written. */

@@ -32,6 +32,7 @@ import {
   logDenials,
   Membership,
   positionsAfterNewLog,
+  restoreFormatHold,
   SentRetention,
   Stalls,
   StreamErasure,
@@ -177,6 +178,7 @@ async function compose(
     await waitForServers(parts, () =>
       assertIdUnused({ id, directory: admitted.directory.id }, { ...parts, connection, layout }),
     )
+    await waitForServers(parts, () => restoreFormatHold(connection, layout))
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
     const within = fitLimitsToServers(limits, layout)

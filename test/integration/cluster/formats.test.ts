@@ -3,9 +3,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { namesOf } from '../../../cluster/connection/names.js'
-import { holdFormat } from '../../../cluster/members/written-format.js'
+import { holdFormat, WRITTEN_FORMAT } from '../../../cluster/members/written-format.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { OwnersFixture, until } from '../../support/cluster-member.js'
+import { newsroom } from '../../support/newsroom.js'
+import { OperatedCluster } from '../../support/operated-cluster.js'
 import { until as polled } from '../../support/until.js'
 
 test('a format is written once all live members read it; a member that cannot is refused', async t => {
@@ -63,4 +66,20 @@ test('a held format lets an older member return, until it is released; hold and 
   await again.leave()
   await holdFormat(cluster, false, 2)
   await until('format 6 is written', () => membership.format === 6)
+})
+
+test('a hold and its release outlast the loss of the members bucket while no member runs', async t => {
+  const cluster = await OperatedCluster.open(t, [newsroom])
+  await (await cluster.member('a')).stop()
+  const { connection } = await cluster.access()
+  const names = namesOf()
+  await connection.js.publish(`$KV.${names.membersBucket}.${WRITTEN_FORMAT}`, JSON.stringify({ written: 5 }))
+  for (const isHeld of [true, false]) {
+    await holdFormat({ connection, names }, isHeld, 1)
+    await connection.jsm.streams.delete(`KV_${names.membersBucket}`)
+    const member = (await cluster.member('a')) as ClusterMember
+    await polled(() => member.membership.format > 1 || undefined)
+    assert.equal(member.membership.format === 5, isHeld)
+    await member.stop()
+  }
 })
