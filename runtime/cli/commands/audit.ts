@@ -3,6 +3,7 @@ import { Command, Option } from 'commander'
 import type { AuditView } from '../../../actors/contract/audit.js'
 import { idOf, rootOf } from '../../../actors/model/address.js'
 import { address, nonEmpty, parseInteger } from '../input/arguments.js'
+import { serversOf } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine } from '../output/output.js'
 import { formatCaller, formatTime } from '../output/text.js'
@@ -41,19 +42,30 @@ async function audit(what: string | undefined, flags: Flags): Promise<void> {
   const { by, limit, json } = flags
   const filter = what?.includes('/') ? idOf(rootOf(address(what))) : { type: what }
   let count = 0
-  await withApi(flags, async api => {
-    const page = (last: AuditView | undefined) =>
-      api.audit({ ...filter, by, after: last?.id, limit: flags.erasures ? undefined : limit + 1 })
-    for await (const record of pagesOf(page, limit + 1)) {
-      if (flags.erasures && record.operation !== 'erase') continue
-      if (++count > limit) break
-      if (json) printJson(record)
-      else printLine(auditLine(record))
-    }
-  })
+  for (const path of await pathsOf(flags))
+    await withApi({ ...flags, path }, async api => {
+      const page = (last: AuditView | undefined) =>
+        api.audit({ ...filter, by, after: last?.id, limit: flags.erasures ? undefined : limit + 1 })
+      for await (const record of pagesOf(page, limit + 1)) {
+        if (flags.erasures && record.operation !== 'erase') continue
+        if (++count > limit) break
+        if (json) printJson(record)
+        else printLine(auditLine(record))
+      }
+    })
   if (json) return
   if (count === 0) printLine('no operations are recorded')
   if (count > limit) printLine('there are older records: raise --limit')
+}
+
+/** Each shard of a cluster's backup has only its own erasures. */
+async function pathsOf(flags: Flags): Promise<readonly string[]> {
+  if (!flags.erasures || serversOf(flags) !== undefined) return [flags.path]
+  const { readClusterManifest } = await import('../../backup/backup-format.js')
+  const { shardDirectory } = await import('../../member/shards/shard-directory.js')
+  return (
+    readClusterManifest(flags.path)?.shards.map((_, shard) => shardDirectory(shard, flags)) ?? [flags.path]
+  )
 }
 
 function auditLine({ at, operation, type, address, caller, via, detail, reason }: AuditView): string {
