@@ -62,7 +62,7 @@ const FIELD = new RegExp(
   [
     /"(?<json>[^"\\]{1,256})(?<escapes>\\*)"\s*:\s*/,
     /[{,](?:\s|\\+n)*'?(?<printed>[\w$-]{1,256})'?(?::| =>) /,
-    /(?:^|[?&\s"'[]|%5B)(?<form>[\w$-]{1,256})(?:\]|%5D)?=/,
+    /(?:^|[^\w$%-]|%5B|\\n)(?<form>[\w$-]{1,256})(?:\]|%5D)?=/,
   ]
     .map(({ source }) => `(?=(${source}))`)
     .join('|'),
@@ -71,6 +71,8 @@ const FIELD = new RegExp(
 /** A string or a number that is certainly complete. */
 const VALUE = /(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\w.+-]+)(?=\s*(?:[,}]|$))/y
 const FORM_VALUE = /(?!["'\\{[])[^&\s"]*/y
+/** Outside a query a value may have spaces, so it reaches to the next pair. */
+const SPACED_VALUE = /(?!["'\\{[])[^&\n"]*?(?=[&\n"]|\s[\w$-]{1,256}=|$)/y
 
 /** Fields in a string, such as the body of a request in the message of an error. Where the end of a value is not certain, the text ends. */
 export function inText(text: string, names: Names): string {
@@ -83,7 +85,8 @@ export function inText(text: string, names: Names): string {
     const start = match.index + (match.find(Boolean) ?? '').length
     if (text.startsWith(REDACTED, start)) continue
     shown += text.slice(end, start) + (form === undefined ? `"${REDACTED}"` : REDACTED)
-    const value = form === undefined ? VALUE : FORM_VALUE
+    const isInQuery = '?&[%'.includes(text.charAt(match.index))
+    const value = form === undefined ? VALUE : isInQuery ? FORM_VALUE : SPACED_VALUE
     value.lastIndex = start
     if (escapes || !value.test(text)) return shown
     end = value.lastIndex

@@ -228,6 +228,9 @@ test('a text loses the value of a field, and its rest only where that value has 
     ["{ pin: 'a\\n' +\n 'b', n: 1 }", '{ pin: "[redacted]"'],
     ['{ pin: Set(1) { 7 } }', '{ pin: "[redacted]"'],
     ['GET /a?pin=7&n=1&user[pin]=8 failed', 'GET /a?pin=[redacted]&n=1&user[pin]=[redacted] failed'],
+    ['Login(pin=7, n=1)', 'Login(pin=[redacted] n=1)'],
+    ['n=1;pin=7 n=2,pin=8 user.pin=9', 'n=1;pin=[redacted] n=2,pin=[redacted]'],
+    ['refused pin=12 34 n=1', 'refused pin=[redacted] n=1'],
     ['wrong pin: try again, spin=3'],
   ] as [string, string?][])
     assert.equal(inText(text, names), shown)
