@@ -300,7 +300,7 @@ export interface Compacted {
 
 /**
  * `rare`: held commands, poison commands and unreadable messages, which have an index. Or the events that a consumer group has given up,
- * by the hashes of their actors. Or those of one actor.
+ * by the hashes of their actors. Or the newest of one actor, newest first and whatever `after` is.
  */
 export type LetterFilter =
   | 'rare'

@@ -75,7 +75,11 @@ const actors = [
     machine: createMachine({
       id: 'door',
       initial: 'shut',
-      states: { shut: { on: { OPEN: 'open', FORCE: { actions: jam } } }, open: { on: { SHUT: 'shut' } } },
+      on: { KICK: { actions: jam } },
+      states: {
+        shut: { on: { OPEN: 'open', FORCE: { actions: jam } } },
+        open: { on: { SHUT: 'shut' }, after: { [DAY_MS]: 'shut' } },
+      },
     }),
     version: '1',
   }),
@@ -268,15 +272,17 @@ for (const open of [embedded, cluster])
     })
 
     await t.test('a dead letter, a quarantine, a pause', async () => {
+      // More than are read.
+      for (let kicks = 0; kicks < 9; kicks++) await request('/actors/door/d/send', { type: 'KICK' })
       await request('/actors/door/d/send', { type: 'FORCE' })
       await says('door/d', 'could not apply FORCE, which is a dead letter')
       await http('/actors/door/d/send', { type: 'OPEN' })
-      await says('door/d', 'waits for SHUT')
+      await says('door/d', 'waits for SHUT until TIME')
       await http('/actors/review/r/quarantine', { reason: 'suspect' })
       await says('review/r', 'is quarantined until it is released')
       await http('/pause?timeoutMs=0', {})
       await says('nap/n', 'waits until the paused runtime is resumed')
-      await says('door/d', 'waits for SHUT')
+      await says('door/d', 'waits for SHUT until TIME')
       await http('/resume', {})
     })
 
@@ -351,6 +357,11 @@ for (const open of [embedded, cluster])
     if (open === embedded)
       await t.test('on a stopped runtime, without definitions', async () => {
         await runtime.stop()
+        assert.equal(await cli('why', 'door/d'), 'waits for an event or its timer until TIME\n')
+        assert.match(
+          (await perdure(undefined, 'list', 'order', '--retrying', ...host.flags)).stderr,
+          /leaves out children.* all 1/,
+        )
         assert.equal(await cli('why', 'cart/c'), `order/o › parcel › ${FAILS}\n`)
       })
   })

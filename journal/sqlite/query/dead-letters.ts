@@ -27,19 +27,28 @@ export class Letters {
 
   page(after: string | undefined, limit: number, only?: LetterFilter): StoredDeadLetter[] {
     const page: StoredDeadLetter[] = []
-    if (limit > 0) for (const letter of this.#after(after, only)) if (page.push(letter) >= limit) break
+    const letters =
+      typeof only === 'object' && 'address' in only ? this.#newestOf(only.address) : this.#after(after, only)
+    if (limit > 0) for (const letter of letters) if (page.push(letter) >= limit) break
     return page
   }
 
-  *#after(after: string | undefined, only: LetterFilter | undefined): IterableIterator<StoredDeadLetter> {
+  *#newestOf(address: string): IterableIterator<StoredDeadLetter> {
+    const memTables = this.#memTables()
+    yield* memTables
+      .deadLetters()
+      .filter(({ id, command }) => command.target === address && !memTables.isLetterRemoved(id))
+      .reverse()
+    const sql = `${SELECT} WHERE address = ? AND segment < ? ORDER BY segment DESC, ordinal DESC`
+    for (const row of this.#db.iterate<LetterRow>(sql, address, memTables.firstNumber))
+      if (!memTables.isLetterRemoved(letterId(row))) yield letterOf(row)
+  }
+
+  *#after(after: string | undefined, only: PageFilter | undefined): IterableIterator<StoredDeadLetter> {
     const memTables = this.#memTables()
     for (const letter of lettersBetween(this.#db, after, memTables.firstNumber, only))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
-    const address = typeof only === 'object' && 'address' in only ? only.address : undefined
-    const recent = memTables
-      .deadLetters()
-      .filter(({ command }) => (address ?? command.target) === command.target)
-    for (const letter of recent)
+    for (const letter of memTables.deadLetters())
       if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
   }
 
@@ -72,6 +81,8 @@ export class Letters {
   }
 }
 
+type PageFilter = Exclude<LetterFilter, { readonly address: unknown }>
+
 interface LetterRow extends DeadLetterLocation {
   readonly bytes: Buffer
 }
@@ -86,7 +97,7 @@ export function* lettersBetween(
   db: Connection,
   after: string | undefined,
   before: number,
-  only?: LetterFilter,
+  only?: PageFilter,
 ): IterableIterator<StoredDeadLetter> {
   const location = after === undefined ? START : deadLetterLocation(after)
   if (location === undefined) return
@@ -96,10 +107,9 @@ export function* lettersBetween(
   for (const row of db.iterate<LetterRow>(sql, { ...location, before, ...values })) yield letterOf(row)
 }
 
-function conditionOf(only: LetterFilter | undefined): readonly [sql: string, values?: object] {
+function conditionOf(only: PageFilter | undefined): readonly [sql: string, values?: object] {
   if (only === undefined) return ['TRUE']
   if (only === 'rare') return [IS_RARE_LETTER]
-  if ('address' in only) return ['address = @address', only]
   return [OF_GROUP, { group: only.group, actors: JSON.stringify(only.actors) }]
 }
 

@@ -34,7 +34,7 @@ interface OwnWaits {
   readonly isEach?: boolean
 }
 
-/** Dead letters that are read of one actor. */
+/** How many of an actor's newest dead letters are read. */
 const LETTERS_MAX = 8
 const HELD_BY_PAUSE: ReadonlySet<WaitKind> = new Set(['retry', 'limit', 'queue', 'running', 'timer'])
 const IDLE: Found = { kind: 'idle' }
@@ -96,7 +96,11 @@ function inputWait(record: ActorRecord, logic: ActorLogic | undefined): Found {
   const names = reader === undefined ? machineEvents(state, logic) : reader.awaitedEvents(state)
   if (names === undefined) return { ...agentWait(state), ...deadline }
   if (names.length > 0) return { kind: 'event', names: [...new Set(names)], ...deadline }
-  return Number.isFinite(until) ? { kind: 'timer', until } : IDLE
+  if (!Number.isFinite(until)) return IDLE
+  // Only its code says which events a machine takes.
+  if (reader === undefined && logic === undefined)
+    return { kind: 'event', names: ['an event', 'its timer'], until }
+  return { kind: 'timer', until }
 }
 
 /** The events of the states that it is in; those of every state only if there are no others. */
