@@ -19,7 +19,8 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
     const names = statement.columns().map(column => column.name)
     const repeated = names.find((name, index) => names.indexOf(name) < index)
     if (repeated !== undefined) return { refused: `two columns are named '${repeated}': rename one with AS` }
-    const rows = statement.safeIntegers().all(...parameters.map(withIntegers)) as Record<string, unknown>[]
+    if (names.includes('__proto__')) return { refused: "a column is named '__proto__': rename it with AS" }
+    const rows = statement.safeIntegers().all(...Array.from(parameters, toBound)) as Record<string, unknown>[]
     // An integer stays a bigint only if a number would round it.
     for (const row of rows)
       for (const [name, value] of Object.entries(row))
@@ -35,10 +36,13 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
 }
 
 /** The driver binds every number as a float, so 42 would be compared with text as '42.0'. An object holds named parameters. */
-function withIntegers(parameter: unknown): unknown {
+function toBound(parameter: unknown): unknown {
+  // These would be bound as NULL, which matches no row.
+  if (parameter === undefined || Number.isNaN(parameter))
+    throw new TypeError(`expected a value or null as a parameter, found ${parameter}`)
   if (Number.isSafeInteger(parameter)) return BigInt(parameter as number)
-  if (Array.isArray(parameter)) return parameter.map(withIntegers)
+  if (Array.isArray(parameter)) return Array.from(parameter, toBound)
   if (!(parameter instanceof Object) || Object.getPrototypeOf(parameter) !== Object.prototype)
     return parameter
-  return Object.fromEntries(Object.entries(parameter).map(([name, value]) => [name, withIntegers(value)]))
+  return Object.fromEntries(Object.entries(parameter).map(([name, value]) => [name, toBound(value)]))
 }

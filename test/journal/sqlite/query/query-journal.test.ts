@@ -103,3 +103,16 @@ test('a whole number means the same as in the text of a query, and no column hid
     message: /two columns are named/,
   })
 })
+
+test('a parameter that would become NULL is refused, and so is a column that a row would drop', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  openForTest(path).close()
+  for (const parameters of [[undefined], [Number.NaN], new Array(1)])
+    await assert.rejects(queryJournal(path, 'SELECT ?', parameters as never), {
+      name: 'TypeError',
+      message: /found (undefined|NaN)/,
+    })
+  assert.deepEqual(await queryJournal(path, 'SELECT ? AS value', [null]), [{ value: null }])
+  await assert.rejects(queryJournal(path, 'SELECT 1 AS __proto__'), /rename it with AS/)
+})
