@@ -1,6 +1,12 @@
 /** `agent(settings)`: the definition of an actor that runs the loop of a `ToolLoopAgent`. */
 
-import { getStepTimeoutMs, type InferGenerateOutput, type OutputInterface, type ToolSet } from 'ai'
+import {
+  getStepTimeoutMs,
+  type InferGenerateOutput,
+  isToolUIPart,
+  type OutputInterface,
+  type ToolSet,
+} from 'ai'
 import { createMachine } from 'xstate'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
@@ -42,7 +48,7 @@ import * as legacy from './legacy.js'
 import { runLoop } from './legacy.js'
 import { inPresentForm, modelCallFor, newerEvent, toolRecorderFor, transitionFor } from './legacy-formats.js'
 import { streamedParts } from './live-text.js'
-import { type Part, pageDefinition, pagesFrom, withUpdate } from './messages.js'
+import { type Part, pageDefinition, pagesFrom } from './messages.js'
 import { callModel } from './model-call.js'
 import { REJECTED } from './model-error.js'
 import { type Rules, TOOL_SOURCE } from './open-calls.js'
@@ -160,7 +166,7 @@ function withRestoredCalls(
   ])
   const messages = data.messages?.map((message, index, all) =>
     index === all.length - 1
-      ? { ...message, parts: withNewApprovals(message.parts, calls, revision) }
+      ? { ...message, parts: withNewRequests(message.parts, calls, revision) }
       : message,
   )
   return logic.encode({
@@ -172,14 +178,19 @@ function withRestoredCalls(
   })
 }
 
-/** A page posts its earlier approvals with every request. They must not count for a new call. */
-function withNewApprovals(parts: Part[], calls: readonly OpenCall[], revision: string): Part[] {
-  return calls
-    .filter(({ state, runner }) => state === 'approval' && runner !== 'provider')
-    .reduce((updated, { toolCallId }) => {
-      const approval = { id: ownId([toolCallId, revision]) }
-      return withUpdate(updated, { toolCallId, state: 'approval-requested', approval })
-    }, parts)
+/** A page posts its earlier approvals and outputs with every request. They must not count for a new call. */
+function withNewRequests(parts: Part[], calls: readonly OpenCall[], revision: string): Part[] {
+  return parts.map(part => {
+    if (!isToolUIPart(part)) return part
+    const call = calls.find(one => one.toolCallId === part.toolCallId)
+    const id = ownId([part.toolCallId, revision])
+    // An output has no id, and a provider needs its own approval id back.
+    if (call?.runner === 'event' || call?.runner === 'provider')
+      return { ...part, toolMetadata: { ...part.toolMetadata, perdureRevision: id } }
+    return call && part.state === 'approval-requested'
+      ? { ...part, approval: { ...part.approval, id } }
+      : part
+  })
 }
 
 function fits(value: unknown, { messageBytesMax }: Settings): boolean {

@@ -226,7 +226,7 @@ class ChatRequest {
     if (findAnswer(data, message.id) === undefined && !data.queued.some(one => one.answerId === message.id))
       throw new Refusal(409, `answer ${message.id} was replaced or has ended; load the messages again`)
     if (isOutdated)
-      throw new Refusal(409, 'this approval was requested before a reset or fork; load the messages again')
+      throw new Refusal(409, 'this tool call is from before a reset or fork; load the messages again')
     if (forbidden.length > 0)
       throw new Refusal(
         403,
@@ -270,19 +270,26 @@ class ChatRequest {
     for (const call of dataOf(snapshot)?.waiting ?? []) {
       const { toolCallId } = call
       const part = parts.filter(isToolUIPart).findLast(one => one.toolCallId === toolCallId)
+      const { approved, reason } = part?.approval ?? {}
+      const isAnswered =
+        call.for === 'output'
+          ? part?.state === 'output-available' || part?.state === 'output-error'
+          : typeof approved === 'boolean'
+      if (isAnswered && predatesRestore(snapshot, toolCallId, parts)) {
+        isOutdated = true
+        continue
+      }
       if (call.for === 'output' && part?.state === 'output-available')
         allowed.push({ type: 'TOOL_OUTPUT', toolCallId, output: part.output ?? null })
       else if (call.for === 'output' && part?.state === 'output-error')
         allowed.push({ type: 'TOOL_OUTPUT', toolCallId, errorText: String(part.errorText) })
-      const { approved, reason } = part?.approval ?? {}
       if (call.for !== 'approval' || typeof approved !== 'boolean') continue
       const input = part?.input
       const edit =
         approved && input !== undefined && !isDeepStrictEqual(input, asJson(call.input))
           ? { input }
           : undefined
-      if (predatesRestore(snapshot, toolCallId, parts)) isOutdated = true
-      else if (approved && !(await this.#mayApprove(call, edit)))
+      if (approved && !(await this.#mayApprove(call, edit)))
         forbidden.push(edit ? `${call.toolName} with this input, which also needs mayEdit` : call.toolName)
       else
         allowed.push({
@@ -376,7 +383,7 @@ async function readPosted(request: Request, bytesMax = REQUEST_BYTES_MAX): Promi
   return { messages, trigger, messageId: messageId ?? undefined }
 }
 
-/** Whether a reset or fork has asked again for the approval that a page posts. */
+/** Whether a reset or fork has asked again for the approval or output that a page posts. */
 function predatesRestore(
   snapshot: Snapshot | undefined,
   toolCallId: string,
@@ -386,6 +393,8 @@ function predatesRestore(
   if (!data?.answer?.calls.some(one => one.toolCallId === toolCallId && one.isRestored)) return false
   const posted = toolPart(parts, toolCallId)
   const requested = toolPart(data.messages.at(-1)?.parts ?? [], toolCallId)
-  // The approval of a provider's tool keeps its id, so only the state shows that it was used.
-  return posted?.state !== 'approval-responded' || posted.approval?.id !== requested?.approval?.id
+  return (
+    posted?.approval?.id !== requested?.approval?.id ||
+    posted?.toolMetadata?.perdureRevision !== requested?.toolMetadata?.perdureRevision
+  )
 }

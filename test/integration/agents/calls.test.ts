@@ -190,6 +190,31 @@ test('an approval that a page gave before a reset does not pay again', async () 
   }
 })
 
+test('an output that a page gave before a reset does not answer the reopened call', async () => {
+  const confirm = tool({ inputSchema: z.object({}), outputSchema: z.string() })
+  await using fixture = await agentFixture(
+    ({ messages }) => (messages.length > 1 ? says('Done') : callsTools(['confirm', {}])),
+    () => ({ tools: { confirm } }),
+  )
+  const { actor } = fixture
+  const stored = async () => JSON.stringify(await chatMessages(actor))
+  const page = new ChatPage(request => chatResponse(actor, request))
+  await page.sendMessage({ text: 'Go' })
+  const point = { toSeq: (await actor.getSnapshot())!.seq, reason: 'confirmed by mistake' }
+  for (const output of ['Yes, once', 'Yes, twice']) {
+    page.messages = JSON.parse(await stored())
+    await page.addToolOutput({ tool: 'confirm', toolCallId: page.lastCall.toolCallId, output })
+    await page.sendMessage()
+    assert.match(await stored(), new RegExp(output))
+    await actor.reset(point)
+    await page.sendMessage()
+    assert.match(String(page.error), /before a reset or fork/)
+    await page.sendMessage({ text: 'Thanks' })
+    assert.doesNotMatch(await stored(), /Yes, /)
+    await actor.reset(point)
+  }
+})
+
 test('after a reset, an agent waits for what its continuing sub-agent waits for now', async () => {
   const { paid, settings } = refunds()
   await using fixture = await agentFixture(
