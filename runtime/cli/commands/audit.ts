@@ -1,11 +1,12 @@
 /** `perdure audit`: who asked for which operation, when and why. */
+import { basename, resolve } from 'node:path'
 import { Command, Option } from 'commander'
 import type { AuditView } from '../../../actors/contract/audit.js'
 import { idOf, rootOf } from '../../../actors/model/address.js'
 import { address, nonEmpty, parseInteger } from '../input/arguments.js'
 import { serversOf } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
-import { printJson, printLine } from '../output/output.js'
+import { printError, printJson, printLine } from '../output/output.js'
 import { formatCaller, formatTime } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
@@ -61,6 +62,10 @@ async function audit(what: string | undefined, flags: Flags): Promise<void> {
 /** Each shard of a cluster's backup has only its own erasures. */
 async function pathsOf(flags: Flags): Promise<readonly string[]> {
   if (!flags.erasures || serversOf(flags) !== undefined) return [flags.path]
+  if (/^shard-\d+$/.test(basename(resolve(flags.path))))
+    printError(
+      'warning: these are the erasures of one shard only: join the lists of all shards, or use --nats or a whole backup',
+    )
   const { readClusterManifest } = await import('../../backup/backup-format.js')
   const { shardDirectory } = await import('../../member/shards/shard-directory.js')
   return (

@@ -48,6 +48,11 @@ for (const source of ['an embedded runtime', 'a cluster'])
     const ofNewer = await perdure(fixture.path('newer'), 'audit', '--erasures')
     const hashesIn = (text: string) => text.match(/"actorHash":"\w+"/g)?.sort()
     assert.deepEqual(hashesIn(ofNewer.stdout) ?? ofNewer.stderr, hashesIn(stdout))
+    if (source === 'a cluster')
+      assert.match(
+        (await perdure(fixture.path('newer/shard-0'), 'audit', '--erasures')).stderr,
+        /one shard only/,
+      )
     writeFileSync(list, `${stdout}person/secret-listed\r\n`)
     await fixture.stopAll()
 
