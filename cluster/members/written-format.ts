@@ -14,9 +14,10 @@ import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
+import { unlessGone } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import type { BucketEntry } from './bucket-view.js'
-import { ClusterNotes, isRevisionConflict, openBucket, updateKey } from './buckets.js'
+import { ClusterNotes, isRevisionConflict, openBucket, readKey, updateKey } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'
 
 export interface WrittenFormat {
@@ -53,13 +54,27 @@ export async function holdFormat(
     isHeld ? { heldSince: now, ...(known ?? first) } : known && { ...known, heldSince: undefined },
   )
   if (isHeld) await notes.update(HOLD_COPY, () => value)
+  // A member may have copied it again meanwhile.
+  else await notes.delete(HOLD_COPY)
   return value
+}
+
+/** Makes the copy of a hold again, after the loss of its bucket. */
+export async function copyFormatHold(connection: ClusterConnection, names: Names): Promise<void> {
+  const kv = await new Kvm(connection.js).open(names.membersBucket)
+  const read = async () => (await unlessGone(readKey<WrittenFormat>(kv, WRITTEN_FORMAT)))?.value
+  const notes = new ClusterNotes(connection, names)
+  const held = await read()
+  if (held?.heldSince === undefined || (await notes.get(HOLD_COPY)) !== undefined) return
+  await notes.update(HOLD_COPY, () => held)
+  const wasReleased = ((await read()) ?? held).heldSince === undefined
+  if (wasReleased) await notes.delete(HOLD_COPY)
 }
 
 /** Call it before joining: the members bucket may have been lost while no member ran that knew of the hold. */
 export async function restoreFormatHold(connection: ClusterConnection, layout: ClusterLayout): Promise<void> {
   const held = await new ClusterNotes(connection, layout.names).get<WrittenFormat>(HOLD_COPY)
-  if (held === undefined) return
+  if (held === undefined) return copyFormatHold(connection, layout.names)
   const kv = await openBucket(connection.nc, layout.names.membersBucket, layout.durability.replicas)
   await updateKey<WrittenFormat>(kv, WRITTEN_FORMAT, known =>
     known?.heldSince === undefined && (known?.written ?? FIRST_FORMAT) <= held.written ? held : undefined,

@@ -76,6 +76,11 @@ test('a hold and its release outlast the loss of the members bucket while no mem
   await connection.js.publish(`$KV.${names.membersBucket}.${WRITTEN_FORMAT}`, JSON.stringify({ written: 5 }))
   for (const isHeld of [true, false]) {
     await holdFormat({ connection, names }, isHeld, 1)
+    // An earlier loss of the other bucket must not matter.
+    if (isHeld) {
+      await connection.jsm.streams.delete(`KV_${names.shardsBucket}`)
+      await (await cluster.member('a')).stop()
+    }
     await connection.jsm.streams.delete(`KV_${names.membersBucket}`)
     const member = (await cluster.member('a')) as ClusterMember
     await polled(() => member.membership.format > 1 || undefined)
