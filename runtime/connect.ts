@@ -78,7 +78,8 @@ async function openClient(options: ConnectOptions): Promise<Client & LocalClient
   // Imported lazily: embedded programs do not load NATS, and most never connect.
   const { RemoteClient } = await import('./client/remote-client.js')
   if (options.servers === undefined) {
-    if (typeof options.path !== 'string') refuseOption('path', "a data directory, or 'servers'", options.path)
+    if (typeof Object(options).path !== 'string')
+      refuseOption('path', "a data directory, or 'servers'", options.path)
     const { controlApi } = await import('./transports/control/control-api.js')
     const transport = controlApi({ path: resolve(options.path), clock, limits })
     return Object.assign(await RemoteClient.open(transport, transport.describe(), deps), { access })
