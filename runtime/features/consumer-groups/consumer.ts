@@ -117,9 +117,11 @@ export class GroupConsumer implements Consumer {
       try {
         await this.#runSession()
       } catch (error) {
-        if (this.#phase !== 'running') break
+        const isTransient = error instanceof PerdureError && (error.retryable || error.code === 'Unavailable')
+        // A stopping consumer reconnects once, so that its last results reach the new owner after a handover.
+        if (this.#phase !== 'running' && (!isTransient || this.#failures > 0)) break
         const fields = { group: name, error: toErrorValue(error) }
-        if (!(error instanceof PerdureError) || !(error.retryable || error.code === 'Unavailable')) {
+        if (!isTransient) {
           logger?.warn(fields, 'a consumer has ended with an error')
           return error as Error
         }

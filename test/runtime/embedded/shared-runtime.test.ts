@@ -115,6 +115,21 @@ suite("ifHeld: 'take'", () => {
     assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
   })
 
+  test('in a hot reload, acknowledges the event that the old code is handling', async () => {
+    await using data = directory()
+    const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS, stopMsMax: TIMEOUT_MS }
+    const old = await data.start('old', 'take', { limits })
+    const finishes: (() => void)[] = []
+    const handler = () => new Promise<void>(resolve => void finishes.push(resolve))
+    const consumer = (await old.consumerGroup('sums', counter)).consume(handler, { leaseMs: TIMEOUT_MS })
+    await old.actor(counter, 'a').send({ type: 'ADD', n: 1 })
+    await until(() => finishes.length > 0 || undefined)
+    const group = await (await data.start('new', 'take')).consumerGroup('sums', counter)
+    for (const finish of finishes) finish()
+    await consumer.closed
+    assert.equal((await group.status()).handled, 1)
+  })
+
   test('in hot reloads that overlap, runs only the newest code and its consumers', async () => {
     await using data = directory()
     const handledBy: string[] = []
