@@ -114,18 +114,23 @@ export class GroupConsumer implements Consumer {
   async #run(): Promise<Error | undefined> {
     const { logger, name } = this.#deps
     while (!this.#isDone()) {
+      let session: Session | undefined
       try {
-        await this.#runSession()
+        // Takes no lease: it only brings the group's time up to date.
+        session = this.#open(await this.#sync(0))
+        await this.#runSession(session)
       } catch (error) {
         const isTransient = error instanceof PerdureError && (error.retryable || error.code === 'Unavailable')
-        // A stopping consumer reconnects once, so that its last results reach the new owner after a handover.
-        if (this.#phase !== 'running' && (!isTransient || this.#failures > 0)) break
+        // A stopping consumer reconnects after each handover, so that its last results reach the new owner.
+        const isUnreachable = session === undefined && this.#failures > 0
+        if (this.#phase !== 'running' && (!isTransient || isUnreachable)) break
         const fields = { group: name, error: toErrorValue(error) }
         if (!isTransient) {
           logger?.warn(fields, 'a consumer has ended with an error')
           return error as Error
         }
-        if (this.#failures === 1) logger?.warn(fields, 'a consumer cannot reach its group and keeps trying')
+        if (this.#failures === 1 && this.#phase === 'running')
+          logger?.warn(fields, 'a consumer cannot reach its group and keeps trying')
         // The first retry is immediate, so that a crash under a virtual clock needs no time to pass.
         if (this.#failures > 0)
           await this.#wait(Math.min(RECONNECT_MS_MAX, RECONNECT_INITIAL_MS * 2 ** this.#failures))
@@ -139,10 +144,8 @@ export class GroupConsumer implements Consumer {
     return this.#phase === 'ended' || (this.#phase === 'stopping' && this.#leases.size === 0)
   }
 
-  async #runSession(): Promise<void> {
+  async #runSession(session: Session): Promise<void> {
     const { service, address } = this.#deps
-    // Takes no lease: it only brings the group's time up to date.
-    const session = this.#open(await this.#sync(0))
     const stops = [() => session.buffer.close(), service.onEnd(error => this.#fail(session, error))]
     try {
       const watch = service.watch(address, {

@@ -115,7 +115,7 @@ suite("ifHeld: 'take'", () => {
     assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
   })
 
-  test('in a hot reload, acknowledges the event that the old code is handling', async () => {
+  test('in hot reloads, acknowledges the event that the old code is handling', async () => {
     await using data = directory()
     const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS, stopMsMax: TIMEOUT_MS }
     const old = await data.start('old', 'take', { limits })
@@ -124,6 +124,10 @@ suite("ifHeld: 'take'", () => {
     const consumer = (await old.consumerGroup('sums', counter)).consume(handler, { leaseMs: TIMEOUT_MS })
     await old.actor(counter, 'a').send({ type: 'ADD', n: 1 })
     await until(() => finishes.length > 0 || undefined)
+    for (const code of ['second', 'third']) {
+      await data.start(code, 'take')
+      assert.equal(await old.runningCode(), code)
+    }
     const group = await (await data.start('new', 'take')).consumerGroup('sums', counter)
     for (const finish of finishes) finish()
     await consumer.closed
