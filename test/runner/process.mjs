@@ -2,7 +2,6 @@
  * Runs the test files assigned by pool.mjs one after another, sharing loaded modules. Each file is wrapped in a suite
  * to scope its hooks.
  */
-import crypto from 'node:crypto'
 import { once } from 'node:events'
 import { mock, suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -19,7 +18,7 @@ const { channel } = process
 process.on('message', () => {})
 channel.unref()
 
-// Each copy of Perdure wraps the functions of node:crypto. The tests' own copy comes first, so that any other counts as a change.
+// Each copy of Perdure wraps process.hrtime and node:crypto. The tests' own copy comes first, so that any other counts as a change.
 await import(new URL('../../dist/machines/common/deterministic-window.js', import.meta.url).href)
 const globalsAtStart = globals()
 /** The number of active resources after each file, to find leaks. */
@@ -48,7 +47,7 @@ function globals() {
     // biome-ignore lint/nursery/noJsRestrictedProperties: it is compared, not called
     'Math.random': Math.random,
     'performance.now': Object.hasOwn(performance, 'now'),
-    'crypto.randomBytes': crypto.randomBytes,
+    'process.hrtime': process.hrtime,
     setTimeout,
     setImmediate,
     'Error.prepareStackTrace': Error.prepareStackTrace,
