@@ -81,7 +81,8 @@ export const documentedLimits = {
   /** Activities that run at a time in one process; further ones wait in their actors' records. */
   activitiesRunningMax: 1_000,
   /**
-   * Queued attempts of one activity in a shard's memory; further ones wait in their actors' records. Schedules and batches
+   * Queued attempts of one activity in a shard's memory; further ones wait in their actors' records. Where keys or priorities
+   * are computed, each further one also keeps its place in memory. Schedules and batches
    * have slots of their own.
    */
   queueOffersMax: 100_000,

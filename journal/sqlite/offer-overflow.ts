@@ -1,6 +1,6 @@
 /**
  * The places of queued attempts for which a shard's index has no space, by key and rank. They are kept in a database in memory, where
- * each takes about 150 bytes outside the heap. Nothing of it is stored: the index is rebuilt from the records.
+ * each takes about 180 bytes outside the heap. Nothing of it is stored: the index is rebuilt from the records.
  */
 
 import type { InvocationToken } from '../../actors/model/command.js'
