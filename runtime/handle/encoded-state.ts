@@ -9,6 +9,7 @@ import type { ActorView, AskReply } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { type Address, idOf } from '../../actors/model/address.js'
 import type { ActorSnapshot } from '../../actors/model/logic.js'
+import { warnOnce } from '../../actors/options/option-names.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { endedSnapshot } from '../../machines/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
@@ -73,8 +74,17 @@ class EncodedState implements CommittedState {
     } catch (error) {
       if (status === 'active' && !this.#bindings.readsAnyVersion) throw error
       // The client lacks its version, or the version has had another structure since the actor ended.
-      return endedSnapshot(this.state, this.#outline)
+      const snapshot = endedSnapshot(this.state, this.#outline)
+      return status === 'active' ? Object.assign(snapshot, { can: () => this.#canWithoutCode() }) : snapshot
     }
+  }
+
+  /** Does not throw, which would fail the requests of an old process during a deploy. */
+  #canWithoutCode(): false {
+    const code = `${idOf(this.address).type}@${this.version}`
+    const message = `snapshot.can is false for every event, because this process lacks the code of ${code}: use a selector, which runs in the actor's owner`
+    warnOnce(`can ${code}`, message, {})
+    return false
   }
 
   #assertHasVersion(): void {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,6 +7,7 @@ import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import {
   type ActivityArguments,
+  type AnyDefinition,
   activity,
   connect,
   createRuntime,
@@ -72,6 +73,30 @@ function directory() {
 }
 
 suite("ifHeld: 'take'", () => {
+  test('warns the old process that `can` lacks the new code, and answers its selectors', async t => {
+    await using data = directory()
+    const machine = setup({}).createMachine({
+      id: 'gate',
+      initial: 'closed',
+      states: { closed: { on: { OPEN: 'open' } }, open: {} },
+    })
+    const gateOf = (version: string, previous: AnyDefinition[] = []) =>
+      defineActor({ machine, version, previous, selectors: { opens: state => state.can({ type: 'OPEN' }) } })
+    const gate = gateOf('1')
+    const old = await data.start('old', 'take', { actors: [gate] })
+    // A process warns once of each version, and may repeat this test.
+    await data.start('new', 'take', { actors: [gateOf(`2-${randomUUID()}`, [gate])] })
+    const handle = old.actor(gate, 'g')
+    await handle.start(undefined)
+    assert.equal(await handle.select('opens'), true)
+
+    const snapshot = await handle.getSnapshot()
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    for (const type of ['OPEN', 'CLOSE']) assert.equal(snapshot?.can({ type }), false)
+    assert.equal(mock.callCount(), 1)
+    assert.match(String(mock.calls[0]?.arguments[0]), /lacks the code of gate@2/)
+  })
+
   test('in a hot reload, stops the consumers and workers of the old code, unless the new code is refused', async () => {
     await using data = directory()
     const { path } = data
