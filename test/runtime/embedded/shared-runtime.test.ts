@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { createHash, randomUUID } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -85,7 +85,7 @@ suite("ifHeld: 'take'", () => {
     const gate = gateOf('1')
     const old = await data.start('old', 'take', { actors: [gate] })
     // A process warns once of each version, and may repeat this test.
-    await data.start('new', 'take', { actors: [gateOf(`2-${randomUUID()}`, [gate])] })
+    await data.start('new', 'take', { actors: [gateOf(`2-${data.path.slice(-6)}`, [gate])] })
     const handle = old.actor(gate, 'g')
     await handle.start(undefined)
     assert.equal(await handle.select('opens'), true)
