@@ -51,7 +51,7 @@ import { httpHandler } from './transports/http/handler.js'
 import { inEmptyContext, startInEmptyContext } from './util/async-context.js'
 import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
-import { hasRuntime, noteStarted, reload } from './util/hot-reload.js'
+import { hasRuntime, noteStarted, RELOAD_WARNING, reload } from './util/hot-reload.js'
 import { packageVersion } from './util/package-version.js'
 import { assertSupportedPlatform } from './util/platform.js'
 import { SystemClock } from './util/system-clock.js'
@@ -283,11 +283,8 @@ async function createReloadedRuntime(options: RuntimeOptions, ifHeld: 'take' | '
   const start = async (stopOldCode?: () => number) => {
     const runtime = await createSharedRuntime(options, ifHeld)
     const stopped = stopOldCode?.() ?? 0
-    if (stopped > 0)
-      logger.warn(
-        { path, stopped },
-        'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime',
-      )
+    if (stopped > 0) logger.warn({ path, stopped }, RELOAD_WARNING)
+    runtime.location = { path }
     const stop = () => runtime.groups.stopRunning(() => hasRuntime({ path }))
     runtime.handlerDeps.onEnd?.(noteStarted('runtime', { path }, stop))
     return runtime

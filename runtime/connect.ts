@@ -16,7 +16,7 @@ import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/ac
 import { startInEmptyContext } from './util/async-context.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
-import { noteStarted } from './util/hot-reload.js'
+import { type Location, noteStarted } from './util/hot-reload.js'
 import { SystemClock } from './util/system-clock.js'
 
 /** Selects the runtime: by a local data directory, or by the servers of a cluster. */
@@ -62,6 +62,8 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
   const client = await startInEmptyContext(() => openClient(options))
+  const { path, servers, name }: Location = options
+  client.location = { path: path && resolve(path), servers, name }
   client.handlerDeps.onEnd?.(noteStarted('client', options, () => client.groups.stopRunning()))
   return client
 }

@@ -34,7 +34,9 @@ import type { AccessOptions } from '../transports/http/access.js'
 import type { HttpHandler } from '../transports/http/exchange.js'
 import { type FetchHandler, fetchHandler } from '../transports/http/fetch.js'
 import { type HandlerDeps, httpHandler } from '../transports/http/handler.js'
+import { WORKER_HEADER } from '../transports/http/paths.js'
 import { type HostLogger, quietLogger } from '../util/default-logger.js'
+import { type Location, noteWorkerRequest, RELOAD_WARNING } from '../util/hot-reload.js'
 import {
   type AttemptHandle,
   attemptOf,
@@ -56,7 +58,12 @@ export class LocalClient {
   access: AccessOptions & { readonly redactInConsole?: readonly string[] | undefined } = {}
   /** Set for the members and clients of a cluster. */
   backupCluster: ((to: string, signal: AbortSignal) => Promise<Backup>) | undefined
+  /** Set if a hot reload can replace the runtime. */
+  location: Location | undefined
   readonly handler: HttpHandler = (request, response) => {
+    const workerId = request.headers[WORKER_HEADER]
+    if (typeof workerId === 'string' && this.location && noteWorkerRequest(workerId, this.location))
+      this.#logger?.warn({ stopped: 1 }, RELOAD_WARNING)
     this.#handler ??= httpHandler(this.api, this.handlerDeps)
     this.#handler(request, response)
   }

@@ -10,11 +10,16 @@ export interface Location {
   readonly path?: string | undefined
   readonly servers?: string | readonly string[] | undefined
   readonly name?: string | undefined
+  /** For a worker with a URL, which says nothing of what is behind it: the id that its requests carry. */
+  readonly workerId?: string | undefined
 }
 
 interface Started {
   readonly kind: 'runtime' | 'client' | 'worker'
-  readonly location: string
+  keys: readonly string[]
+  readonly workerId: string | undefined
+  /** Where reloads have happened while a worker's location was not known. */
+  readonly missed: Set<string>
   /** Stops what runs the program's code, and returns how many consumers or workers that were. */
   stop(): number
 }
@@ -30,11 +35,28 @@ const started = shared('perdure.started', new Set<Started>())
 /** By directory: the newest takeover that has not ended. */
 const takeovers = shared('perdure.takeovers', new Map<string, Promise<unknown>>())
 
+export const RELOAD_WARNING =
+  'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime'
+
 /** Returns a function to call when it has ended. */
 export function noteStarted(kind: Started['kind'], at: Location, stop: Started['stop']): () => void {
-  const one = { kind, location: keyOf(at), stop }
+  const one = { kind, keys: keysOf(at), workerId: at.workerId, missed: new Set<string>(), stop }
   started.add(one)
   return () => void started.delete(one)
+}
+
+/** To be called when a handler for `at` gets a request of a worker. Returns true if it has stopped that worker, as one of old code. */
+export function noteWorkerRequest(workerId: string, at: Location): boolean {
+  const worker = [...started].find(one => one.workerId === workerId && one.keys.length === 0)
+  if (worker === undefined) return false
+  worker.keys = keysOf(at)
+  return worker.keys.some(key => worker.missed.has(key)) && stopOne(worker) > 0
+}
+
+/** A client stays noted: the program may keep it across reloads, and start consumers on it each time. */
+function stopOne(one: Started): number {
+  if (one.kind !== 'client') started.delete(one)
+  return one.stop()
 }
 
 /**
@@ -47,12 +69,13 @@ export async function reload<Runtime>(
   locations: readonly [Location, ...Location[]],
   takeOver: (stopOldCode: () => number) => Promise<Runtime>,
 ): Promise<Runtime> {
-  const [directory, keys] = [keyOf(locations[0]), locations.map(keyOf)]
+  const [directory, keys] = [keysOf(locations[0]).join(), locations.flatMap(keysOf)]
   const stopOldCode = () => {
+    if (!hasRuntime(locations[0])) return 0
+    for (const one of started) if (one.keys.length === 0) for (const key of keys) one.missed.add(key)
     // Only now, since code that was still starting has begun consumers and workers during the takeover.
-    const old = [...started].filter(({ location }) => keys.includes(location))
-    if (!old.some(({ kind, location }) => kind === 'runtime' && location === directory)) return 0
-    return old.reduce((sum, one) => sum + (started.delete(one) ? one.stop() : 0), 0)
+    const old = [...started].filter(one => one.keys.some(key => keys.includes(key)))
+    return old.reduce((sum, one) => sum + stopOne(one), 0)
   }
   const start = () => takeOver(stopOldCode)
   const own = takeovers.get(directory)?.then(start, start) ?? start()
@@ -66,11 +89,16 @@ export async function reload<Runtime>(
 
 /** Whether a runtime of this process that no reload has replaced is on the directory. */
 export function hasRuntime(at: Location): boolean {
-  return [...started].some(({ kind, location }) => kind === 'runtime' && location === keyOf(at))
+  return [...started].some(({ kind, keys }) => kind === 'runtime' && keys[0] === keysOf(at)[0])
 }
 
-function keyOf({ path, servers, name = 'perdure' }: Location): string {
-  return typeof path === 'string' ? withoutLinks(resolve(path)) : `${name} at ${servers}`
+/** Two lists of servers mean the same cluster if they share a server. */
+function keysOf({ path, servers = [], name = 'perdure' }: Location): string[] {
+  if (typeof path === 'string') return [withoutLinks(resolve(path))]
+  return (String(servers).match(/[^,\s]+/g) ?? []).map(server => {
+    const host = server.toLowerCase().replace(/^(\w+:\/\/)?(.*@)?|(:4222)?\/?$/g, '')
+    return `${name} at ${host.replace(/^(127\.0\.0\.1|\[::1\])(?=:|$)/, 'localhost')}`
+  })
 }
 
 /** The same before and after the directory is created. */

@@ -1,5 +1,6 @@
 /** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
 
+import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
 import type { AnyActorLogic } from 'xstate'
@@ -23,6 +24,7 @@ import { taskSource } from '../engine/step/policies.js'
 import { EngineObserver, tracingFor } from '../observe/engine-observer.js'
 import { CONNECTION_NAMES } from '../transports/cluster/connection-options.js'
 import { mayChangeOwner } from '../transports/control/socket-path.js'
+import { WORKER_HEADER } from '../transports/http/paths.js'
 import { Reconnecting } from '../transports/remote/reconnecting.js'
 import { startInEmptyContext } from '../util/async-context.js'
 import { mintCommandId } from '../util/command-id.js'
@@ -90,13 +92,14 @@ export interface Worker extends AsyncDisposable {
  * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
  */
 export async function createWorker(options: WorkerOptions): Promise<Worker> {
+  const workerId = randomUUID()
   // Noted at once, since a hot reload may come while it starts.
-  const forget = noteStarted('worker', options as Location, () => {
+  const forget = noteStarted('worker', { ...(options as Location), workerId }, () => {
     // The runtime takes its attempts back in any case.
     starting.then(worker => worker.stop()).catch(() => {})
     return 1
   })
-  const starting = startInEmptyContext(() => startWorker(options))
+  const starting = startInEmptyContext(() => startWorker(options, workerId))
   starting.catch(forget)
   const worker = await starting
   const stop = (how?: StopOptions) => {
@@ -106,7 +109,10 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   return { stop, [Symbol.asyncDispose]: stop }
 }
 
-async function startWorker(options: WorkerOptions): Promise<{ stop(how?: StopOptions): Promise<void> }> {
+async function startWorker(
+  options: WorkerOptions,
+  workerId: string,
+): Promise<{ stop(how?: StopOptions): Promise<void> }> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
   WORKER_OPTIONS.assertForSetup(options, logger)
   if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
@@ -120,7 +126,7 @@ async function startWorker(options: WorkerOptions): Promise<{ stop(how?: StopOpt
   const clock = new SystemClock()
   const limits = limitsWith(options.limits, logger)
   const { tracing } = await tracingFor(options, logger)
-  const { api, close, waitsAtStart } = await connectionTo(options, clock, limits)
+  const { api, close, waitsAtStart } = await connectionTo(options, workerId, clock, limits)
   const worker = new QueueWorker({
     api,
     blobs: api.blobs,
@@ -184,12 +190,19 @@ interface Connection {
 }
 
 /** Loads only the transport that is used. */
-async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits): Promise<Connection> {
+async function connectionTo(
+  options: WorkerOptions,
+  workerId: string,
+  clock: Clock,
+  limits: Limits,
+): Promise<Connection> {
   const { path, servers, url } = options as { path?: string; servers?: unknown; url?: string }
   const given = [path, servers, url].filter(one => one !== undefined).length
   if (given !== 1) refuseOption('path, servers or url', 'exactly one', given)
-  if (url !== undefined)
-    return { api: (await import('./url-api.js')).urlApi(options as WorkerUrl, clock, limits) }
+  if (url !== undefined) {
+    const headers = { ...(options as WorkerUrl).headers, [WORKER_HEADER]: workerId }
+    return { api: (await import('./url-api.js')).urlApi({ url, headers }, clock, limits) }
+  }
   if (path !== undefined) {
     const api = (await import('../transports/control/control-api.js')).controlApi({
       path: resolve(path),

@@ -58,3 +58,6 @@ export function decoded(what: string, segment: string): string {
     throw new InvalidKeyError(what, 'well-formed percent-encoding', `'${segment}'`)
   }
 }
+
+/** A random id, by which a process recognizes the requests of its own workers. */
+export const WORKER_HEADER = 'perdure-worker'

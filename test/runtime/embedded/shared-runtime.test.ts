@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
@@ -57,9 +60,9 @@ function directory() {
       }
       return Object.assign(runtime, { runningCode })
     },
-    startWorker: (code: string) =>
+    startWorker: (code: string, at: { path: string } | { url: string } = { path }) =>
       createWorker({
-        path,
+        ...at,
         queue: 'names',
         activities: { name: activity(async () => code, { queue: 'names' }) },
         limits: { remoteAwayMsMax: TIMEOUT_MS, remoteReplyMsMax: TIMEOUT_MS },
@@ -193,6 +196,52 @@ suite("ifHeld: 'take'", () => {
     const [, worker] = await Promise.all([data.start('new', 'take'), data.startWorker('old')])
     await using _worker = worker
     assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
+  })
+
+  for (const when of ['before', 'after'])
+    test(`in a hot reload, stops a worker whose URL first reaches this process ${when} it`, async t => {
+      await using data = directory()
+      const job = workflow({
+        type: 'job',
+        version: '1',
+        actors: { name: activity(async () => 'none', { queue: 'names' }) },
+        *run({ name }) {
+          return yield* name()
+        },
+      })
+      const load = (code: string) => data.start(code, 'take', { actors: [job], queues: 'elsewhere' })
+      let loading = load('old')
+      await loading
+      const server = createServer(async (request, response) => (await loading).handler(request, response))
+      t.after(() => server.close().closeAllConnections())
+      await once(server.listen(0, '127.0.0.1'), 'listening')
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      const starting = data.startWorker('old', { url })
+      if (when === 'before') await starting
+      loading = load('new')
+      const runtime = await loading
+      await using _old = await starting
+      await using _new = await data.startWorker('new', { url })
+      assert.equal(data.logged.filter(message => message.includes('hot reload')).length, 1)
+      for (const key of 'abcd') {
+        await runtime.actor(job, key).start()
+        assert.equal(await runtime.actor(job, key).output(), 'new')
+      }
+    })
+
+  test('in every hot reload, stops the consumers of a client that the program keeps', async () => {
+    await using data = directory()
+    await data.start('first', 'take')
+    await using client = await connect({
+      path: data.path,
+      actors: [counter],
+      limits: { remoteAwayMsMax: TIMEOUT_MS, remoteReplyMsMax: TIMEOUT_MS },
+    })
+    for (const code of ['second', 'third']) {
+      const consumer = (await client.consumerGroup('sums', counter)).consume(() => {})
+      await data.start(code, 'take')
+      assert.equal(await consumer.closed, undefined)
+    }
   })
 
   test('lets a worker that starts between two owners wait for the second', async () => {
