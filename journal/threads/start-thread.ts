@@ -39,8 +39,11 @@ class SqliteWorker extends Worker {
 
 /** @throws SetupError `NativeModuleMissing` when the thread could not load SQLite. */
 export function startThread(data: Omit<ThreadData, 'loading'>): Worker {
-  const source = typeof program === 'string' ? prelude() + program : program
-  return new SqliteWorker(source, { ...data, loading: loadingState() })
+  return new SqliteWorker(threadSource(), { ...data, loading: loadingState() })
+}
+
+export function threadSource(): string | URL {
+  return typeof program === 'string' ? prelude() + program : program
 }
 
 /**

@@ -1,18 +1,61 @@
 /** The part of `queryJournal` that runs in a thread. */
-import { connect } from '../../files/database.js'
-import { journalFiles } from '../../files/directory.js'
+import { closeSync, existsSync, openSync, readSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
+import { type Connection, connect, inodeOf } from '../../files/database.js'
+import { IS_WINDOWS, journalFiles } from '../../files/directory.js'
 
 export interface SqlJob {
   readonly kind: 'sql'
   readonly directory: string
   readonly sql: string
   readonly parameters: readonly unknown[]
+  readonly hasOwnProcess?: boolean
 }
 
 export type SqlResult = { readonly rows: unknown[] } | { readonly refused: string }
 
-export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
-  const db = connect(journalFiles(directory).journal, { readOnly: true, durability: 'normal' })
+const READING = { readOnly: true, durability: 'normal' } as const
+const LOG_HEADER_BYTES = 32
+
+export function runSql(job: SqlJob): SqlResult {
+  const { journal } = journalFiles(job.directory)
+  if (job.hasOwnProcess && !IS_WINDOWS && existsSync(`${journal}-shm`)) return besideWriter(journal, job)
+  const db = connect(journal, READING)
+  try {
+    return select(db, job)
+  } finally {
+    db.close()
+  }
+}
+
+/**
+ * If the runtime's process has lost its locks, an ordinary reader would truncate the log's index, which ends that process with SIGBUS. This
+ * one makes an index of its own then. The writer may restart the log under it, but only once while a transaction stays open.
+ */
+function besideWriter(journal: string, job: SqlJob): SqlResult {
+  const before = generationOf(journal)
+  const db = connect(`${pathToFileURL(journal)}?readonly_shm=1`, READING)
+  try {
+    const result = select(db.exec('BEGIN; PRAGMA schema_version'), job)
+    return generationOf(journal) === before ? result : besideWriter(journal, job)
+  } finally {
+    db.close()
+  }
+}
+
+/** Changes when the log is restarted, or a compaction replaces the file. */
+function generationOf(journal: string): string {
+  const header = Buffer.alloc(LOG_HEADER_BYTES)
+  const log = openSync(`${journal}-wal`, 'r')
+  try {
+    readSync(log, header)
+    return `${inodeOf(journal)} ${header.toString('hex')}`
+  } finally {
+    closeSync(log)
+  }
+}
+
+function select(db: Connection, { sql, parameters }: SqlJob): SqlResult {
   try {
     const statement = db.prepare(sql)
     if (!statement.reader || !statement.readonly) return { refused: 'expected a statement that only reads' }
@@ -30,8 +73,6 @@ export function runSql({ directory, sql, parameters }: SqlJob): SqlResult {
     const { code = 'SQLITE_ERROR', message } = error as NodeJS.ErrnoException
     if (!/^SQLITE_(ERROR|MISMATCH|TOOBIG)$/.test(code)) throw error
     return { refused: message }
-  } finally {
-    db.close()
   }
 }
 

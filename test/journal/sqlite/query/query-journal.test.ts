@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import { symlinkSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { queryJournal } from '../../../../journal/index.js'
@@ -72,7 +74,7 @@ test('a compaction waits for a query that names the directory by a link', async 
   assert.deepEqual(order, ['query', 'compaction'])
 })
 
-test('a burst of queries runs in four threads, each with the parameters of its call', async t => {
+test('a burst of queries runs four at a time, each with the parameters of its call', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   openForTest(path).close()
@@ -115,4 +117,44 @@ test('a parameter that would become NULL is refused, and so is a column that a r
     })
   assert.deepEqual(await queryJournal(path, 'SELECT ? AS value', [null]), [{ value: null }])
   await assert.rejects(queryJournal(path, 'SELECT 1 AS __proto__'), /rename it with AS/)
+})
+
+const ENDLESS = 'WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n FROM c) SELECT count(*) FROM c, actors'
+
+test('an endless query ends by its signal, and does not hold up process.exit', async t => {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path)
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
+  journal.materialize()
+  const program = `
+    import { queryJournal } from '${new URL('../../../../journal/index.js', import.meta.url)}'
+    const [, path, sql] = process.argv
+    const stop = new AbortController()
+    queryJournal(path, sql)
+    queryJournal(path, sql, [], stop.signal).catch(code => process.exit(code))
+    for (const n of [1, 2]) await queryJournal(path, 'SELECT ?', [n])
+    stop.abort(7)`
+  const host = spawn(process.execPath, ['--input-type=module', '-e', program, path, ENDLESS])
+  t.after(() => host.kill('SIGKILL'))
+  assert.deepEqual(await ended(once(host, 'exit')), [7, null])
+})
+
+test("a query leaves the log's index alone after this process has lost its locks", async t => {
+  const { path, remove } = temporaryDirectory()
+  const journal = openForTest(path)
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
+  journal.materialize()
+  // A reader that rebuilds the index resets its count of transactions.
+  const transactions = () => readFileSync(join(path, 'journal.db-shm')).readUInt32LE(8)
+  assert.notEqual(transactions(), 0)
+  assert.deepEqual(await queryJournal(path, 'SELECT address FROM actors'), [{ address: 'order/1' }])
+  assert.notEqual(transactions(), 0)
 })

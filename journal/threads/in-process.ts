@@ -1,0 +1,62 @@
+/** Runs a thread's job in a child process. A thread cannot be stopped while it is in SQLite, and `process.exit` waits for it. */
+import { spawn } from 'node:child_process'
+import { basename, dirname } from 'node:path'
+import type { JobResult } from './result.js'
+import { type ThreadData, threadSource } from './start-thread.js'
+
+/** Ends with its parent, however that ends. It ignores the signals that reach the whole group, since the parent may still need the result. */
+const PROGRAM = `
+process.on('disconnect', () => process.kill(process.pid, 'SIGKILL')).on('SIGINT', () => {}).on('SIGTERM', () => {})
+process.on('message', ({ source, isText, data }) => {
+  const workerData = { ...data, loading: new Int32Array(new SharedArrayBuffer(4)) }
+  new (require('node:worker_threads').Worker)(isText ? source : new URL(source), { eval: isText, workerData, execArgv: [] })
+    .on('message', result => process.send(result))
+    .on('error', error => error.code === 'ERR_WORKER_OUT_OF_MEMORY' ? process.exit(1) : process.send({ failure: { message: String(error) } }))
+})`
+
+/**
+ * Settles when the process has ended. There SQLite takes file names as URIs.
+ * @returns undefined if no process can be started. An application that is a single executable would start itself.
+ * @throws the signal's reason; Error if the process ends without a result
+ */
+export async function inProcess<Done>(
+  data: Omit<ThreadData, 'loading'>,
+  what: string,
+  signal?: AbortSignal,
+): Promise<JobResult<Done> | undefined> {
+  signal?.throwIfAborted()
+  if (!/^(node|nodejs|bun)[-\d]*(\.exe)?$/i.test(basename(process.execPath))) return undefined
+  const source = threadSource()
+  // Without the host's preloads, debugger and watch mode.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(NODE_(?!PATH)|BUN_|WATCH_)/.test(name))
+  const child = spawn(process.execPath, ['-e', PROGRAM], {
+    cwd: dirname(process.execPath),
+    env: { ...Object.fromEntries(inherited), SQLITE_USE_URI: '1' },
+    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    serialization: 'advanced',
+    windowsHide: true,
+  })
+  // Both a failed start and a failed message are noticed below.
+  child.on('error', () => {})
+  if (child.pid === undefined) return undefined
+  const kill = () => void child.kill('SIGKILL')
+  let result: JobResult<Done> | undefined
+  try {
+    signal?.addEventListener('abort', kill)
+    child.once('message', message => {
+      result = message as JobResult<Done>
+      kill()
+    })
+    child.send({ source: String(source), isText: typeof source === 'string', data })
+    const how = await new Promise(resolve =>
+      child.once('exit', (code, name) => resolve(name ?? `code ${code}`)),
+    )
+    signal?.throwIfAborted()
+    if (result === undefined)
+      throw new Error(`the process of ${what} ended with ${how}, perhaps for lack of memory`)
+    return result
+  } finally {
+    signal?.removeEventListener('abort', kill)
+    kill()
+  }
+}
