@@ -25,6 +25,10 @@ export class Recorder {
   changedStep: string | undefined
   /** Whether the context that a replay has rebuilt is yet to be compared with the stored one. */
   hasUncheckedContext = false
+  /** Whether two replays have had different results, until that is logged. */
+  isUnrepeatable = false
+  /** Collects the messages, events and replies of a replay that is compared with another. */
+  sent: unknown[] | undefined
 
   /** Set while the code of a stopped branch runs up to its next step. It is asked before a message, an event or a reply, and may throw. */
   admitEffect: ((tool: string) => boolean) | undefined
@@ -49,7 +53,9 @@ export class Recorder {
 
   /** For a message or an event of the workflow's code. */
   send(tool: string, effect: Effect): void {
-    if (this.admitEffect?.(tool) !== false) this.effect(effect)
+    if (this.admitEffect?.(tool) === false) return
+    this.sent?.push(effect)
+    this.effect(effect)
   }
 
   effect(effect: Effect): void {
@@ -96,5 +102,6 @@ export class Recorder {
     this.outcomes = NONE
     this.patches = NONE
     this.inputs = undefined
+    this.sent = undefined
   }
 }

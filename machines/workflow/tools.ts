@@ -75,6 +75,7 @@ function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to'
 
 function reply(body: Owner, event: ActorEvent, value: unknown): void {
   const call = takeCall('reply', body, event)
+  body.recorder.sent?.push(value)
   if (call === undefined) return
   callsOf(body).reply(call, storable(`the reply to '${event.type}'`, parsedReply(body, event, call, value)))
 }

@@ -289,3 +289,39 @@ test('a step that may fill a pool from Math.random causes one warning, and many 
   assert.equal(messages.length, 1)
   assert.match(messages.join(), /Math\.random 128 times/)
 })
+
+const copiedRandom = Math.random
+class Stamp extends Date {}
+let smallPool: Buffer | undefined
+let taken = 0
+
+for (const [source, read, count] of [
+  ['a copy of Math.random', () => copiedRandom(), 1],
+  ['a subclass of Date', () => new Stamp().getTime(), 1],
+  [
+    'a small pool',
+    () => {
+      smallPool ??= randomBytes(64)
+      return smallPool.readUInt32LE(4 * taken++)
+    },
+    1,
+  ],
+  ["the step's own values", () => [Math.random(), new Date(), randomBytes(256), new Error('late')], 0],
+] as const)
+  test(`an event that is made from ${source} causes ${count} warnings in a replay`, async () => {
+    const raffle = workflow({
+      type: 'raffle',
+      version: '1',
+      types: { events: {} as { type: 'GO' }, emitted: {} as { type: 'DRAWN'; value: unknown } },
+      *run({ receive, emit }) {
+        emit({ type: 'DRAWN', value: read() })
+        for (;;) yield* receive('GO')
+      },
+    })
+    const { messages, logger } = warnings()
+    await using runtime = await createTestRuntime({ actors: [raffle], logger })
+    await runtime.actor(raffle, 'r').start()
+    await runtime.crash()
+    await runtime.actor(raffle, 'r').ask({ type: 'GO' })
+    assert.equal(messages.filter(message => message.includes('two replays')).length, count)
+  })
