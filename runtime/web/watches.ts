@@ -44,7 +44,9 @@ export class Watches {
   /** @param source the request that reads the same value once */
   add(json: string, source: WebRequest | undefined, notify: Listener): () => void {
     const watch: Watch = this.#watches.get(json) ?? { listeners: new Set(), source, live: PENDING }
-    const listener = { notify }
+    const listener: { notify: Listener } = {
+      notify: inOwnContext(live => watch.listeners.has(listener) && notify(live)),
+    }
     this.#watches.set(json, watch)
     watch.listeners.add(listener)
     this.#gather()
@@ -151,7 +153,24 @@ function update(watch: Watch, live: Live<unknown>): void {
   const { data, error, isLive } = watch.live
   if (Object.is(data, live.data) && error === live.error && isLive === live.isLive) return
   watch.live = live
-  // Each in its own task, so that the platform reports one that throws, and the others are still called.
-  for (const listener of watch.listeners)
-    queueMicrotask(() => watch.listeners.has(listener) && listener.notify(live))
+  for (const listener of watch.listeners) listener.notify(live)
+}
+
+/** On a server, the listener keeps the async context of this call, as the callback of a promise does. Browsers have no `AsyncResource`. */
+function inOwnContext(listener: Listener): Listener {
+  const queue: Live<unknown>[] = []
+  let wake = () => {}
+  const wait = (): void =>
+    void new Promise<void>(resolve => {
+      wake = resolve
+    }).then(() => {
+      wait()
+      // Each in its own task, so that the platform reports one that throws, and the others are still called.
+      for (const live of queue.splice(0)) queueMicrotask(() => listener(live))
+    })
+  wait()
+  return live => {
+    queue.push(live)
+    wake()
+  }
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -34,6 +35,18 @@ test('a handle over fetch', async t => {
       assert.equal((await runtime.actor(account, 'lossy').select('view')).total, 111)
     },
   )
+
+  await t.test('calls each listener of a shared stream in the async context that has added it', async t => {
+    const tenants = new AsyncLocalStorage<string>()
+    t.after(() => tenants.disable())
+    const handle = client.actor('account', 'watched')
+    const seen = () =>
+      new Promise(resolve => {
+        const { unsubscribe } = handle.watch(() => resolve(tenants.getStore()))
+        t.after(() => unsubscribe())
+      })
+    assert.deepEqual(await Promise.all(['a', 'b'].map(name => tenants.run(name, seen))), ['a', 'b'])
+  })
 
   await t.test('says that the outcome is unknown if it is refused after a lost response', async () => {
     const statuses = [502, 401]
