@@ -1,6 +1,6 @@
 /** Feeds from the owner of a shard: their messages (a state, the absence of the actor, the end, or an error), and how a client reads them. */
 
-import { decode, encode } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import type { ActorView } from '../../../actors/contract/views.js'
 import type { PerdureError, SetupError } from '../../../actors/errors/errors.js'
@@ -37,7 +37,7 @@ function requestBody({ isCompact, ...request }: FeedRequest): Uint8Array {
 }
 
 export function readFeedRequest(body: Uint8Array): FeedRequest {
-  const sent = decode(body) as FeedRequest & { readonly [STORED_NAME.isCompact]?: boolean }
+  const sent = decodeReceived(body) as FeedRequest & { readonly [STORED_NAME.isCompact]?: boolean }
   return { isCompact: sent[STORED_NAME.isCompact], ...sent }
 }
 

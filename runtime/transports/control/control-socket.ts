@@ -10,7 +10,7 @@ import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFil
 import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
@@ -108,7 +108,7 @@ async function standingsFor(
   request: IncomingMessage,
   standingOf: (token: InvocationToken) => AttemptStanding,
 ): Promise<Uint8Array> {
-  const tokens = decode(Buffer.concat(await request.toArray())) as InvocationToken[]
+  const tokens = decodeReceived(Buffer.concat(await request.toArray())) as InvocationToken[]
   return encode(tokens.map(token => standingOf(token)))
 }
 
@@ -119,7 +119,7 @@ async function storeDetached(
 ): Promise<number> {
   let commands: readonly Command[]
   try {
-    commands = decode(Buffer.concat(await request.toArray())) as Command[]
+    commands = decodeReceived(Buffer.concat(await request.toArray())) as Command[]
     const isExpected = (one: Command) =>
       isOfAttempt(one) || (one.kind === 'operator' && one.order.type === 'gone')
     if (!commands.every(isExpected)) return 400
