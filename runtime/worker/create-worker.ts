@@ -1,6 +1,5 @@
 /** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
 
-import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
 import type { AnyActorLogic } from 'xstate'
@@ -92,7 +91,7 @@ export interface Worker extends AsyncDisposable {
  * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
  */
 export async function createWorker(options: WorkerOptions): Promise<Worker> {
-  const workerId = randomUUID()
+  const workerId = mintCommandId()
   // Noted at once, since a hot reload may come while it starts.
   const forget = noteStarted('worker', { ...(options as Location), workerId }, () => {
     // The runtime takes its attempts back in any case.
