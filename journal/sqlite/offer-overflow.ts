@@ -22,27 +22,29 @@ type Row = Omit<Place, 'key' | 'token'> & Omit<InvocationToken, 'id'>
 export type StoredPlace = Omit<Place, 'token'> & { readonly token: Omit<InvocationToken, 'id'> }
 
 const RANK = 'priority, since, offeredIn, epoch, task'
+const IS_ATTEMPT = 'actor = ? AND incarnation = ? AND epoch = ? AND task = ? AND attempt = ?'
+const INSERT = 'INSERT OR IGNORE INTO place VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)'
+const MOVE = `UPDATE place SET key = ?, priority = ? WHERE ${IS_ATTEMPT}`
+const DELETE = `DELETE FROM place WHERE ${IS_ATTEMPT}`
+/** SQLite compiles a statement again at each call if a plain parameter is its LIMIT, or is searched in an index that is not unique. */
+const FIRST = `SELECT ${RANK}, actor, incarnation, attempt FROM place WHERE key = ? || '' ORDER BY ${RANK} LIMIT ? + 0`
 
 export class OfferOverflow {
   size = 0
   /** Open only while it has rows. */
   #db: Connection | undefined
 
-  /** An attempt that is there already keeps its place. */
+  /** An attempt that is there already keeps its age. An upgrade may have changed its key and priority. */
   add({ key, priority, since, offeredIn, token }: Place): void {
     const { epoch, task, actor, incarnation, attempt } = token
     this.#db ??= create()
     const row = [key, priority, since, offeredIn, epoch, task, actor, incarnation, attempt]
-    this.size += this.#db.run(
-      'INSERT OR IGNORE INTO place VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)',
-      ...row,
-    ).changes
+    if (this.#db.run(INSERT, ...row).changes > 0) this.size++
+    else this.#db.run(MOVE, key, priority, actor, incarnation, epoch, task, attempt)
   }
 
   first(key: string, count: number): StoredPlace[] {
-    // SQLite compiles a statement again for each value of a plain parameter in LIMIT.
-    const sql = `SELECT ${RANK}, actor, incarnation, attempt FROM place WHERE key = ? ORDER BY ${RANK} LIMIT ? + 0`
-    const rows = this.#db?.all<Row>(sql, key, count) ?? []
+    const rows = this.#db?.all<Row>(FIRST, key, count) ?? []
     return rows.map(row => ({
       key,
       priority: row.priority,
@@ -53,9 +55,7 @@ export class OfferOverflow {
   }
 
   remove({ token: { actor, incarnation, epoch, task, attempt } }: StoredPlace): void {
-    const sql =
-      'DELETE FROM place WHERE actor = ? AND incarnation = ? AND epoch = ? AND task = ? AND attempt = ?'
-    this.size -= this.#db?.run(sql, actor, incarnation, epoch, task, attempt).changes ?? 0
+    this.size -= this.#db?.run(DELETE, actor, incarnation, epoch, task, attempt).changes ?? 0
     if (this.size > 0) return
     this.#db?.close()
     this.#db = undefined
@@ -64,7 +64,9 @@ export class OfferOverflow {
 
 function create(): Connection {
   const db = openDatabase(':memory:', {})
+  // One transaction that never ends: each further one would copy the pages that it changes.
   db.exec(`
+    BEGIN;
     CREATE TABLE place (
       key TEXT, priority NUMERIC, since NUMERIC, offeredIn INTEGER, epoch INTEGER, task INTEGER,
       actor TEXT, incarnation INTEGER, attempt INTEGER,

@@ -4,8 +4,8 @@
  * commit, so that their claims can be a part of it. An attempt stops counting as running only once that is durable.
  *
  * At most `queueOffersMax` waiting attempts of an activity are kept. The others are read by further scans, which pause while
- * that limit is reached, so a long backlog is read about once. Where keys take turns, the others keep their places in an
- * overflow instead, and each record is read when its turn is near (keyed-offers.ts).
+ * that limit is reached, so a long backlog is read about once and takes no memory. Where keys take turns, a scan cannot find
+ * the next ones. They keep their places in an overflow instead, and each record is read when its turn is near (keyed-offers.ts).
  */
 
 import { encodedLength } from '../../../actors/codec/codec.js'
@@ -522,15 +522,21 @@ export class QueueIndex {
     const actors = new Map<Address, ActorWork | undefined>()
     keyed.refill(SCAN_PAGE, place => {
       const { actor: address } = place.token
-      if (!actors.has(address)) {
-        const stored = this.#options.journal.read(address)
-        actors.set(address, stored && this.#actorOf(stored))
-      }
+      if (!actors.has(address)) actors.set(address, this.#readWaiting(address))
       const actor = actors.get(address)
       if (actor !== undefined) this.#restore(actor, place, group)
     })
     if (keyed.overflowed === 0) this.#partial.delete(group)
     this.#cutOverfull()
+  }
+
+  /** Through the cache if the actor is likely to stay there until its claim, which then need not read it again. */
+  #readWaiting(address: Address): ActorWork | undefined {
+    const { journal, limits } = this.#options
+    const cached = 2 * this.#counts.waiting < limits.activeActorsMax ? this.#host.read(address) : undefined
+    if (cached !== undefined) return cached
+    const stored = journal.read(address)
+    return stored && this.#actorOf(stored)
   }
 
   /** Gives an attempt from the overflow its place, if it still waits. */

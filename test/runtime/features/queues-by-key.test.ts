@@ -102,6 +102,41 @@ for (const keyCount of [20, 61])
     assert.deepEqual(((await work(61)) as number[]).map(priority), [...Array(61).keys()])
   })
 
+const changedRoutes: [string, ActivityOptions<number>, ActivityOptions<number>, number[]][] = [
+  ['priority', { priority: n => n }, { priority: () => 6.5 }, [0, 1, 2, 3, 4, 5, 6, 11, 7, 8, 9, 10]],
+  [
+    'key',
+    { limitKey: n => n % 2, concurrency: 1 },
+    { limitKey: () => 0, concurrency: 1 },
+    [0, 2, 4, 6, 8, 10, 11],
+  ],
+]
+for (const [what, before, after, expected] of changedRoutes)
+  test(`an attempt beyond queueOffersMax moves when an upgrade changes its ${what}`, async t => {
+    const job = workflow({
+      type: 'job',
+      version: '2',
+      previous: [queuedJob({ queue: 'mail', ...before })],
+      actors: { mail: activity(async (_: { input: number }) => 0, { queue: 'mail', ...after }) },
+      *run({ mail }, input: number) {
+        return yield* mail(input)
+      },
+    })
+    const { rt, poll, work } = fixture(t, {
+      actors: [job],
+      queues: 'elsewhere',
+      limits: { queueOffersMax: 4 },
+    })
+    const start = (input: number) =>
+      rt.engine.service.submit({ kind: 'start', commandId: 's', target: `job/${input}`, input, version: '1' })
+    // This one holds the slot of the odd key.
+    await start(99)
+    await poll(1)
+    for (let n = 0; n < 12; n++) await start(n)
+    await rt.actor(job, '11').upgrade()
+    assert.deepEqual(await work(13), expected)
+  })
+
 test('keys take turns for the slots of the runtime too', async t => {
   const job = queuedJob({ concurrency: 100, limitKey: thousands }, ({ input }) =>
     input === 0 ? new Promise(resolve => rt.clock.after(10, () => resolve(0))) : Promise.resolve(input),
