@@ -45,7 +45,8 @@ export class QueueWorker {
     this.#options = options
     const freed = () => {
       this.#takenSlots--
-      this.#wake()
+      // A poll for no attempts would hold up the next one.
+      if (this.#wanted > 0) this.#wake()
     }
     const closed = (attempt: LeasedAttempt) => {
       this.#attempts.leave(attempt.place!)
@@ -128,7 +129,7 @@ export class QueueWorker {
     else leased.attempt.start(clock.now())
   }
 
-  /** Ends early when an attempt ends or closes, or the worker is stopping. */
+  /** Ends early when a slot can be used again, an attempt closes, or the worker is stopping. */
   #pause(ms: number): Promise<void> {
     return new Promise(resolve => {
       const cancel = this.#options.clock.after(ms, resolve)
