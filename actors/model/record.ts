@@ -293,6 +293,9 @@ export function itemCount({ invocations, children }: RecordLists): number {
   return invocations.byKey.mapGroups(countTasks).reduce((sum, count) => sum + count, children.length)
 }
 
+/** Estimates for a task or child: the least that it adds to a stored record, and what it usually takes, stored or in memory. */
+export const ITEM_BYTES = { least: 64, usual: 256 } as const
+
 function countTasks(invocations: readonly Invocation[]): number {
   let count = 0
   for (let at = 0; at < invocations.length; at++) count += invocations[at]!.tasks.length

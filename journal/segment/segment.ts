@@ -22,7 +22,7 @@ import type {
   ResolvedLetter,
   StatesBefore,
 } from '../../actors/model/commit.js'
-import { type ActorRecord, itemCount } from '../../actors/model/record.js'
+import { type ActorRecord, ITEM_BYTES, itemCount } from '../../actors/model/record.js'
 import { type EntryHead, entryHead, type RecordHead, recordHead } from './heads.js'
 import { writePatchedRecord } from './patched-record.js'
 import {
@@ -41,8 +41,6 @@ import {
 
 const COUNT_BYTES = 4
 const END_BYTES = 4
-/** An estimate of a stored task or child. */
-const ITEM_BYTES = 256
 
 /** Joins buffers into one, with random access. Layout: the number of parts, the end offset of each, then the parts. */
 export class FrameWriter {
@@ -255,7 +253,7 @@ function writeRecords(
     // A persisted snapshot must be readable without a base, so it is never a patch.
     const base =
       isLarge && !persistSnapshot
-        ? statesBefore(record.address, record.state.length + itemCount(record) * ITEM_BYTES)
+        ? statesBefore(record.address, record.state.length + itemCount(record) * ITEM_BYTES.usual)
         : undefined
     if (base === undefined) writeRecord(to, record)
     else writePatchedRecord(to, change, base)

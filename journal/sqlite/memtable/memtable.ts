@@ -12,7 +12,7 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import { type StoredAuditRecord, withAuditIds } from '../../../actors/model/audit.js'
 import { IdMap, type IndexedId } from '../../../actors/model/command-id.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
-import { itemCount } from '../../../actors/model/record.js'
+import { ITEM_BYTES, itemCount } from '../../../actors/model/record.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
@@ -272,7 +272,7 @@ export class MemTableActor implements RecordHead {
   keepState(state: StateAt): number {
     const items = hasChangedLists(this.storedBytes) ? itemCount(state.lists!()) : 0
     this.#state = state
-    this.#stateBytes = state.state.length + items * ITEM_BYTES
+    this.#stateBytes = state.state.length + items * ITEM_BYTES.usual
     return this.#stateBytes
   }
 
@@ -327,8 +327,6 @@ export class MemTableActor implements RecordHead {
 }
 
 const NUMBERS_PER_ENTRY = 3
-/** An estimate of the memory of a task or child. */
-const ITEM_BYTES = 256
 
 function isSplit({ state }: RecordContents['record']): boolean {
   return state instanceof SplitBytes && state.head.length > 0

@@ -13,7 +13,7 @@ import type { Connection } from '../../files/database.js'
 import { recentRow } from '../../segment/rows.js'
 import { inFamilies } from './actor-table.js'
 import { FACT, readFact, writeFact } from './facts.js'
-import { addIdTable, hasIdTable } from './legacy-schemas.js'
+import { hasSchema13, migrateToSchema13 } from './legacy-schemas.js'
 
 /** A shorter id is its own key, so that ids which count upwards share pages. */
 const KEY_CHARS_MAX = 40
@@ -42,7 +42,7 @@ export class IdTable {
   }
 
   find(address: Address, commandId: string): IndexedId | undefined {
-    this.#isKnownToExist ||= hasIdTable(this.#db)
+    this.#isKnownToExist ||= hasSchema13(this.#db)
     if (!this.#isKnownToExist) return undefined
     const sql = 'SELECT expires_at AS expiresAt, outcome FROM command_id WHERE address = ? AND id = ?'
     const row = this.#db.get<IdRow>(sql, address, keyOf(commandId))
@@ -58,7 +58,7 @@ export class IdTable {
 
   /** This and the following methods work within the caller's transaction. */
   add(ids: readonly IndexedId[]): void {
-    addIdTable(this.#db)
+    migrateToSchema13(this.#db)
     for (const { address, command, expiresAt } of ids) {
       const outcome = encode(recentRow.pack(command).slice(1))
       this.insert({ address, id: keyOf(command.commandId), expiresAt, outcome })
@@ -77,7 +77,7 @@ export class IdTable {
   /** Whether an id has expired by then. */
   mayExpire(at: number): boolean {
     const sql = 'SELECT 1 FROM command_id WHERE expires_at <= ? LIMIT 1'
-    return hasIdTable(this.#db) && this.#db.has(sql, at)
+    return hasSchema13(this.#db) && this.#db.has(sql, at)
   }
 
   /** Deletes some expired ids, and returns their number. @param at time of the newest commit */
@@ -97,7 +97,7 @@ export class IdTable {
   }
 
   #delete(rows: string, value: unknown): number {
-    if (!hasIdTable(this.#db)) return 0
+    if (!hasSchema13(this.#db)) return 0
     return this.#db.run(
       `DELETE FROM command_id WHERE (address, id) IN
          (SELECT address, command_id.id FROM ${rows} LIMIT ${DELETED_IDS_MAX})`,

@@ -71,13 +71,14 @@ export function mayCompress(db: Connection): boolean {
   return markOf(db) > SCHEMA_WITHOUT_BLOBS
 }
 
-export function hasIdTable(db: Connection): boolean {
+/** It adds the table of ids, the column for pending work, the chunks of records, and the sorted indexing of attributes. */
+export function hasSchema13(db: Connection): boolean {
   return markOf(db) > SCHEMA_WITHOUT_IDS
 }
 
 /** Completes a migration that `migrate` has left open for a downgrade, within the caller's transaction. */
-export function addIdTable(db: Connection): void {
-  if (!hasIdTable(db))
+export function migrateToSchema13(db: Connection): void {
+  if (!hasSchema13(db))
     db.exec(`${migrations[SCHEMA_WITHOUT_IDS]} PRAGMA user_version = ${SCHEMA_WITHOUT_IDS + 1}`)
 }
 

@@ -8,7 +8,7 @@
 
 import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'
-import { hasIdTable } from '../tables/legacy-schemas.js'
+import { hasSchema13 } from '../tables/legacy-schemas.js'
 import { attributeColumns, INDEXED_UP_TO } from '../tables/schema.js'
 import type { Step } from './row-removal.js'
 
@@ -34,7 +34,7 @@ export function attributeSteps(
   let count = 0
   for (const { index, seq, entryCount } of actors)
     if (index.attributes !== undefined && seq === entryCount) count += Object.keys(index.attributes).length
-  if (count < ATTRIBUTES_MIN ? !db.has(UP_TO) : !hasIdTable(db)) return { before: [], after: [] }
+  if (count < ATTRIBUTES_MIN ? !db.has(UP_TO) : !hasSchema13(db)) return { before: [], after: [] }
   const run =
     (sql: string, ...values: number[]): Step =>
     () => ({ rows: db.run(sql, ...values).changes, isDone: true })

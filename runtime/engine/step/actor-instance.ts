@@ -11,7 +11,7 @@ import { joined, SplitBytes, type StateBytes } from '../../../actors/codec/split
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot, CancelEvent, Parser } from '../../../actors/model/logic.js'
-import { type ActorRecord, itemCount, type Timer } from '../../../actors/model/record.js'
+import { type ActorRecord, ITEM_BYTES, itemCount, type Timer } from '../../../actors/model/record.js'
 import { SharedList } from '../../../actors/util/shared-list.js'
 import type { ChangedPolicies } from './policies.js'
 
@@ -106,8 +106,6 @@ export const NO_STATE: Uint8Array = new Uint8Array()
 /** Recorded steps and long lists may add that many bytes to the snapshots for each entry. */
 const SNAPSHOT_BYTES_PER_ENTRY = 1024
 const THINNED_BYTES_MIN = 64 * 1024
-/** An estimate for a task or child. */
-const ITEM_BYTES = 64
 
 /**
  * Whether the record is persisted as a snapshot. The interval doubles as its recorded steps and lists grow, so that the cost of
@@ -125,7 +123,7 @@ export function isSnapshotDue({ record, binding }: ActorInstance): boolean {
 /** An estimate of the parts of a record that a commit does not write again: its recorded steps and its lists. */
 export function patchedBytesOf(record: ActorRecord): number {
   const { state } = record
-  return (state instanceof SplitBytes ? state.head.length : 0) + itemCount(record) * ITEM_BYTES
+  return (state instanceof SplitBytes ? state.head.length : 0) + itemCount(record) * ITEM_BYTES.least
 }
 
 /** What a step adds to the memory and the size of an open commit that has `before` already. */
