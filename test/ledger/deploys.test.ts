@@ -1,22 +1,33 @@
 /** Plans for rows that need a data directory and a certain actor, which the seeds of a test run rarely bring together. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan, type Move } from './plan.js'
+import { RECORD_BYTES_MAX } from './actors/parts.js'
+import type { Kind, Node } from './actors/programs.js'
+import { drawPlan, type Move, type Plan } from './plan.js'
 import { play } from './play.js'
 import type { Actor } from './scene.js'
 
-async function played(actor: Actor, rows: readonly Move['row'][], choice = 0): Promise<string> {
+async function played(
+  actor: Actor,
+  rows: readonly Move['row'][],
+  choice = 0,
+  setup: Partial<Plan> = {},
+): Promise<string> {
   const { lines, findings } = await play({
     ...drawPlan(1, 'directory'),
     ...{ limits: {}, groups: [], actors: [actor], verifies: choice === 1 },
+    ...setup,
     moves: rows.map(row => ({ row, key: actor.key, step: actor.key, choice })),
   })
   assert.deepEqual(findings, [], lines.join('\n'))
   return lines.join('\n')
 }
 
+const nodes = (...kinds: Kind[]): Node[] =>
+  kinds.map((kind, index) => ({ kind, name: `a.${index}`, body: [] }))
+
 test('the six promises hold after a deploy that is refused', async () => {
-  const program = (['wait', 'pay'] as const).map((kind, index) => ({ kind, name: `a.${index}`, body: [] }))
+  const program = nodes('wait', 'pay')
   assert.match(
     await played({ type: 'order', key: 'a', program }, ['start', 'refused', 'send']),
     /order\/a: refused/,
@@ -29,4 +40,33 @@ test('and for the events in a mailbox at an upgrade with new schemas', async () 
       await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'upgradeWithMailbox'], choice),
       choice === 0 ? /version 2: accepted; an operator upgrades wallet\/a: done/ : /version 2: accepted/,
     )
+})
+
+test('and for calls that wait beyond queueOffersMax, through a restart and an upgrade', async () => {
+  const program: Node[] = [
+    { kind: 'all', name: 'a.all', body: nodes('pay', 'each', 'pay', 'each', 'pay') },
+    { kind: 'wait', name: 'a.last', body: [] },
+  ]
+  for (const isSlotShared of [true, false])
+    assert.match(
+      await played(
+        { type: 'order', key: 'a', program },
+        ['late', 'start', 'crash', 'newVersion', 'upgrade'],
+        0,
+        {
+          hasOneSlot: true,
+          isSlotShared,
+          limits: { queueOffersMax: 1 },
+        },
+      ),
+      /upgrades order\/a: done/,
+    )
+})
+
+test('and for a record in chunks, through restarts and an erasure', async () => {
+  const program = nodes('fill', 'wait', 'pay', 'fill', 'wait', 'pay', 'wait')
+  for (const last of ['send', 'erase'] as const)
+    await played({ type: 'order', key: 'a', program }, ['start', 'crash', 'send', 'crash', last], 0, {
+      limits: { recordBytesMax: 16 * RECORD_BYTES_MAX },
+    })
 })

@@ -1,6 +1,6 @@
 /** A plan is all that a seed decides: the setup, the actors, and the rows that happen to them. It is plain data, so it can shrink. */
 import { Random } from '../simulation/random.js'
-import { ACCOUNT } from './actors/parts.js'
+import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.js'
 import { drawProgram, type RootType, stepsOf } from './actors/programs.js'
 import type { HostKind, Setup } from './hosts.js'
 import { FAULT_ROWS, ROWS, type RowName } from './rows.js'
@@ -68,7 +68,13 @@ export function drawPlan(
   )
   return {
     host,
-    limits: Object.fromEntries(Object.entries(LOW_LIMITS).filter(() => random.chance(0.12))),
+    limits: {
+      ...Object.fromEntries(Object.entries(LOW_LIMITS).filter(() => random.chance(0.12))),
+      // The calls that wait for a slot overflow the index.
+      ...(seed % 4 < 2 && { queueOffersMax: 1 }),
+      // A `fill` does not fail, and its record is stored in chunks.
+      ...(seed % 4 === 2 && { recordBytesMax: 16 * RECORD_BYTES_MAX }),
+    },
     hasOneSlot: random.chance(0.15),
     isSlotShared: seed % 2 === 0,
     hasRetention: random.chance(0.2),
