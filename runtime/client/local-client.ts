@@ -11,9 +11,11 @@ import { behavior, type Definition } from '../../actors/model/definition.js'
 import { orderOf } from '../../actors/model/list.js'
 import { withMs } from '../../actors/options/duration.js'
 import { filterFields, hasFields, isString } from '../../actors/options/field-checks.js'
+import { warnOnce } from '../../actors/options/option-names.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
 import { type ConsoleHandler, consoleHandler } from '../console/console-handler.js'
+import { unknownStateProblem } from '../engine/step/until.js'
 import type { BatchOperation, BatchQuery } from '../features/batches/batch-workflow.js'
 import { type BatchHandle, type BatchOperationFor, batchOf } from '../features/batches/client.js'
 import { ConsumerGroups } from '../features/consumer-groups/client.js'
@@ -120,6 +122,7 @@ export class LocalClient {
     operation: BatchOperationFor<L>,
   ): Promise<BatchHandle> {
     this.#assertKnown(definition)
+    this.#warnOfUnknownStates(definition, query)
     return batchOf(
       this.#service,
       id,
@@ -147,6 +150,7 @@ export class LocalClient {
     const { limit, orderBy, order, where, idleMs, prefix } = query
     const { olderThanMs, newerThanMs } = query
     assertQuery(definition, { orderBy, where, idleMs, prefix, olderThanMs, newerThanMs })
+    this.#warnOfUnknownStates(definition, query)
     orderOf({ orderBy, order })
     const request = { ...filterOf(definition, query), ...defined({ orderBy, order, limit }) }
     for await (const one of listedActors(this.#service, request)) {
@@ -169,6 +173,7 @@ export class LocalClient {
   ): Promise<number> {
     this.#assertKnown(definition)
     assertQuery(definition, query)
+    this.#warnOfUnknownStates(definition, query)
     return this.#service.api.count(filterOf(definition, query))
   }
 
@@ -203,6 +208,18 @@ export class LocalClient {
 
   attempt(token: string): AttemptHandle {
     return attemptOf(token, this.api, this.#service)
+  }
+
+  /** Not an error, since actors of a version that the definition does not list may have the state. */
+  #warnOfUnknownStates(definition: Definition, query: ListOptions | undefined): void {
+    const { type } = definition
+    for (const name of [query?.state, query?.tag && `#${query.tag}`]) {
+      if (typeof name !== 'string' || name === '') continue
+      const problem = unknownStateProblem(name, definition[behavior])
+      if (problem === undefined) continue
+      const message = `a query may match nothing, because '${type}' ${problem}`
+      warnOnce(message, message, { type }, this.#service.logger)
+    }
   }
 
   #assertKnown(definition: Definition): void {

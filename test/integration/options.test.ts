@@ -309,3 +309,26 @@ test('a limit that a runtime does not use gets a warning that says where to set 
   for (const [name, place] of Object.entries(places))
     assert.match(warnings.find(warning => warning.startsWith(`limits.${name} `)) ?? '', new RegExp(place))
 })
+
+test('a query for a state or tag that no version has gets one warning', async () => {
+  const doorWith = (state: string) =>
+    createMachine({ id: 'door', initial: state, states: { [state]: { tags: 'safe' } } })
+  const previous = [defineActor({ machine: doorWith('shut'), version: '1' })]
+  const door = defineActor({ machine: doorWith('closed'), version: '2', previous })
+  await using doors = await testing.createTestRuntime({ actors: [door, job], logger })
+  const before = warnings.length
+
+  await doors.count(door, { state: 'shut', tag: 'safe' })
+  await doors.count(job, { state: 'work', tag: 'ANY_EVENT' })
+  await doors.count(door, { state: 'clossed' })
+  await doors.count(door, { state: 'clossed' })
+  for await (const { key } of doors.list(door, { tag: 'unknown' })) assert.fail(key)
+  await doors.batch('open', door, { state: 'open' }, { terminate: 'a test' })
+
+  assert.deepEqual(
+    warnings.slice(before),
+    ["'clossed'; did you mean 'closed'?", "'#unknown'", "'open'"].map(
+      end => `a query may match nothing, because 'door' has no state or tag ${end}`,
+    ),
+  )
+})

@@ -11,7 +11,7 @@ import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
-import { nearestFirst } from '../../../actors/util/similar-names.js'
+import { nearestFirst, nearMiss } from '../../../actors/util/similar-names.js'
 import { statePaths } from '../../../journal/index.js'
 import { type StateNames, stateNames } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -56,6 +56,14 @@ export function assertKnownState(actor: Address, until: string, of: Versioned): 
   const versions = [of, ...of.previous]
   if (versions.some(one => mayHave(one, until))) return
   throw new InvalidEventError(actor, `'until' as ${listStateNames(until, versions)}`, `'${until}'`)
+}
+
+/** Explains that no version has the state or `#tag` of a filter; undefined if one may have it. */
+export function unknownStateProblem(name: string, of: Versioned): string | undefined {
+  const versions = [of, ...of.previous]
+  if (versions.some(one => mayHave(one, name))) return undefined
+  const nearest = nearMiss(name, [...stateNamesIn(versions)])
+  return `has no state or tag '${name}'${nearest === undefined ? '' : `; did you mean '${nearest}'?`}`
 }
 
 /** The source of a child's state names, which only its shard knows. */
@@ -104,14 +112,18 @@ function namesOf({ kind, logic }: Versioned): Pick<StateNames, 'paths' | 'tags'>
   return stateNames(logic) ?? (kind === 'store' ? NO_STATES : undefined)
 }
 
-/** Lists the names most similar to `until` first. */
-function listStateNames(until: string, versions: readonly Versioned[]): string {
+function stateNamesIn(versions: readonly Versioned[]): Set<string> {
   const all = new Set<string>()
   for (const { paths, tags } of versions.flatMap(one => namesOf(one) ?? [])) {
     for (const path of paths) all.add(path)
     for (const tag of tags) all.add(`#${tag}`)
   }
-  all.add('done')
+  return all
+}
+
+/** Lists the names most similar to `until` first. */
+function listStateNames(until: string, versions: readonly Versioned[]): string {
+  const all = stateNamesIn(versions).add('done')
   const listed = nearestFirst(until, all)
     .slice(0, LISTED_NAMES_MAX)
     .map(name => `'${name}'`)
