@@ -70,3 +70,10 @@ test('and for a record in chunks, through restarts and an erasure', async () => 
       limits: { recordBytesMax: 16 * RECORD_BYTES_MAX },
     })
 })
+
+test('and for a redacted value that a worker gets after a restart', async () => {
+  assert.match(
+    await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'redaction']),
+    /charges the redacted card/,
+  )
+})

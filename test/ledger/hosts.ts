@@ -119,6 +119,8 @@ export abstract class Host {
         actors: Object.values(defined),
         logger,
         limits,
+        redact: ['card'],
+        queues: { cards: { elsewhere: true } },
         outbox: this.database?.outbox,
         aroundActivity: this.outside.aroundActivity,
       },
@@ -308,7 +310,7 @@ export class ClusterHost extends Host {
   async #connect(code: Code): Promise<void> {
     const {
       defined,
-      options: { aroundActivity: _, ...options },
+      options: { aroundActivity: _, queues: __, ...options },
     } = this.optionsFor(code)
     this.client = await connect({ ...options, servers: this.#server.url })
     this.definitions = defined

@@ -10,6 +10,7 @@ import { flood, make, newRequest, transact } from './clients.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
+import { chargeCard } from './redaction.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
 
 /** What is drawn for a row, which uses the parts that it needs. */
@@ -471,7 +472,23 @@ const pause: Row = {
   },
 }
 
-const table = { ...clients, ...outsideWorld, ...operators, ...deploys, ...combined, ...machine, pause }
+const redaction: Row = {
+  weight: 1,
+  hosts: REAL,
+  run: (scene, draw) =>
+    chargeCard(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
+}
+
+const table = {
+  ...clients,
+  ...outsideWorld,
+  ...operators,
+  ...deploys,
+  ...combined,
+  ...machine,
+  redaction,
+  pause,
+}
 
 export type RowName = keyof typeof table
 export const ROWS: Readonly<Record<RowName, Row>> = table

@@ -1,5 +1,5 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
-import { type AnyDefinition, defineActor, each, starts, workflow } from 'perdure'
+import { type AnyDefinition, activity, defineActor, each, starts, workflow } from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
 import { accountMachine, shipmentMachine } from './machines.js'
@@ -16,7 +16,7 @@ import {
 import type { RootType } from './programs.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
-export type Definitions = Record<RootType | 'job' | 'teller', AnyDefinition>
+export type Definitions = Record<RootType | 'job' | 'teller' | 'charge', AnyDefinition>
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
@@ -70,6 +70,20 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         create: () => ({ program: [] }),
         actors: { pay: calls.pay },
         run: (steps: unknown, _: Input) => payForCallers(steps as Steps),
+      }),
+      charge: workflow({
+        ...after('charge'),
+        type: 'charge',
+        actors: {
+          debit: activity(async () => 'not by a worker', {
+            queue: 'cards',
+            attemptMs: '1d',
+            overallMs: '9d',
+          }),
+        },
+        *run({ debit }, input: unknown) {
+          return yield* debit(input)
+        },
       }),
       shipment: defineActor({ ...after('shipment'), ...migrate, machine, schemas }),
       account: defineActor({
