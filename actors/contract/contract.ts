@@ -81,7 +81,10 @@ const filter = {
   status: described(status, 'Only actors with this status.'),
   version: described(string, 'Only actors pinned to this version.'),
   quarantined: described(boolean, 'Whether the actor is quarantined.'),
-  retrying: described(boolean, 'Whether an activity of the actor has failed and awaits its next attempt.'),
+  retrying: described(
+    boolean,
+    'Whether an activity of the actor or of a child has failed and is being retried.',
+  ),
   idleMs: ms('Only actors without a new entry for this many milliseconds.'),
   prefix: described(string, 'Only actors whose key begins with this.'),
   olderThanMs: ms('Only actors that started at least this many milliseconds ago.'),
@@ -127,6 +130,14 @@ const message = {
 }
 const reason = string
 const why = { reason: described(string, 'Why, for the audit log; its first 500 characters are kept.') }
+const seenAt = described(
+  number,
+  'The `at` of the state that you have read. An actor, or for a release a quarantine, that began later is refused.',
+)
+const once = {
+  seenAt,
+  commandId: described(string, 'A request that is repeated with the same id changes nothing.'),
+}
 const newKeys = described(
   boolean,
   'Allows the reset although actors were started after that entry: their keys will not be started again.',
@@ -166,6 +177,10 @@ export const contract = {
         version: described(string, 'Default: the version of new actors.'),
         ofChild: described(string, "Describe a child instead: its names under `actors`, joined by '/'."),
         ofActor: described(string, 'Describe the code that the actor or child with this id runs.'),
+        withConverted: described(
+          boolean,
+          "With `ofActor`: `convertedInput` names the fields of its stored input that a new start would change; '' is all of it.",
+        ),
       },
     ),
     response: withoutUserData(DefinitionView),
@@ -210,7 +225,7 @@ export const contract = {
         ...filter,
         problem: described(
           string,
-          'Only actors that have the problem with this id, or whose children do; `retrying`: any of that kind. Not with an order.',
+          'Only actors that have the problem with this id, or whose children do. Not with an order.',
         ),
         orderBy: described(
           string,
@@ -367,7 +382,7 @@ export const contract = {
   quarantine: {
     summary: 'Pauses the actor and its children until they are released.',
     role: 'operate',
-    input: object({ address, reason }),
+    input: object({ address, reason }, once),
     response: ReceiptReply,
     http: post(`${ACTOR}/quarantine`, REASON),
     servedBy: 'owner',
@@ -375,13 +390,13 @@ export const contract = {
   release: {
     summary: 'Ends the quarantine; commands held in the meantime are applied first.',
     role: 'operate',
-    input: object({ address }, why),
+    input: object({ address }, { ...why, ...once }),
     response: ReceiptReply,
     http: post(`${ACTOR}/release`),
     servedBy: 'owner',
   },
   retry: {
-    summary: 'Retries the failed activities of the actor now.',
+    summary: 'Retries the failed activities of the actor and its children now.',
     role: 'operate',
     input: object(
       { address },
@@ -791,6 +806,7 @@ export const contract = {
       { address },
       {
         ...why,
+        seenAt,
         wait: described(
           boolean,
           'In a cluster: also clean standbys, checkpoints and streams before responding.',

@@ -70,6 +70,7 @@ export const DefinitionView = object(
       'The root state. For a workflow or an agent: what it can wait for, without transitions.',
     ),
     input: described(jsonSchema, 'Absent without a schema that implements Standard JSON Schema.'),
+    convertedInput: described(array(string), 'Only for `withConverted`.'),
   },
 )
 export type DefinitionView = Described<typeof DefinitionView>

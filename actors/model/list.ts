@@ -152,7 +152,7 @@ export interface ListFilter {
   readonly version?: string
   /** Only quarantined actors, or only others. */
   readonly quarantined?: boolean
-  /** Only actors with an activity that failed and will be retried, or only others. */
+  /** Only actors with an activity that failed and will be retried, or only others. With `roots` also in a child, and while the attempt runs. */
   readonly retrying?: boolean
   /** Last entry at or before that time, in ms since 1970. */
   readonly idleSince?: number

@@ -26,6 +26,7 @@ import { afterReplies, inOrder, STORED, submitInOrder } from '../handle/send-ord
 import type { CommittedState, Recipient } from '../handle/service.js'
 import { Deadline } from '../handle/wait.js'
 import { eraseActor } from '../shard/erasure.js'
+import { listedRoot, retryingChildren } from '../shard/listed-actors.js'
 import type { Retries } from '../shard/retry/retries.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { actorView } from '../views/views.js'
@@ -126,18 +127,54 @@ function conditionOf(
 async function retried(deps: CommandDeps, retries: Retries, request: Input<'retry'>): Promise<number> {
   const { service } = deps
   const { address, commandId, resume = false } = request
-  const { host } = deps.shard()
-  const instance = host.read(address)
-  if (instance === undefined) throw new NotStartedError(address)
+  if (deps.shard().host.read(address) === undefined) throw new NotStartedError(address)
   const caller = callerOf(request) ?? PROGRAM
-  // Of a fixed length, and apart from the ids of other commands.
-  const id = commandId ? `retry-${hash('sha256', `${resume} ${commandId}`, 'hex').slice(0, 24)}` : undefined
-  const isRepeat = id !== undefined && rememberedCommand(service, address, id) !== undefined
+  const id = commandId ? operationId('retry', `${resume} ${commandId}`) : undefined
   if (resume) {
-    if (!isRepeat) await retries.resume(address, id ?? service.mintId(), caller)
+    if (rememberedCommand(service, address, id) === undefined)
+      await retries.resume(address, id ?? service.mintId(), caller)
     return 1
   }
-  const attempts = isRepeat ? [] : earlyRetries(instance)
+  let begun = await begunEarly(deps, address, id, caller)
+  for (const child of await retryingChildren(address, service))
+    begun += await begunEarly(deps, child, id, caller)
+  return begun
+}
+
+/** Of a fixed length, and apart from the ids of other commands. */
+function operationId(type: Operation['type'], given: string): string {
+  return `${type}-${hash('sha256', given, 'hex').slice(0, 24)}`
+}
+
+/** @throws PerdureError if the operation would hit an actor or a quarantine that its caller has not seen */
+async function assertSeen(
+  service: ShardService,
+  address: Address,
+  seenAt: number,
+  isRelease = false,
+): Promise<void> {
+  const { startedAt = seenAt } = (await listedRoot(address, service)) ?? {}
+  const { since = seenAt } = (isRelease && service.journal.read(address)?.record.quarantine) || {}
+  if (Math.max(startedAt, since) <= seenAt) return
+  const change = startedAt > seenAt ? 'started' : 'quarantined'
+  throw new PerdureError(
+    'NotHandled',
+    `${address} was ${change} again since you read it, and is left as it is: read it again`,
+    { actorId: address },
+  )
+}
+
+async function begunEarly(
+  deps: CommandDeps,
+  address: Address,
+  id: string | undefined,
+  caller: Caller,
+): Promise<number> {
+  const { service } = deps
+  const { host } = deps.shard()
+  const instance = host.read(address)
+  if (instance === undefined || rememberedCommand(service, address, id) !== undefined) return 0
+  const attempts = earlyRetries(instance)
   if (id !== undefined && attempts.length > 0 && host.format >= FORMAT_OF.conditions)
     await service.submit(retryCommand(address, id, caller))
   else await Promise.all(attempts.map(attempt => service.submit({ ...attempt, caller })))
@@ -148,23 +185,22 @@ async function retried(deps: CommandDeps, retries: Retries, request: Input<'retr
 export function operationVerbs(deps: CommandDeps, retries: Retries) {
   const { service } = deps
   const { revisions } = service
-  const operate = async ({ address }: Recipient, order: Operation, caller: Caller | undefined) => {
-    const command = { kind: 'operator', commandId: service.mintId(), target: address, order } as const
+  const operate = async (request: Input<'release'>, order: Operation, caller: Caller | undefined) => {
+    const { address } = root(service, request.address, QUARANTINE_IS_FOR_ROOTS)
+    const commandId = request.commandId ? operationId(order.type, request.commandId) : service.mintId()
+    if (request.seenAt !== undefined && rememberedCommand(service, address, commandId) === undefined)
+      await assertSeen(service, address, request.seenAt, order.type === 'release')
+    const command = { kind: 'operator', commandId, target: address, order } as const
     return receipt(deps, await submitInOrder({ address, service }, { ...command, ...defined({ caller }) }))
   }
   const ordered = <Result>({ address }: { readonly address: Address }, run: () => Promise<Result>) =>
     afterReplies({ address, service }, run)
   return {
-    async quarantine({ address, reason, caller }) {
-      const to = root(service, address, QUARANTINE_IS_FOR_ROOTS)
-      return operate(to, { type: 'quarantine', reason: admitReason(address, reason, service.limits) }, caller)
+    async quarantine(request) {
+      const reason = admitReason(request.address, request.reason, service.limits)
+      return operate(request, { type: 'quarantine', reason }, request.caller)
     },
-    release: async request =>
-      operate(
-        root(service, request.address, QUARANTINE_IS_FOR_ROOTS),
-        { type: 'release' },
-        callerOf(request),
-      ),
+    release: async request => operate(request, { type: 'release' }, callerOf(request)),
     async retry(request) {
       assertKnown(service, request.address)
       return { begun: await ordered(request, () => retried(deps, retries, request)) }
@@ -178,7 +214,8 @@ export function operationVerbs(deps: CommandDeps, retries: Retries) {
     upgrade: async request =>
       askReply(deps, request.address, await ordered(request, () => revisions.upgrade(request))),
     /** The type need not be known: its definition may be retired. */
-    async erase({ address, wait, ...request }) {
+    async erase({ address, wait, seenAt, ...request }) {
+      if (seenAt !== undefined) await assertSeen(service, address, seenAt)
       // The outbox comes first, since a row that is delivered later could start the actor again.
       const reply = await inOrder({ address, service }, deps.relay?.erase(address), async () => {
         const { blobs } = service

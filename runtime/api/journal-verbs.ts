@@ -1,9 +1,11 @@
 /** The verbs that only read a journal, and so are the same with a runtime (live-api.ts) and without one (offline-api.ts). */
 
 import type { Api } from '../../actors/contract/contract.js'
+import { defined } from '../../actors/util/defined.js'
 import { auditPage } from '../views/audit-page.js'
 import { timelineOf } from '../views/timeline.js'
 import { letterView } from '../views/views.js'
+import { convertedInput } from './converted-input.js'
 import { definitionView } from './definition.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'
@@ -12,7 +14,11 @@ import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summari
 export function journalVerbs(source: ListingDeps) {
   const { bindings, clock, limits } = source
   return {
-    definition: async request => definitionView(request, source),
+    async definition(request) {
+      const view = definitionView(request, source)
+      if (request.ofActor === undefined || request.withConverted !== true) return view
+      return { ...view, ...defined({ convertedInput: await convertedInput(request.ofActor, source) }) }
+    },
     timeline: request => timelineOf(request, { journal: () => source.journal, bindings, clock, limits }),
     list: (request = {}) => listed(request, source),
     count: (request = {}) => counted(request, source),

@@ -39,7 +39,7 @@ export async function listed(
   if (filter.orderBy !== undefined && filter.type === undefined)
     throw new InvalidEventError("'orderBy'", `the type that has '${order!.attribute}'`, 'no type')
   if (problem !== undefined) {
-    if (problem !== 'retrying') kindOfProblem(problem)
+    kindOfProblem(problem)
     if (order !== undefined)
       throw new InvalidEventError("'problem'", 'a list in the order of addresses', 'another order')
   }

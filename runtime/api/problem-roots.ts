@@ -1,26 +1,13 @@
 /** Lists the root actors that have a problem themselves, in a child, or in a dead letter. The cost grows with the members that are read. */
 
 import { type Address, idOf, rootOf, typeOf } from '../../actors/model/address.js'
-import { familyOf, readMemberPosition } from '../../actors/model/problem.js'
+import { readMemberPosition } from '../../actors/model/problem.js'
 import type { Journal, ListedActor, TimeSliced } from '../../actors/ports/journal.js'
 
 const PAGE_MEMBERS = 100
 
-/** In the order of their addresses. @param problem an id, or `retrying` for all groups of that kind that `problems` shows */
+/** In the order of their addresses. */
 export function* rootsWithProblem(
-  problem: string,
-  query: Parameters<Journal['listing']>[0],
-  journal: Journal,
-): TimeSliced<ListedActor[]> {
-  if (problem !== 'retrying') return yield* rootsOfGroup(problem, query, journal)
-  const groups = (yield* journal.problems(query.type)).problems.filter(({ kind }) => kind === problem)
-  const found = new Map<Address, ListedActor>()
-  for (const id of new Set(groups.map(group => familyOf(group).id)))
-    for (const actor of yield* rootsOfGroup(id, query, journal)) found.set(actor.address, actor)
-  return [...found.values()].sort((a, b) => (a.address < b.address ? -1 : 1)).slice(0, query.limit)
-}
-
-function* rootsOfGroup(
   problem: string,
   query: Parameters<Journal['listing']>[0],
   journal: Journal,

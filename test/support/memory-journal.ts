@@ -492,9 +492,15 @@ export class MemoryJournal implements Journal {
 
   #listed(query: Omit<ListQuery, 'limit'>): ListedActor[] {
     const withTimes = query.withTimes || query.order !== undefined || hasStartBounds(query)
+    const ofTrees =
+      query.roots && (query.withTimes || query.retrying !== undefined) ? this.#occurrences() : []
+    const retrying = new Set(
+      ofTrees.filter(one => one.cause.kind === 'retrying').map(one => rootOf(one.address)),
+    )
     return [...this.#actors.values()]
       .map(({ change: { record, index }, times }) => ({
         ...listedActor(record, index),
+        ...(retrying.has(record.address) && { retrying: true as const }),
         ...(withTimes && times),
       }))
       .filter(actor => matches(query, actor))

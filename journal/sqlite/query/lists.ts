@@ -29,6 +29,8 @@ import type { ActorKind, ActorTable } from '../tables/actor-table.js'
 import { unorderedFrom } from '../tables/attribute-text.js'
 import { type ActorIndex, withoutIndex } from './actor-index.js'
 import { merged } from './address-source.js'
+import type { ProblemIndex } from './problems.js'
+import { type RetryingRoots, withRetrying } from './retrying-roots.js'
 import { startRange, type TimeIndex } from './times.js'
 
 /** Number of rows, and of memtable actors, that one time slice reads. */
@@ -38,22 +40,31 @@ const SLICE_MEM_TABLE_ACTORS = 1_024
 const ADDRESS_PAGE_MIN = 256
 const ADDRESS_PAGE_MAX = 16_384
 
-type Filter = ListFilter & Pick<ListQuery, 'withTimes'>
+type Filter = ListFilter & Pick<ListQuery, 'withTimes'> & { readonly trees?: RetryingRoots | undefined }
 
 export class Lists {
   readonly #table: ActorTable
   readonly #index: ActorIndex
   readonly #times: TimeIndex
+  readonly #problems: ProblemIndex
   readonly #memTables: () => MemTables
 
-  constructor(table: ActorTable, index: ActorIndex, times: TimeIndex, memTables: () => MemTables) {
+  constructor(
+    table: ActorTable,
+    index: ActorIndex,
+    times: TimeIndex,
+    problems: ProblemIndex,
+    memTables: () => MemTables,
+  ) {
+    this.#problems = problems
     this.#times = times
     this.#table = table
     this.#index = index
     this.#memTables = memTables
   }
 
-  *listing({ after = '', limit, orderBy, order, ...filter }: ListQuery): TimeSliced<ListedActor[]> {
+  *listing({ after = '', limit, orderBy, order, ...given }: ListQuery): TimeSliced<ListedActor[]> {
+    const filter = yield* this.#withTrees(given)
     const sorted = limit > 0 ? orderOf({ orderBy, order }, after || undefined) : undefined
     if (sorted !== undefined)
       return yield* this.#ordered(
@@ -66,10 +77,20 @@ export class Lists {
     return page
   }
 
+  /** In a list of roots, each stands for its children too. */
+  *#withTrees(filter: Filter): TimeSliced<Filter> {
+    const isAsked = filter.retrying !== undefined
+    if (filter.roots !== true || !(isAsked || filter.withTimes)) return filter
+    return { ...filter, trees: yield* this.#problems.retryingRoots(filter.type, isAsked) }
+  }
+
   *#ordered(filter: Filter, order: AttributeOrder, limit: number): TimeSliced<ListedActor[]> {
     return yield* orderedPage(order, limit, {
       inMemory: yield* this.#matchesInMemTables(filter, ''),
-      indexed: withPrefix(this.#inOrder(filter, order), filter.prefix),
+      indexed: withPrefix(
+        this.#inOrder(filter.trees ? { ...filter, retrying: undefined } : filter, order),
+        filter.prefix,
+      ),
       matching: address => this.#matching(filter, address),
       eachMatching: take =>
         this.#walk(filter, { after: '', limit }, actor => {
@@ -92,8 +113,9 @@ export class Lists {
     return roots === true && this.#times.isComplete
   }
 
-  *counting(filter: ListFilter, upTo = Number.POSITIVE_INFINITY): TimeSliced<number> {
-    const counted = this.#index.count(filter)
+  *counting(given: ListFilter, upTo = Number.POSITIVE_INFINITY): TimeSliced<number> {
+    const filter = yield* this.#withTrees(given)
+    const counted = filter.trees ? undefined : this.#index.count(filter)
     if (counted !== undefined && !hasStartBounds(filter))
       return Math.min(upTo, this.#corrected(counted, filter))
     if (counted !== undefined && this.#hasTimes(filter)) {
@@ -112,6 +134,11 @@ export class Lists {
     const totals = new StateTotals()
     const pathsOf = (value: unknown, tags: readonly string[]) =>
       withTags === true ? [...statePaths(value), ...tags.map(tag => `#${tag}`)] : statePaths(value)
+    const retrying = yield* this.#withTrees({ ...filter, retrying: true })
+    yield* this.#walk(retrying, { after: '', limit: Number.POSITIVE_INFINITY }, ({ value, tags }) => {
+      totals.add(pathsOf(value, tags), { count: 0, active: 0, retrying: 1 })
+      return true
+    })
     const add = (actor: ListedActor) => {
       const active = actor.status === 'active' ? 1 : 0
       const oldestAt = active === 1 ? this.#times.of(actor).enteredAt : undefined
@@ -119,7 +146,6 @@ export class Lists {
         count: 1,
         active,
         oldestAt,
-        retrying: actor.retrying ? 1 : 0,
         failed: actor.status === 'error' ? 1 : 0,
       })
       return true
@@ -139,7 +165,7 @@ export class Lists {
       if (!memTables.isRemoved(actor.address)) hide(this.#index.kindOf(actor.address))
       if (matches(filter, listed)) add(listed)
     }
-    for (const { id, value, tags, status, retrying, count: rows } of kinds) {
+    for (const { id, value, tags, status, count: rows } of kinds) {
       const count = rows - (shadowed.get(id) ?? 0)
       const active = status === 'active' ? count : 0
       const oldestAt = active > 0 ? this.#times.oldest(id) : undefined
@@ -147,7 +173,6 @@ export class Lists {
         count,
         active,
         oldestAt,
-        retrying: retrying ? count : 0,
         failed: status === 'error' ? count : 0,
       })
     }
@@ -188,7 +213,8 @@ export class Lists {
     take: (actor: ListedActor) => boolean,
   ): TimeSliced<void> {
     const inMemory = yield* this.#matchesInMemTables(filter, after)
-    const rows = this.#index.source(filter, limit)
+    const indexed = this.#index.source(filter, limit)
+    const rows = filter.retrying && filter.trees ? withRetrying(indexed, filter.trees) : indexed
     const length = Math.min(ADDRESS_PAGE_MAX, Math.max(ADDRESS_PAGE_MIN, 2 * limit))
     let [next, scanned] = [0, 0]
     for (let from = after; ; ) {
@@ -205,20 +231,23 @@ export class Lists {
     }
   }
 
-  *#matchesInMemTables(filter: ListFilter, after: Address): TimeSliced<Address[]> {
+  *#matchesInMemTables(filter: Filter, after: Address): TimeSliced<Address[]> {
     const found: Address[] = []
     let scanned = 0
     for (const actor of this.#memTables().actors()) {
       if (actor.address > after && matches(filter, listedActor(actor, actor.index))) found.push(actor.address)
       if (++scanned % SLICE_MEM_TABLE_ACTORS === 0) yield
     }
-    return found.sort()
+    if (!filter.retrying || filter.trees === undefined) return found.sort()
+    return [...new Set([...found, ...filter.trees.recent])].filter(address => address > after).sort()
   }
 
   /** The actor as it is now, if it matches. */
   #matching(filter: Filter, address: Address): ListedActor | undefined {
     if (filter.prefix !== undefined && !hasKeyPrefix(address, filter.prefix)) return undefined
-    const actor = this.#current(address)
+    const own = this.#current(address)
+    const actor =
+      own && !own.retrying && filter.trees?.has(address) ? { ...own, retrying: true as const } : own
     if (actor === undefined || !matches(filter, actor)) return undefined
     if (filter.withTimes !== true && !hasStartBounds(filter)) return actor
     const timed = { ...actor, ...this.#times.of(actor) }

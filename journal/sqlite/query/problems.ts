@@ -3,6 +3,7 @@
  * and the number of groups. Until the backfill is complete, legacy-problems.ts reads all actors and dead letters instead.
  */
 
+import { type Address, rootOf } from '../../../actors/model/address.js'
 import {
   byMember,
   bySize,
@@ -28,6 +29,7 @@ import { type CauseRow, causeIn, DETAILED, problemKey } from '../tables/problem-
 import type { Letters } from './dead-letters.js'
 import { type Derived, OCCURRENCE_COLUMNS } from './derived.js'
 import { scanProblems } from './legacy-problems.js'
+import type { RetryingRoots } from './retrying-roots.js'
 
 /** What one time slice reads. */
 const SLICE_MEM_TABLE_ACTORS = 512
@@ -99,6 +101,38 @@ export class ProblemIndex {
     return members.sort(byMember).slice(0, limit)
   }
 
+  /** Undefined if there are none. @param mayScan whether to read all actors while the backfill is not complete */
+  *retryingRoots(type: string | undefined, mayScan: boolean): TimeSliced<RetryingRoots | undefined> {
+    const isIndexed = this.#derived.isComplete
+    if (!isIndexed && !mayScan) return undefined
+    const isWanted = (cause: Cause) => cause.kind === 'retrying' && (type ?? cause.type) === cause.type
+    const found = isIndexed ? yield* this.#recentOfActors() : yield* this.#all()
+    const recent = new Set(found.filter(({ cause }) => isWanted(cause)).map(one => rootOf(one.address)))
+    const ofKind = "SELECT id, cause FROM problem WHERE id > 'retrying-' AND id < 'retrying.' AND is_family"
+    const families = isIndexed ? this.#db.all<CauseRow>(ofKind).filter(row => isWanted(causeIn(row))) : []
+    if (recent.size + families.length === 0) return undefined
+    const page =
+      'SELECT address FROM problem_member WHERE problem = ? AND address > ? ORDER BY address LIMIT ?'
+    return {
+      recent,
+      has: root =>
+        recent.has(root) ||
+        (isIndexed && (this.#hasRetrying(root, root) || this.#hasRetrying(`${root}/`, `${root}/\x7f`))),
+      membersAfter: (after, limit) =>
+        families
+          .flatMap(({ id }) => this.#db.values<Address>(page, id, after, limit))
+          .sort()
+          .slice(0, limit),
+    }
+  }
+
+  #hasRetrying(from: Address, to: Address): boolean {
+    const sql = `SELECT address, letter FROM problem_member
+      WHERE address BETWEEN ? AND ? AND letter = '' AND substr(problem, 1, 9) = 'retrying-'`
+    for (const row of this.#db.iterate<Occurrence>(sql, from, to)) if (!this.#isShadowed(row)) return true
+    return false
+  }
+
   /** The first visible rows of a group. */
   #members(problem: string, order: string, limit: number, ...values: unknown[]): Occurrence[] {
     const members: Occurrence[] = []
@@ -133,8 +167,15 @@ export class ProblemIndex {
     return new Map(this.#db.all<GroupRow>(sql, ...lists).map(({ id, count }) => [id, count]))
   }
 
-  /** The problems in the memtables as they are in the last time slice. The slices before it fill the cache. */
   *#recent(): TimeSliced<CausedOccurrence[]> {
+    const ofActors = yield* this.#recentOfActors()
+    const memTables = this.#memTables()
+    const letters = memTables.deadLetters().filter(({ id }) => !memTables.isLetterRemoved(id))
+    return [...ofActors, ...letters.flatMap(letterOccurrences)]
+  }
+
+  /** The problems in the memtables as they are in the last time slice. The slices before it fill the cache. */
+  *#recentOfActors(): TimeSliced<CausedOccurrence[]> {
     let work = 0
     for (const actor of [...this.#memTables().actors()]) {
       if (this.#cache.get(actor)?.seq === actor.seq || this.#memTables().find(actor.address) !== actor)
@@ -144,12 +185,7 @@ export class ProblemIndex {
       work = 0
       yield
     }
-    const memTables = this.#memTables()
-    const letters = memTables.deadLetters().filter(({ id }) => !memTables.isLetterRemoved(id))
-    return [
-      ...[...memTables.actors()].flatMap(actor => this.#ofActor(actor)),
-      ...letters.flatMap(letterOccurrences),
-    ]
+    return [...this.#memTables().actors()].flatMap(actor => this.#ofActor(actor))
   }
 
   #ofActor(actor: MemTableActor): CausedOccurrence[] {

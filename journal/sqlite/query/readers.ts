@@ -56,11 +56,11 @@ export class Readers {
     this.due = new Due(db, memTables)
     const derived = new Derived(db, this.segments)
     const times = new TimeIndex(db, derived, memTables)
-    this.lists = new Lists(this.actors, new ActorIndex(db, times), times, memTables)
     this.letters = new Letters(db, memTables)
     this.audit = new AuditTable(db)
     this.ids = new IdTable(db)
     this.problems = new ProblemIndex(db, derived, this.letters, memTables)
+    this.lists = new Lists(this.actors, new ActorIndex(db, times), times, this.problems, memTables)
     this.suggestions = new SuggestionIndex(db, this.actors, memTables)
   }
 

@@ -2,9 +2,13 @@
 import type { Input } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
+import { isRetrying } from '../../../actors/model/record.js'
+import type { ListFilter } from '../../../actors/ports/journal.js'
 import { ConditionNotMetError } from '../../engine/commit/conditions.js'
+import { rememberedCommand } from '../../engine/step/recent-commands.js'
 import { endCommand, messageCommand } from '../../handle/admission.js'
 import type { Recipient } from '../../handle/service.js'
+import { listedRoot, retryingChildren } from '../../shard/listed-actors.js'
 import type { Retries } from '../../shard/retry/retries.js'
 import type { OwnerRevisions } from '../../shard/revisions.js'
 import type { ShardService } from '../../shard/shard-service.js'
@@ -20,13 +24,34 @@ export async function appliedIf(
   try {
     if (problem !== undefined)
       return await retriedMember({ ...request, problem }, service, retries, recipient)
-    return (await isHandled(recipient(), service.revisions, request)) ? 'applied' : 'unhandled'
+    const { address, id, caller } = request
+    const onlyIf =
+      request.onlyIf.retrying === undefined ? request.onlyIf : await stepCondition(request, service)
+    if (!(await isHandled(recipient(), service.revisions, { ...request, onlyIf }))) return 'unhandled'
+    if ('retry' in request.order)
+      for (const child of await retryingChildren(address, service))
+        await service.submit(retryCommand(child, id, caller))
+    return 'applied'
   } catch (error) {
     if (error instanceof ConditionNotMetError) return 'skipped'
     // A dead letter whose actor is still missing stays, which is a failure.
     if (error instanceof NotStartedError && problem === undefined) return 'missing'
     throw error
   }
+}
+
+/** A step sees only the waiting attempts of its own actor, so other retries are checked just before it. */
+async function stepCondition(
+  { address, id, onlyIf }: Input<'applyIf'>,
+  service: ShardService,
+): Promise<ListFilter> {
+  const record = service.journal.read(address)?.record
+  if (record === undefined || isRetrying(record) || rememberedCommand(service, address, id) !== undefined)
+    return onlyIf
+  if ((await listedRoot(address, service))?.retrying !== true) return onlyIf
+  const { retrying, ...others } = onlyIf
+  if (!retrying) throw new ConditionNotMetError(address)
+  return others
 }
 
 async function isHandled(

@@ -254,9 +254,9 @@ test('actors are found by prefix and age, newest first, and counted by state', a
   )
   assert.equal((next.actors! as { key: string }[])[0]!.key, 'us.a')
   assert.deepEqual((await request('/states/order')).states, [
-    { state: 'open', count: 3, active: 3, oldestAt: T0 + HOUR },
+    { state: 'open', count: 3, active: 3, retrying: 1, oldestAt: T0 + HOUR },
     { state: 'open.draft', count: 2, active: 2, oldestAt: T0 + HOUR },
-    { state: 'open.paying', count: 1, active: 1, oldestAt: T0 + 3 * HOUR },
+    { state: 'open.paying', count: 1, active: 1, retrying: 1, oldestAt: T0 + 3 * HOUR },
   ])
   assert.deepEqual(await request('/suggestions/order?prefix=eu'), {
     ok: true,

@@ -17,6 +17,7 @@ export async function actorTasks(t: TestContext, fixture: Fixture): Promise<void
   await t.test("approve the agent's refund", t => approveRefund(t, fixture))
   await t.test('send an event from a form', t => sendEvent(t, fixture))
   await t.test('terminate with a reason, and erase', t => terminate(t, fixture))
+  await t.test('an open dialog does not erase the next actor with the key', t => eraseLate(t, fixture))
   await t.test('run the failed step of a workflow again', t => resetFailure(t, fixture))
   await t.test('a long history opens at its end, and a link at its entry', t => longHistory(t, fixture))
 }
@@ -137,6 +138,19 @@ async function terminate(t: TestContext, fixture: Fixture): Promise<void> {
   assert.equal(await shipment.getSnapshot(), undefined)
   await tab.page.goBack()
   await tab.shows('There is no such actor')
+}
+
+async function eraseLate(t: TestContext, fixture: Fixture): Promise<void> {
+  const shipment = fixture.runtime.actor(fixture.shipment, 'a-8')
+  await shipment.start({ address: 'Main Street 8' })
+  const tab = await fixture.open(t, '#/actors/shipment/a-8')
+  await tab.click('Erase')
+  await shipment.erase()
+  await shipment.start({ address: 'Main Street 9' })
+  await tab.click('Erase')
+  await tab.shows('was started again since you read it')
+  assert.equal((await shipment.getSnapshot())?.status, 'active')
+  await shipment.erase()
 }
 
 async function resetFailure(t: TestContext, fixture: Fixture): Promise<void> {

@@ -14,6 +14,7 @@ const Invoice = z.object({
   ledger: z.bigint(),
   due: z.date(),
   cents: z.number(),
+  fee: z.number().transform(euros => euros * 100),
   $note: z.string(),
   more: z.any(),
 })
@@ -51,6 +52,7 @@ export async function valueTasks(t: TestContext, { isCluster, browser }: Fixture
     ledger: 3544790567247868102n,
     due: new Date('2030-03-01T09:00:00.250Z'),
     cents: 5,
+    fee: 2,
     $note: 'x',
     more,
   }
@@ -80,6 +82,9 @@ export async function valueTasks(t: TestContext, { isCluster, browser }: Fixture
     const field = (name: string) => tab.page.getByRole('dialog').getByLabel(name)
     assert.equal(await field('due').inputValue(), '2030-03-01T18:00:00.25')
     const blob = await field('more').inputValue()
+    await tab.shows(/Enter again.*: fee\./)
+    assert.equal(await field('fee').inputValue(), '')
+    await field('fee').fill('3')
     await field('Key').fill('i-2')
     await field('due').fill('2031-01-01T08:30')
     await field('cents').fill('9007199254740993')
@@ -98,7 +103,7 @@ export async function valueTasks(t: TestContext, { isCluster, browser }: Fixture
     const { context: got } = (await runtime.actor(invoice, 'i-2').getSnapshot())!
     assert.deepEqual(
       { ...got, more: await got.more.text() },
-      { ...input, due: new Date('2030-12-31T23:30:00Z'), more: 'a scan' },
+      { ...input, fee: 300, due: new Date('2030-12-31T23:30:00Z'), more: 'a scan' },
     )
   })
 }

@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { Input } from '../../../../actors/contract/contract.js'
+import { idOf } from '../../../../actors/model/address.js'
 import type { ActorEvent } from '../../../../actors/model/command.js'
 import { toast } from '../ui/dialog.js'
 import { call, isTemporary, newId, type Output } from './client.js'
@@ -36,6 +37,17 @@ export class Commands {
         `the actor did not take ${event.type}: it is in another state now, or a guard has refused it`,
       )
   }
+}
+
+/** For commands that go to whichever actor has the address. @throws if that has started since `seen` was read */
+export async function assertSame(seen: { readonly id: string; readonly at: number }): Promise<void> {
+  const { type, key } = idOf(seen.id)
+  // The right to operate one actor does not include lists.
+  const [now] = await call('list', { type, prefix: key, limit: 1 }).catch(error =>
+    error.status === 403 ? [] : Promise.reject(error),
+  )
+  if (now?.key === key && (now.startedAt ?? seen.at) > seen.at)
+    throw new Error('the actor was started again since you read it, and is left as it is: close this dialog')
 }
 
 export function useCommands(): Commands {

@@ -10,7 +10,7 @@ import { Button } from '../ui/controls.js'
 import { Dialog } from '../ui/dialog.js'
 import { Labeled, Select, useTypeNames } from '../ui/select.js'
 import { Loaded } from '../ui/states.js'
-import { addressText } from '../ui/text.js'
+import { addressText, Text } from '../ui/text.js'
 
 export function StartDialog({ type: given, onClose }: { type: string | undefined; onClose(): void }) {
   const types = useTypeNames()
@@ -40,22 +40,53 @@ export function StartLike({ address }: { address: string }) {
 }
 
 function StartLikeDialog({ address, onClose }: { address: string; onClose(): void }) {
+  const type = typeOf(address)
+  const definition = useQuery(
+    'definition',
+    { type, ofActor: address, withConverted: true },
+    { everyMs: false },
+  )
   return (
     <Dialog title={`Start one like ${addressText(address)}`} onClose={onClose}>
       <Loaded query={useStartOf(address)}>
         {start => (
-          <>
-            <p class="muted">
-              {start === undefined
-                ? 'Its history has no input, so the form is empty.'
-                : 'This is its stored input. If the schema converts a value, such as euros to cents, enter the original.'}
-            </p>
-            <StartForm type={typeOf(address)} initial={start?.input} onClose={onClose} />
-          </>
+          <Loaded query={definition}>
+            {({ convertedInput }) => {
+              const { initial, note } = reusable(start, convertedInput)
+              return (
+                <>
+                  {note && (
+                    <p>
+                      <Text>{note}</Text>
+                    </p>
+                  )}
+                  <StartForm type={type} initial={initial} onClose={onClose} />
+                </>
+              )
+            }}
+          </Loaded>
         )}
       </Loaded>
     </Dialog>
   )
+}
+
+/** The stored input without what the schema would convert a second time. */
+function reusable(
+  start: { readonly input: unknown } | undefined,
+  converted: readonly string[] = [''],
+): { readonly initial?: unknown; readonly note?: string } {
+  if (start === undefined) return { note: 'Its history has no input, so the form is empty.' }
+  if (converted.length === 0) return { initial: start.input }
+  if (converted.includes(''))
+    return { note: 'Its history has the input only as the schema returned it, so the form is empty.' }
+  const kept = Object.entries(Object(start.input)).filter(
+    ([field]) => !converted.includes(field.replace(/^\$\$/, '$')),
+  )
+  return {
+    initial: Object.fromEntries(kept),
+    note: `Enter again, since the history has only what the schema made of it: ${converted.join(', ')}.`,
+  }
 }
 
 function StartForm({ type, initial, onClose }: { type: string; initial?: unknown; onClose(): void }) {

@@ -2,6 +2,7 @@
 import type { ActorView } from '../../../../../actors/contract/views.js'
 import { parentOf, typeOf } from '../../../../../actors/model/address.js'
 import { call, newId } from '../../api/client.js'
+import { assertSame } from '../../api/commands.js'
 import { href, navigate } from '../../links.js'
 import { Button } from '../../ui/controls.js'
 import { confirm } from '../../ui/dialog.js'
@@ -53,19 +54,21 @@ function workOf({ pending = [], timers = [], children = [] }: ActorView): string
   return parts.length === 0 ? undefined : new Intl.ListFormat('en').format(parts)
 }
 
-function upgrade({ id: address }: ActorView): void {
+function upgrade(actor: ActorView): void {
+  const address = actor.id
   const id = newId()
   confirm({
     title: `Upgrade ${addressText(address)}?`,
     body: <UpgradeOfActor address={address} />,
     action: 'Upgrade',
     reason: 'optional',
-    run: reason => call('upgrade', { address, id, reason }),
+    run: reason => assertSame(actor).then(() => call('upgrade', { address, id, reason })),
     done: 'The actor has the newest version.',
   })
 }
 
-function cancel({ id: address }: ActorView): void {
+function cancel(actor: ActorView): void {
+  const address = actor.id
   const id = newId()
   confirm({
     title: `Cancel ${addressText(address)}?`,
@@ -77,7 +80,7 @@ function cancel({ id: address }: ActorView): void {
     ),
     action: 'Cancel the actor',
     reason: 'required',
-    run: reason => call('cancel', { address, id, reason }),
+    run: reason => assertSame(actor).then(() => call('cancel', { address, id, reason })),
     done: 'The actor was asked to end.',
   })
 }
@@ -96,12 +99,13 @@ function terminate(actor: ActorView): void {
     action: 'Terminate',
     isDangerous: true,
     reason: 'required',
-    run: reason => call('terminate', { address: actor.id, id, reason }),
+    run: reason => assertSame(actor).then(() => call('terminate', { address: actor.id, id, reason })),
     done: 'The actor is terminated.',
   })
 }
 
-function quarantine({ id: address }: ActorView): void {
+function quarantine({ id: address, at: seenAt }: ActorView): void {
+  const commandId = newId()
   confirm({
     title: `Quarantine ${addressText(address)}?`,
     body: (
@@ -112,12 +116,13 @@ function quarantine({ id: address }: ActorView): void {
     ),
     action: 'Quarantine',
     reason: 'required',
-    run: reason => call('quarantine', { address, reason }),
+    run: reason => call('quarantine', { address, commandId, seenAt, reason }),
     done: 'The actor is quarantined.',
   })
 }
 
-export function release({ id: address, quarantine }: ActorView): void {
+export function release({ id: address, at: seenAt, quarantine }: ActorView): void {
+  const commandId = newId()
   const held = quarantine?.held ?? 0
   confirm({
     title: `Release ${addressText(address)}?`,
@@ -129,12 +134,12 @@ export function release({ id: address, quarantine }: ActorView): void {
     ),
     action: 'Release',
     reason: 'optional',
-    run: reason => call('release', { address, reason }),
+    run: reason => call('release', { address, commandId, seenAt, reason }),
     done: 'The actor is released.',
   })
 }
 
-function erase({ id: address, status }: ActorView): void {
+function erase({ id: address, at: seenAt, status }: ActorView): void {
   confirm({
     title: `Erase ${addressText(address)}?`,
     body: (
@@ -148,7 +153,7 @@ function erase({ id: address, status }: ActorView): void {
     isDangerous: true,
     reason: 'optional',
     async run(reason) {
-      await call('erase', { address, reason })
+      await call('erase', { address, seenAt, reason })
       navigate(href.find({ type: typeOf(address) }))
     },
     done: `${addressText(address)} is erased.`,

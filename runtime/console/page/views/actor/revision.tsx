@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import type { ActorView } from '../../../../../actors/contract/views.js'
 import { childIdOf } from '../../../../../actors/model/address.js'
 import { ApiError, call, newId } from '../../api/client.js'
+import { assertSame } from '../../api/commands.js'
 import { href, navigate } from '../../links.js'
 import { ActionForm, Dialog, TextField, toast } from '../../ui/dialog.js'
 import { addressText, formatCount, plural, stateText, Text } from '../../ui/text.js'
@@ -24,11 +25,13 @@ export function RevisionDialog({ kind, actor, then, onClose }: RevisionProps) {
   const isReset = kind === 'reset'
   const [text, setText] = useState('')
   const [id] = useState(newId)
+  const [seen] = useState(actor)
   const [refused, setRefused] = useState<Needed>({})
   const again = refused.rerun ?? workToRepeat(then, isReset ? actor : undefined)
   const run = async () => {
     const rerun = again.length > 0
     const newKeys = refused.newKeys !== undefined
+    await assertSame(seen)
     try {
       const { snapshot } = await (isReset
         ? call('reset', { address, id, toSeq: then.seq, reason: text.trim(), rerun, newKeys })

@@ -2,7 +2,7 @@
 import { useId, useState } from 'preact/hooks'
 import type { ChartState, DefinitionView } from '../../../../../actors/contract/definition.js'
 import type { ActorView } from '../../../../../actors/contract/views.js'
-import type { Commands } from '../../api/commands.js'
+import { assertSame, type Commands } from '../../api/commands.js'
 import { statePaths } from '../../chart/chart.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Dialog, toast } from '../../ui/dialog.js'
@@ -40,11 +40,13 @@ interface SendProps {
 
 export function SendDialog({ actor, definition, draft, commands, onClose }: SendProps) {
   const [type, setType] = useState(draft.type ?? '')
+  const [seen] = useState(actor)
   const list = useId()
   const events = definition?.events ?? []
   const submit = async (fields: unknown) => {
     if (fields !== undefined && (typeof fields !== 'object' || fields === null || Array.isArray(fields)))
       throw new Error('the fields of an event must be a JSON object, such as { "amount": 5 }')
+    await assertSame(seen)
     await commands.send(actor.id, { ...fields, type })
     toast(`${type} was sent.`)
     onClose()

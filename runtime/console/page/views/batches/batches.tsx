@@ -2,7 +2,7 @@
 import type { ActorView, ListedView } from '../../../../../actors/contract/views.js'
 import { idOf } from '../../../../../actors/model/address.js'
 import type { BatchInput, StoredCounts } from '../../../../features/batches/batch-workflow.js'
-import { call } from '../../api/client.js'
+import { call, newId } from '../../api/client.js'
 import { useStartOf } from '../../api/first-command.js'
 import { useQuery } from '../../api/queries.js'
 import { BATCH_TYPE, hasEnded, StopBatch } from '../../batches/batches.js'
@@ -142,7 +142,7 @@ function Batch({ actor }: { actor: ActorView }) {
           Pause
         </Button>
       ) : (
-        <Button verb="release" variant="primary" onClick={() => resume(address)}>
+        <Button verb="release" variant="primary" onClick={() => resume(address, quarantine.since)}>
           Resume
         </Button>
       )}
@@ -192,20 +192,22 @@ function Batch({ actor }: { actor: ActorView }) {
 }
 
 function pause(address: string): void {
+  const commandId = newId()
   confirm({
     title: 'Pause the batch?',
     body: <p>It may finish the actors that it has found already, and then waits until you resume it.</p>,
     action: 'Pause',
     reason: 'required',
-    run: reason => call('quarantine', { address, reason }),
+    run: reason => call('quarantine', { address, commandId, reason }),
   })
 }
 
-function resume(address: string): void {
+function resume(address: string, seenAt: number): void {
+  const commandId = newId()
   confirm({
     title: 'Resume the batch?',
     body: <p>It continues where it was paused.</p>,
     action: 'Resume',
-    run: () => call('release', { address }),
+    run: () => call('release', { address, seenAt, commandId }),
   })
 }

@@ -17,7 +17,6 @@ import { StartDialog } from '../start.js'
 import { AttributeHint } from './attribute-hint.js'
 import { BatchDialog } from './dialogs.js'
 import { Results } from './results.js'
-import { useRetrying } from './retrying.js'
 import { AGES, type Filter, searchOf } from './search.js'
 import { SearchBox } from './search-box.js'
 import { SelectionBar, useSelection } from './selection.js'
@@ -133,19 +132,26 @@ interface FoundProps {
   onBatch(type: string): void
 }
 
+/** Problems counts each child, and a list their root once. Empty if the search has other conditions. */
+function useRetryingNote({ retrying, type, ...others }: Filter): string {
+  const enabled = retrying === true && Object.values(others).every(one => one === undefined)
+  const problems = useQuery('problems', { type }, { enabled }).data?.problems ?? []
+  const total = problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
+  return enabled && total > 0 ? ` with ${plural(total, 'retrying activity', 'retrying activities')}` : ''
+}
+
 function Found({ filter, problem, onBatch }: FoundProps) {
   // The actors of a problem are listed by key, and have their own count and batch.
   const group = parameters.value.get('problem') ?? undefined
-  const retrying = useRetrying(group === undefined ? filter : { type: filter.type })
+  const note = useRetryingNote(group === undefined ? filter : {})
   const order =
-    retrying.page || group !== undefined
+    group !== undefined
       ? 'key'
       : (ORDERS.find(([name]) => name === parameters.value.get('order'))?.[0] ?? 'newest')
   const after = parameters.value.get('after') ?? undefined
   const page = {
     ...filter,
     problem: group,
-    ...retrying.page,
     order: order === 'key' ? undefined : order,
     after,
     limit: PAGE_ROWS + 1,
@@ -173,9 +179,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
         : plural(count, 'actor')
   const actions = (
     <>
-      {!retrying.page && (
-        <Select label="Order" options={ORDERS} value={order} onChange={order => choose({ order })} />
-      )}
+      <Select label="Order" options={ORDERS} value={order} onChange={order => choose({ order })} />
       <Button
         verb="retry"
         disabled={first === undefined || problem !== undefined || query.isPrevious}
@@ -193,13 +197,8 @@ function Found({ filter, problem, onBatch }: FoundProps) {
         </Notice>
       )}
       {filter.where && query.data?.length === 0 && <AttributeHint type={filter.type} />}
-      {retrying.notice && <Notice tone="neutral">{retrying.notice}</Notice>}
       {group !== undefined && <ProblemFilter id={group} type={filter.type} />}
-      <Card
-        title={retrying.title?.(found.length, query.isLoaded && !last && !after) ?? title}
-        actions={group === undefined && actions}
-        isFlush
-      >
+      <Card title={title + note} actions={group === undefined && actions} isFlush>
         <Loaded query={query}>
           {actors =>
             actors.length === 0 ? (

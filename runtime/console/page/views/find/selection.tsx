@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import type { ListedView } from '../../../../../actors/contract/views.js'
 import { typeOf } from '../../../../../actors/model/address.js'
 import type { BatchOperation } from '../../../../../actors/model/command.js'
-import { type Commands, useCommands } from '../../api/commands.js'
+import { assertSame, type Commands, useCommands } from '../../api/commands.js'
 import { useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'
 import { Dialog, toast } from '../../ui/dialog.js'
@@ -48,7 +48,9 @@ export function useSelection(shown: readonly ListedView[], search: string): Sele
   const [state, setState] = useState({ search, actors: [] as readonly ListedView[] })
   if (state.search !== search) setState({ search, actors: [] })
   return {
-    actors: state.actors.map(actor => shown.find(({ id }) => id === actor.id) ?? actor),
+    actors: state.actors.map(
+      actor => shown.find(({ id, startedAt }) => id === actor.id && startedAt === actor.startedAt) ?? actor,
+    ),
     set: (changed, isSelected) =>
       setState(before => {
         const others = before.actors.filter(({ id }) => !changed.some(one => one.id === id))
@@ -159,10 +161,11 @@ function ResumeNote({ address }: { address: string }) {
 
 async function apply(
   commands: Commands,
-  { id: address, status }: ListedView,
+  { id: address, status, at }: ListedView,
   operation: BatchOperation,
   reason: string | undefined,
 ): Promise<unknown> {
+  await assertSame({ id: address, at })
   if ('send' in operation) return commands.send(address, operation.send)
   if ('cancel' in operation) return commands.call('cancel', { address, reason: operation.cancel })
   const { begun } = await commands.call('retry', { address, reason, resume: status === 'error' || undefined })

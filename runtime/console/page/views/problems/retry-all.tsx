@@ -1,6 +1,6 @@
 /** "Retry all" of a problem: what it would do, and its button. */
 import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
-import { call } from '../../api/client.js'
+import { call, newId } from '../../api/client.js'
 import { useOwnTypes } from '../../api/runtime.js'
 import { batchStarter } from '../../batches/batches.js'
 import { Button } from '../../ui/controls.js'
@@ -35,6 +35,7 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
   const { id, kind, type, activity, name, detail, count } = problem
   const { unit } = KINDS[kind]
   const start = batchStarter()
+  const commandId = newId()
   const subject = activity === undefined ? type : `${type} › ${activity}`
   confirm({
     title: `Retry ${plural(count, unit)}?`,
@@ -59,7 +60,7 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
     reason: 'optional',
     run: reason =>
       !isBatch
-        ? retryEach(problem, reason || undefined)
+        ? retryEach(problem, commandId, reason || undefined)
         : start(
             `Retry ${subject} after ${name}`,
             count,
@@ -70,7 +71,11 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
 }
 
 /** For a caller who may start no batch. The members are read first, since a dead letter that fails again becomes a new one. */
-async function retryEach({ id, type, kind }: ProblemView, reason: string | undefined): Promise<void> {
+async function retryEach(
+  { id, type, kind }: ProblemView,
+  commandId: string,
+  reason: string | undefined,
+): Promise<void> {
   const members: ProblemMember[] = []
   for (;;) {
     const last = members.at(-1)
@@ -82,7 +87,7 @@ async function retryEach({ id, type, kind }: ProblemView, reason: string | undef
   for (const { address, letter } of members)
     try {
       if (letter === undefined)
-        await call('retry', { address, reason, resume: kind === 'failed' || undefined })
+        await call('retry', { address, commandId, reason, resume: kind === 'failed' || undefined })
       else await call('retryDeadLetter', { id: letter, reason })
     } catch (error) {
       failures.push(error)
