@@ -240,6 +240,7 @@ test('actors are found by prefix and age, newest first, and counted by state', a
     await runtime.advance('1h')
   }
   await runtime.actor(order, 'eu.b').send({ type: 'PAY' })
+  await runtime.advance(0)
   const HOUR = 3_600_000
   const found = []
   for await (const { key, startedAt, enteredAt } of runtime.list(order, { order: 'newest', prefix: 'eu.' }))
