@@ -43,6 +43,8 @@ export interface UnreadCommand {
 /** An event of the event log. `id` is the part of its offset that gives the order. */
 export interface EventInLog extends PublishedEvent {
   readonly id: string
+  /** `HEADER.number` */
+  readonly number?: number | undefined
   /** The body of its message, if that has tags for values that JSON lacks: writing `event` as JSON again would escape them. */
   readonly json?: Uint8Array
 }
@@ -137,6 +139,7 @@ export class ClusterCut {
         address: headers.get(HEADER.address),
         seq: Number(headers.get(HEADER.seq)),
         position: Number(headers.get(HEADER.position)),
+        number: Number(headers.get(HEADER.number)) || undefined,
         at: Number(headers.get(HEADER.at)),
         event: eventIn(data, headers),
         json: hasTags(headers, data) ? data : undefined,

@@ -128,7 +128,7 @@ export class NewCluster {
   publish(event: EventInLog): string {
     const { names, incarnation, shards, maxPayload, eventsCreated } = this.layout
     const shard = shardOf(event.address, shards)
-    const message = eventMessage(this.#deps, shard, event, maxPayload - HEADER_RESERVE_BYTES)
+    const message = eventMessage(this.#deps, shard, event, maxPayload - HEADER_RESERVE_BYTES, event.number)
     this.#write(names.journalStream, { ...message, body: event.json ?? message.body })
     const sequence = ++this.#events
     return `${incarnation}.${sequence}.${sequence}.${createdOf({ created: eventsCreated })}`

@@ -166,8 +166,8 @@ export class ClusterCommitLog {
     return eventMessages(
       this.#deps,
       shard,
-      withoutTypes(this.#deps.form.unpack(Buffer.concat(bodies)).published, omitted).slice(-count),
-    )
+      withoutTypes(this.#deps.form.unpack(Buffer.concat(bodies)).published, omitted),
+    ).slice(-count)
   }
 
   async #firstChunk(last: StoredLogMessage): Promise<StoredLogMessage> {

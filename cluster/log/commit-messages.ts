@@ -172,13 +172,17 @@ function bodiesOf(commands: readonly Command[], shard: number, bytesMax: number)
   ]
 }
 
-/** @throws CommitTooLargeError for an event that does not fit a message. */
+/** Takes all events of each entry. @throws CommitTooLargeError for an event that does not fit a message. */
 export function eventMessages(
   deps: CommitDeps,
   shard: number,
   events: readonly PublishedEvent[],
 ): LogMessage[] {
-  return events.map(event => eventMessage(deps, shard, event, deps.layout.maxPayload - HEADER_RESERVE_BYTES))
+  let number = 0
+  return events.map((event, index) => {
+    number = events[index - 1]?.position === event.position ? number + 1 : 1
+    return eventMessage(deps, shard, event, deps.layout.maxPayload - HEADER_RESERVE_BYTES, number)
+  })
 }
 
 /** As JSON, which every language reads; as MessagePack only when the JSON is too long. */
@@ -187,6 +191,7 @@ export function eventMessage(
   shard: number,
   { address, seq, position, at, event, originalId }: PublishedEvent,
   bytesMax: number,
+  number = 1,
 ): LogMessage {
   const json = Buffer.from(toReplyJson(event))
   const body = json.length <= bytesMax ? json : encode(event)
@@ -200,6 +205,7 @@ export function eventMessage(
       [HEADER.seq, `${seq}`],
       [HEADER.at, `${at}`],
       [HEADER.position, `${position}`],
+      ...(number === 1 ? [] : [[HEADER.number, `${number}`] as const]),
       ...(originalId === undefined ? [] : [[HEADER.originalId, originalId] as const]),
       ...(body === json ? [] : [[HEADER.contentType, 'application/msgpack'] as const]),
     ],

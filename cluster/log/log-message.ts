@@ -33,6 +33,8 @@ export const HEADER = {
   seq: 'Perdure-Seq',
   at: 'Perdure-At',
   position: 'Perdure-Position',
+  /** The event's number among those of its entry. Absent on the first, and from earlier releases. */
+  number: 'Perdure-Number',
   originalId: 'Perdure-Original-Id',
   contentType: 'content-type',
 } as const

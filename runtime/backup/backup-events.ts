@@ -26,7 +26,7 @@ export function* clusterEvents(
     const rest = byPosition(journal, shard)
     return { rest, next: rest.next().value, historyFrom: journal.historyFrom, position: 0, number: 0 }
   })
-  for (const { id, originalId, ...logged } of stream) {
+  for (const { id, originalId, number, ...logged } of stream) {
     const shard = shardOf(logged.address, journals.length)
     const cursor = required(cursors[shard], 'every shard has a journal')
     for (
@@ -35,15 +35,16 @@ export function* clusterEvents(
       cursor.next = cursor.rest.next().value
     )
       yield* cursor.next
-    const upToMatch = cursor.next?.splice(0, indexIn(cursor.next, logged) + 1) ?? []
+    cursor.number = number ?? (cursor.position === logged.position ? cursor.number + 1 : 1)
+    cursor.position = logged.position
+    const counted = inShard(`${cursor.position}.${cursor.number}`, shard)
+    const upToMatch =
+      cursor.next?.splice(0, indexIn(cursor.next, logged, number === undefined ? undefined : counted) + 1) ??
+      []
     // The stream has events as JSON, while the journal has the values themselves.
     const exact = upToMatch.pop()
     yield* upToMatch
     const entry = inShard(`${logged.position}.0`, shard)
-    // Where the backup lacks the history, an event's number in its entry is counted in the stream.
-    cursor.number = cursor.position === logged.position ? cursor.number + 1 : 1
-    cursor.position = logged.position
-    const counted = inShard(`${cursor.position}.${cursor.number}`, shard)
     yield {
       ...(exact ?? logged),
       ...(logged.position < cursor.historyFrom && {
@@ -59,13 +60,15 @@ export function* clusterEvents(
   }
 }
 
-/** The stream may have lost the first events of an entry. */
+/** The stream may have lost the first events of an entry. Without its id in the journal, an event is known by its contents. */
 function indexIn(
-  events: readonly PublishedEvent[],
+  events: readonly BackupEvent[],
   { address, seq, position, event, json }: Omit<EventInLog, 'id'>,
+  id: string | undefined,
 ): number {
   const isAlike = (one: PublishedEvent) =>
     one.position === position && one.address === address && one.seq === seq && one.event.type === event.type
+  if (id !== undefined) return events.findIndex(one => isAlike(one) && one.inJournal?.id === id)
   const text = json === undefined ? toReplyJson(event) : Buffer.from(json).toString()
   const equal = events.findIndex(one => isAlike(one) && toReplyJson(one.event) === text)
   return equal === -1 ? events.findIndex(isAlike) : equal

@@ -45,6 +45,7 @@ import {
 import { noteBackupFailure, noteClusterBackup, sharedRedactedFields } from '../member/api/backup-notes.js'
 import { MARKER_TYPE } from '../member/api/cluster-erasure.js'
 import { fetchJournal } from '../member/api/journal-transfer.js'
+import type { MemberCopies } from '../member/api/member-replies.js'
 import type { LocalShard } from '../member/api/member-views.js'
 import { ColdStart } from '../member/repair/cold-start.js'
 import { assertNext } from '../member/shards/replicated-log.js'
@@ -70,7 +71,7 @@ export interface BackupDeps extends Omit<ClusterAccess, 'close'> {
   readonly signal: AbortSignal
   readonly onProgress: OnProgress
   /** The copies of shards that the members have now. */
-  copies(): Promise<readonly { readonly member: string; readonly copies: readonly LocalShard[] }[]>
+  copies(): Promise<readonly MemberCopies[]>
 }
 
 export interface ClusterBackupReport {
@@ -197,6 +198,10 @@ class ClusterBackup {
     const { clock } = this.#deps
     let since = clock.elapsed()
     const members = await this.#memberCopies()
+    const settings = members.flatMap(member => member.settings ?? [])
+    const hidden = new Set(settings.flatMap(({ redact = [] }) => redact))
+    if (hidden.size > 0) this.#redact ??= [...hidden]
+    this.#storeId = settings[0]?.storeId ?? this.#storeId
     await this.#eachShard('copying shards', shard =>
       this.#copy(
         shard,

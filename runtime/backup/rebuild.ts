@@ -19,7 +19,7 @@ import type { Command } from '../../actors/model/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { inShard } from '../../actors/ports/event-log.js'
+import { inShard, parseOffset } from '../../actors/ports/event-log.js'
 import type { Journal, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
 import { type EventInLog, shardOf } from '../../cluster/index.js'
@@ -250,8 +250,10 @@ export class Rebuild {
         hasEntry || neededIn.has('journal')
           ? inShard(builder.addEvent({ ...event, ...fields }, hasEntry), cluster && shard)
           : undefined
+      const number = journal === undefined ? undefined : parseOffset(journal)[1]
       const stream =
-        inLog && cluster?.publish({ ...event, ...inLog, position: builder.position }, neededIn.has('stream'))
+        inLog &&
+        cluster?.publish({ ...event, ...inLog, position: builder.position, number }, neededIn.has('stream'))
       if ((journal ?? stream) !== undefined) this.#counts.events++
       return { journal, stream }
     })

@@ -270,7 +270,12 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       ...parts,
       ...checkpointing,
       api,
-      views: { member, shards: layout.shards, storage },
+      views: {
+        member,
+        shards: layout.shards,
+        storage,
+        settings: { storeId: parts.storeId, redact: parts.about.redact },
+      },
       member: id,
       version: parts.about.perdure,
       client,

@@ -7,7 +7,7 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { ClusterAccess } from '../../transports/cluster/connect-cluster.js'
-import type { Drained, LocalShard, MemberReply } from './member-views.js'
+import type { BackupSettings, Drained, LocalShard, MemberReply } from './member-views.js'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>
 
@@ -19,6 +19,7 @@ export interface MemberCopies {
   /** The reason why the member cannot store commits. */
   readonly storageProblem?: string
   readonly fetchesHistories?: true
+  readonly settings?: BackupSettings
 }
 
 /** Milliseconds within which a running member replies to requests that it answers from memory. */
@@ -34,7 +35,7 @@ export async function copiesOf(
         const reply = await requestMember(cluster, member, 'shards')
         if (reply.ok && 'shards' in reply) {
           const { shards: copies, [STORED_NAME.storageProblem]: storageProblem, fetchesHistories } = reply
-          return { member, copies, storageProblem, fetchesHistories }
+          return { member, copies, storageProblem, fetchesHistories, settings: reply.settings }
         }
         return {
           member,

@@ -53,6 +53,12 @@ export interface Drained {
   readonly fetched?: readonly number[]
 }
 
+/** What a backup needs besides the journals. The cluster's bucket has it too, unless that was lost. */
+export interface BackupSettings {
+  readonly storeId?: string | undefined
+  readonly redact?: readonly string[] | undefined
+}
+
 /** Reply to the verbs `shards`, `drain`, `blobs` and `digest`. */
 export type MemberReply =
   | { readonly ok: true; readonly blobs: readonly HeldBlob[] }
@@ -64,6 +70,7 @@ export type MemberReply =
       readonly [STORED_NAME.storageProblem]?: string
       /** Absent in releases that neither send nor fetch histories. */
       readonly fetchesHistories?: true
+      readonly settings?: BackupSettings
     }
   | ({ readonly ok: true } & Drained)
   | { readonly ok: false; readonly message: string }
@@ -81,6 +88,7 @@ export interface MemberViews {
   readonly member: ViewedMember
   readonly shards: number
   readonly storage: StorageHealth
+  readonly settings: BackupSettings
 }
 
 /** Never rejects. */
@@ -94,7 +102,7 @@ export async function handleMemberVerb(
 }
 
 async function replyTo(
-  { member, shards, storage }: MemberViews,
+  { member, shards, storage, settings }: MemberViews,
   verb: string,
   body: Uint8Array,
 ): Promise<MemberReply> {
@@ -107,6 +115,7 @@ async function replyTo(
       ok: true,
       shards: copies,
       fetchesHistories: true,
+      settings,
       ...defined({ [STORED_NAME.storageProblem]: storage.problem }),
     }
   }

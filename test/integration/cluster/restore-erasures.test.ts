@@ -5,6 +5,8 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { openJournal } from '../../../journal/index.js'
 import { asks, defineActor, type Runtime } from '../../../runtime/index.js'
+import { readMemberFile } from '../../../runtime/shard/directory-mode.js'
+import { findStoreId } from '../../../runtime/shard/store-id.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report, textsIn, vault } from '../../support/bank.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
@@ -129,6 +131,23 @@ test('a backup keeps the hidden fields after NATS has lost them', async t => {
   await until(async () => (await streams.getMessage(bucket, { last_by_subj: filter })) ?? undefined)
   await member.backup(cluster.path('backup'))
   assert.match((await perdure(cluster.path('backup/shard-0'), 'export', 'person/bob')).stdout, /\[redacted\]/)
+})
+
+test('and before a member has stored them again; so too the identity in idempotency keys', async t => {
+  const cluster = await OperatedCluster.open(t, [person])
+  const member = await cluster.member('a', {}, { streamsCheckMs: NEVER_MS }, { redact: ['text'] })
+  await member.actor(person, 'bob').send({ type: 'NOTE', text: 'hidden' })
+  const { streams } = (await cluster.access()).connection.jsm
+  for (const key of ['redact', 'store', 'cluster'])
+    await streams.purge('KV_perdure_shards', { filter: `$KV.perdure_shards.${key}` })
+  await member.backup(cluster.path('backup'))
+  const path = cluster.path('backup/shard-0')
+  assert.match((await perdure(path, 'export', 'person/bob')).stdout, /\[redacted\]/)
+  const journal = openJournal({ path, readOnly: true })
+  const storeId = findStoreId(journal)
+  journal.close()
+  assert.ok(storeId)
+  assert.equal(storeId, readMemberFile(cluster.path('a'))?.store)
 })
 
 const desk = defineActor({
