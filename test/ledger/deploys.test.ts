@@ -77,3 +77,10 @@ test('and for a redacted value that a worker gets after a restart', async () => 
     /charges the redacted card/,
   )
 })
+
+test('and for commands during the hook of a compaction, and after the restore of a bare journal', async () => {
+  assert.match(
+    await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'compactInHook', 'restoreBare']),
+    /in its hook .*acknowledged.*acknowledged.*\n.*restores its bare journal: done/,
+  )
+})

@@ -184,6 +184,7 @@ export class VirtualHost extends Host {
 export class DirectoryHost extends Host {
   declare client: Runtime
   #path = this.newPath()
+  #aroundRewrite = async () => {}
 
   async start(): Promise<void> {
     await this.#open(this.code)
@@ -218,6 +219,16 @@ export class DirectoryHost extends Host {
     return differences.map(({ actor, seq, what }) => `${actor} at entry ${seq}: ${what}`)
   }
 
+  /** @param meanwhile runs before and after the rewrite, where an operator would stop and start Litestream */
+  async compact(meanwhile: () => Promise<void>): Promise<void> {
+    this.#aroundRewrite = meanwhile
+    try {
+      await this.client.compact()
+    } finally {
+      this.#aroundRewrite = async () => {}
+    }
+  }
+
   async restore(backup: string, code: Code, hasErasures: boolean): Promise<void> {
     const perdure = (...words: string[]) => promisify(execFile)(process.execPath, [COMMAND_LINE, ...words])
     await this.client.stop()
@@ -235,7 +246,12 @@ export class DirectoryHost extends Host {
 
   async #open(code: Code): Promise<void> {
     const { defined, options } = this.optionsFor(code)
-    this.client = await createRuntime({ ...options, path: this.#path, ifHeld: 'take' })
+    this.client = await createRuntime({
+      ...options,
+      path: this.#path,
+      ifHeld: 'take',
+      aroundCompaction: rewrite => this.#aroundRewrite().then(rewrite).then(this.#aroundRewrite),
+    })
     this.definitions = defined
     this.code = code
   }

@@ -4,6 +4,7 @@
  * Left out, because Perdure does not keep its promises there yet:
  * - a restore under running clients of a cluster.
  */
+import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, nodesOf } from './actors/programs.js'
 import { flood, make, newRequest, transact } from './clients.js'
@@ -108,6 +109,20 @@ const restores: Row['run'] = async scene =>
   scene.backup !== undefined
     ? `an operator restores the backup: ${await operator.restore(scene, scene.backup)}`
     : undefined
+
+/** A file without a manifest or a high-water mark, as Litestream restores one. */
+const restoresBare: Row['run'] = async scene => {
+  if (scene.backup === undefined) return undefined
+  const path = scene.host.newPath()
+  copyFileSync(`${scene.backup.path}/journal.db`, path)
+  return `an operator restores its bare journal: ${await operator.restore(scene, { ...scene.backup, path })}`
+}
+
+const compactsInHook: Row['run'] = async (scene, draw) => {
+  const lines: unknown[] = []
+  await (scene.host as DirectoryHost).compact(async () => void lines.push(await sends(scene, draw)))
+  return `an operator compacts, and in its hook ${lines.join('; ')}`
+}
 
 const erases = operation(0, 'erases', operator.erase).run
 
@@ -359,6 +374,8 @@ const operators = {
   backUp: { weight: 3, hosts: ['directory'], run: backsUp },
   restore: { weight: 3, hosts: ['directory'], run: restores },
   eraseAfterBackup: { weight: 2, hosts: ['directory'], run: inTurn(sends, backsUp, erases, restores) },
+  restoreBare: { weight: 2, hosts: ['directory'], run: inTurn(backsUp, sends, restoresBare, sends) },
+  compactInHook: { weight: 2, hosts: ['directory'], run: compactsInHook },
   loseEventsAfterBackup: { weight: 4, hosts: ['directory'], run: inTurn(backsUp, sends, restores, sends) },
 } satisfies Record<string, Row>
 
