@@ -405,10 +405,10 @@ export async function createEmbeddedRuntime(
   try {
     const onError = (reason: string) =>
       logger.error({ reason }, 'Litestream has failed: the replica may be out of date')
-    runtime.replication = options.litestream && journal?.replicate(options.litestream, onError)
-    await runtime.replication?.begin(runtime.shard.journal)
-    await continueRestore(path, runtime)
     storeRedactedFields(runtime.shard.journal, path, embedded.about?.redact)
+    runtime.replication = options.litestream && journal?.replicate(options.litestream, onError)
+    await runtime.replication?.begin(runtime.shard.journal, embedded.mintId())
+    await continueRestore(path, runtime)
   } catch (error) {
     await runtime.stop()
     throw error
@@ -436,8 +436,11 @@ export async function createEmbeddedRuntime(
 
 /** Applies the commands that a restore has left in the directory. */
 async function continueRestore(path: string, runtime: EmbeddedRuntime): Promise<void> {
-  if (!existsSync(journalFiles(path).commands)) return
-  await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
+  const { restoredGroups, commands } = journalFiles(path)
+  if (existsSync(restoredGroups))
+    await (await import('./backup/restored-groups.js')).markGroupsAtStart(path, runtime)
+  if (existsSync(commands))
+    await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
 }
 
 /** Imports the cluster code lazily, so that embedded programs do not load NATS. */

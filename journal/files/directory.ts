@@ -13,6 +13,8 @@ export interface JournalFiles {
   readonly holder: string
   /** Commands that a restore has left for the next runtime to apply. Usually absent. */
   readonly commands: string
+  /** Exists if a restore has left it to the next runtime to tell the consumer groups. */
+  readonly restoredGroups: string
   /** Litestream's copies of recently changed pages, which `litestream reset` removes. */
   readonly litestreamPages: string
   /** The option `redact`, as releases before format 6 kept it. */
@@ -28,6 +30,7 @@ export function journalFiles(directory: string): JournalFiles {
     election: join(directory, 'election.db'),
     holder: join(directory, 'holder.json'),
     commands: join(directory, 'restored-commands'),
+    restoredGroups: join(directory, 'restored-groups'),
     litestreamPages: join(directory, '.journal.db-litestream', 'ltx'),
     legacyRedact: join(directory, 'redact.json'),
   }

@@ -7,12 +7,14 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { fileBytes } from '../files/database.js'
+import { journalFiles } from '../files/directory.js'
 
 export interface LitestreamOptions {
   /** A URL such as `s3://bucket/orders`, or the settings of a `replica` in Litestream's configuration. */
@@ -34,6 +36,8 @@ const COMMAND_MS_MAX = 30_000
 /** The first sync copies the whole journal. */
 const SYNC_MS_MAX = 30 * 60_000
 const STOP_MS_MAX = 10_000
+/** Longest time for which the process stands still while Litestream opens the journal, which takes milliseconds. */
+const OPEN_MS_MAX = 2_000
 const SNAPSHOT_LEVEL = 9
 /** Its input ends when this process dies. Otherwise two Litestreams would write to one replica after a restart. */
 const WATCHDOG = 'read _; kill -9 "$0"; rm -rf "$1"'
@@ -63,30 +67,46 @@ export class Litestream {
   /** Holds the configuration and the socket, whose path must be short. */
   #folder = newFolder()
   #running: { readonly child: ChildProcess; readonly ended: Promise<unknown> } | undefined
+  #firstSync: Promise<unknown> | undefined
+  readonly #closing = new AbortController()
 
   constructor(deps: LitestreamDeps) {
     this.#deps = deps
     this.#journal = resolve(deps.journal)
   }
 
-  /** Whether the replica's files cover all transactions from the first to its newest, as a restore requires. */
-  async replicaState(): Promise<'empty' | 'incomplete' | 'complete'> {
-    const rows = (await this.#run('ltx', '-level', 'all')).matchAll(/^\d+\s+(\w{16})\s+(\w{16})/gm)
-    const files = [...rows].map(([, first, last]) => ({
+  /** It is complete if its files cover all transactions from the first to its newest, as a restore requires. */
+  async replica(): Promise<{ state: 'empty' | 'incomplete' | 'complete'; writtenAt: number }> {
+    const rows = (await this.#run(['ltx', '-level', 'all'])).matchAll(
+      /^\d+\s+(\w{16})\s+(\w{16})\s+\d+\s+(\S+)/gm,
+    )
+    const files = [...rows].map(([, first, last, created = '']) => ({
+      at: Date.parse(created),
       first: Number(`0x${first}`),
       last: Number(`0x${last}`),
     }))
+    const writtenAt = files.reduce((newest, { at }) => Math.max(newest, at), 0)
     let reached = 0
     for (const { first, last } of files.sort((a, b) => a.first - b.first)) {
-      if (first > reached + 1) return 'incomplete'
+      if (first > reached + 1) return { state: 'incomplete', writtenAt }
       reached = Math.max(reached, last)
     }
-    return reached === 0 ? 'empty' : 'complete'
+    return { state: reached === 0 ? 'empty' : 'complete', writtenAt }
+  }
+
+  /** Writes the replica's newest moment to a new file. */
+  async download(file: string): Promise<void> {
+    await this.#run(['restore', '-o', file], SYNC_MS_MAX)
+  }
+
+  /** Removes its local files. It needs no replica, but fails for a wrong program or configuration. */
+  async reset(): Promise<void> {
+    await this.#run(['reset'])
   }
 
   /** Its next sync copies the whole journal, provided that the write-ahead log has been emptied since it last ran. */
   async start(): Promise<void> {
-    await this.#run('reset')
+    await this.reset()
     // Detached, so that Ctrl-C does not end it before the last commit.
     const child = spawn(this.#program, ['replicate', ...this.#configure()], { detached: true })
     await once(child, 'spawn')
@@ -108,8 +128,29 @@ export class Litestream {
     }).finally(() => clearTimeout(timeout))
   }
 
+  /** It opens the journal at its first sync. Returns a function that requests this sync, and blocks until the journal is open. */
+  async prepareOpen(): Promise<() => void> {
+    const socket = connect(this.#socket)
+    await once(socket, 'connect')
+    socket.setTimeout(SYNC_MS_MAX, () => socket.destroy()).resume()
+    // The next sync reports what has failed.
+    const closed = once(socket, 'close').catch(() => {})
+    return () => {
+      // Litestream creates this folder once it has its read lock.
+      const folder = dirname(journalFiles(dirname(this.#journal)).litestreamPages)
+      rmSync(folder, { recursive: true, force: true })
+      const body = JSON.stringify({ path: this.#journal })
+      // Unlike `request`, a connected socket writes without a turn of the event loop.
+      socket.write(`POST /sync HTTP/1.0\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
+      this.#firstSync = closed
+      const [cell, end] = [new Int32Array(new SharedArrayBuffer(4)), performance.now() + OPEN_MS_MAX]
+      while (!existsSync(folder) && performance.now() < end) Atomics.wait(cell, 0, 0, 1)
+    }
+  }
+
   /** Has it read the write-ahead log to its end; it uploads in the background. */
   async sync(): Promise<void> {
+    await this.#firstSync
     // With `wait` or `timeout`, Litestream's read lock would end with the request.
     await this.#request('/sync', { path: this.#journal })
   }
@@ -137,7 +178,7 @@ export class Litestream {
     this.#running = undefined
     this.isSnapshotting = false
     // Its local files are copies of pages, which an erasure must not leave behind.
-    await this.#run('reset').catch((error: Error) => this.#deps.onError(error.message))
+    await this.reset().catch((error: Error) => this.#deps.onError(error.message))
   }
 
   /** Ends it without touching the directory or the replica, which may belong to another runtime by now. */
@@ -148,6 +189,7 @@ export class Litestream {
   }
 
   close(): void {
+    this.#closing.abort()
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
@@ -191,9 +233,11 @@ export class Litestream {
     return { 'sync-interval': '100ms', ...config, ...own }
   }
 
-  async #run(...words: string[]): Promise<string> {
+  async #run(words: readonly string[], timeout = COMMAND_MS_MAX): Promise<string> {
+    const { signal } = this.#closing
+    signal.throwIfAborted()
     const args = [...words, ...this.#configure(), this.#journal]
-    const options = { timeout: COMMAND_MS_MAX, maxBuffer: 64 * 1024 * 1024 }
+    const options = { timeout, signal, maxBuffer: 64 * 1024 * 1024 }
     try {
       return (await promisify(execFile)(this.#program, args, options)).stdout
     } catch (error) {

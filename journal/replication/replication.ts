@@ -6,8 +6,8 @@
  * only for a sync during which the writer waits at a gate.
  *
  * Invariants: while Litestream runs, the log is pinned or the writer waits. Before it starts, the log is emptied, and the journal has
- * new connections: the host may have dropped the locks of the old ones, and Litestream would then truncate the log's index, which kills
- * this process.
+ * new connections. While it opens the journal, no thread uses the log's index: if the host has dropped the locks, Litestream truncates the
+ * index and builds it again, and an access in between would kill this process with SIGBUS.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -17,6 +17,7 @@ import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writ
 import { WriterGate } from '../sqlite/writer/writer-gate.js'
 import { readingThreads, withoutQueries } from '../threads/reading-threads.js'
 import { Litestream, type LitestreamOptions, replicaId } from './litestream.js'
+import { ReplicaGuard } from './replica-guard.js'
 
 /** Longest time for which commits wait for a WAL checkpoint. */
 const GATE_MS_MAX = 1_000
@@ -24,8 +25,8 @@ const GATE_MS_MAX = 1_000
 const READERS_MS_MAX = 2_000
 const RETRY_MS_MAX = 60_000
 const LAG_MS_MAX = 60_000
-/** The type of the fingerprints that name a journal's replicas. Backups and restores carry fingerprints along. */
-const MARK = '$replica'
+/** Longest time for which the start or the stop of a runtime waits for the check of its replica. */
+const GUARD_MS_MAX = 5_000
 const BUSY = 'it cannot start during a backup, a compaction or another long read of the journal'
 const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
 
@@ -46,7 +47,7 @@ export interface ReplicationDeps {
 export class Replication {
   readonly #deps: ReplicationDeps
   readonly #litestream: Litestream
-  readonly #replicaId: string
+  readonly #guard: ReplicaGuard
   readonly #walPages: number
   #pin: Connection | undefined
   #gate: WriterGate | undefined
@@ -67,9 +68,11 @@ export class Replication {
     const { journal, limits } = deps
     const onError = (reason: string) => this.#report(reason)
     this.#deps = deps
-    this.#replicaId = replicaId(options.replica)
     this.#walPages = Math.ceil(limits.walBytesMax / Number(deps.db().value('PRAGMA page_size')))
     this.#litestream = new Litestream({ ...options, journal, walPages: this.#walPages, onError })
+    this.#guard = new ReplicaGuard(this.#litestream, replicaId(options.replica), deps.directory, () =>
+      deps.db(),
+    )
   }
 
   /** When the replica was last up to date, in ms since 1970; undefined while it is not known to be restorable. */
@@ -88,23 +91,22 @@ export class Replication {
   }
 
   /** @throws SetupError `JournalMissing` if the journal would replace another's replica; `InvalidDefinition` if Litestream cannot start. */
-  begin(journal: Pick<Journal, 'fingerprint' | 'findFingerprint'>): Promise<void> {
-    const { journal: file } = this.#deps
-    const refuse = ({ message }: Error): never => {
-      throw new SetupError('InvalidDefinition', `cannot run Litestream: ${message}`)
-    }
+  begin(journal: Pick<Journal, 'fingerprint'>, uniqueId: string): Promise<void> {
     return this.#inTurn(async () => {
-      if (journal.findFingerprint(MARK, this.#replicaId) === undefined) {
-        if ((await this.#litestream.replicaState().catch(refuse)) !== 'empty')
-          throw new SetupError(
-            'JournalMissing',
-            `no runtime has replicated ${file} to this location, but its replica is not empty: restore that with 'litestream restore' and 'perdure restore'. If it belongs to another directory or was moved, name an empty replica`,
-            { file },
-          )
-        journal.fingerprint(MARK, this.#replicaId, 'yes')
-      }
-      await this.#start().catch(refuse)
+      await this.#guard.claim(journal, uniqueId)
+      // A replica that is slow or unreachable does not keep the runtime from starting.
+      await this.#checkBriefly().catch(async (error: Error) => {
+        if (error instanceof SetupError) throw error
+        await this.#litestream.reset()
+        this.#report(error.message)
+      })
+      // After a crash, the connections may have mapped a longer index than Litestream would build.
+      this.#deps.lockAgain()
+      await this.#start()
       this.#checkLater()
+    }).catch((error: Error) => {
+      if (error instanceof SetupError) throw error
+      throw new SetupError('InvalidDefinition', `cannot run Litestream: ${error.message}`)
     })
   }
 
@@ -150,8 +152,14 @@ export class Replication {
 
   /** For a Litestream that was waiting for its restart. */
   async #runOnce(): Promise<void> {
+    await this.#checkBriefly()
+    if (!this.#guard.isPassed) throw new Error('the check of the replica has not ended')
     if (!this.#deps.lockAgain()) throw new Error(BUSY)
     await this.#start().finally(() => this.#stop())
+  }
+
+  #checkBriefly(): Promise<void> {
+    return Promise.race([this.#guard.check(), delay(GUARD_MS_MAX, undefined, { ref: false })])
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {
@@ -162,14 +170,24 @@ export class Replication {
 
   async #restart(): Promise<void> {
     if (this.#endIfLost()) return
-    const { directory } = this.#deps
+    const stops = this.#stops
+    const isCurrent = () => stops === this.#stops && !this.#isEnded
+    await this.#guard.check().catch((error: Error) => isCurrent() && this.#retryLater(error))
+    if (!isCurrent() || !this.#guard.isPassed) return
     const lock = async () => {
-      const timeout = delay(READERS_MS_MAX, undefined, { ref: false })
-      await Promise.race([Promise.allSettled(readingThreads(directory)), timeout])
       if (!this.#deps.lockAgain()) throw new Error(BUSY)
     }
     // It has reported a failure, and tries again.
-    await this.restartAround(() => withoutQueries(directory, lock)).catch(() => {})
+    await this.restartAround(() => this.#afterReaders(lock)).catch(() => {})
+  }
+
+  #afterReaders(work: () => Promise<void>): Promise<void> {
+    const { directory } = this.#deps
+    return withoutQueries(directory, async () => {
+      const timeout = delay(READERS_MS_MAX, undefined, { ref: false })
+      await Promise.race([Promise.allSettled(readingThreads(directory)), timeout])
+      await work()
+    })
   }
 
   /** An idle runtime makes no commit at which it would notice. */
@@ -181,11 +199,29 @@ export class Replication {
   }
 
   async #start(): Promise<void> {
+    if (!this.#guard.isPassed) return this.#restartLater()
     // Otherwise Litestream may find its last position in the log, and continue there although it has missed commits.
     if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
     await this.#litestream.start()
+    const open = await this.#litestream.prepareOpen()
+    await this.#afterReaders(() => this.#whileWriterWaits(open))
     this.#syncAfter(0)
+  }
+
+  async #whileWriterWaits(work: () => void): Promise<void> {
+    try {
+      // This thread opens the gate if it needs the writer meanwhile.
+      while (this.#gate === undefined) {
+        this.#gate = new WriterGate()
+        await this.#gate.close(this.#deps.writing)
+      }
+      work()
+      // A new index does not know the old pin.
+      this.#unpin()
+    } finally {
+      this.openGate()
+    }
   }
 
   async #stop(): Promise<void> {
@@ -196,6 +232,7 @@ export class Replication {
     } finally {
       await (this.#deps.hasFiles() ? this.#litestream.stop() : this.#litestream.kill())
       this.#unpin()
+      if (this.#deps.hasFiles()) await this.#guard.noteWrite()
     }
   }
 
@@ -216,7 +253,7 @@ export class Replication {
   async #check(): Promise<void> {
     const wasIncomplete = this.#isIncomplete
     if (this.#uploadedAt !== undefined)
-      this.#isIncomplete = (await this.#litestream.replicaState()) !== 'complete'
+      this.#isIncomplete = (await this.#litestream.replica()).state !== 'complete'
     const { problem } = this
     if (this.#isEnded || problem === undefined) return
     this.#deps.onError(problem)
@@ -226,6 +263,10 @@ export class Replication {
 
   #retryLater({ message }: Error): void {
     this.#report(message)
+    this.#restartLater()
+  }
+
+  #restartLater(): void {
     if (this.#isEnded) return
     const ms = Math.min(RETRY_MS_MAX, this.#deps.limits.replicaSyncMs * 2 ** this.#failures++)
     this.#timer = setTimeout(() => this.#restart(), ms)
@@ -253,6 +294,7 @@ export class Replication {
     await litestream.sync()
     this.#uploadedAt = (await litestream.uploadedAt()) ?? this.#uploadedAt
     this.#failures = 0
+    if (isCurrent()) await this.#guard.noteWrite()
     if (!isCurrent() || !this.#isLogLong()) return
     const gate = new WriterGate()
     this.#gate = gate

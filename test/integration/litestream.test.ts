@@ -228,6 +228,54 @@ test('Litestream starts again only on a journal that is locked, although the hos
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'compacted')
 })
 
+test('a directory does not overwrite what another has written to its replica since', async t => {
+  const { fixture, options, download } = await setUp(t)
+  const write = async (name: string) => {
+    const runtime = await fixture.start(name, options)
+    await note(runtime, 'ann', name)
+    await until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+    await fixture.stopAll()
+  }
+  /** A check that takes long ends after the start. */
+  const refuses = async (name: string, reason: string) => {
+    fixture.errors.length = 0
+    await fixture.start(name, options).catch(({ message }: Error) => fixture.errors.push(message))
+    await until(() => fixture.errors.find(error => error.includes(reason)))
+    await fixture.stopAll()
+  }
+  await write('original')
+  // Litestream lists times in seconds.
+  const nextSecond = Math.ceil((Date.now() + 1) / 1000) * 1000
+  for (const name of ['successor', 'copy']) await report('restore', await download(), fixture.path(name))
+  await until(() => Date.now() >= nextSecond || undefined)
+  await write('successor')
+  await refuses('original', 'lacks commits')
+
+  rmSync(fixture.path('replica'), { recursive: true })
+  await write('other')
+  for (const name of ['original', 'copy']) await refuses(name, 'now that of another journal')
+  await report('restore', await download(), fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'other')
+})
+
+test('Litestream has built the index before commits go on, if the host drops the locks while it starts', async t => {
+  const { fixture, options, download } = await setUp(t)
+  const runtime = await fixture.start('data', options)
+  const index = fixture.path('data/journal.db-shm')
+  await note(runtime, 'ann', 'before')
+  const reading = setInterval(() => readFileSync(index), 1)
+  await runtime.compact().finally(() => clearInterval(reading))
+  // From now on no connection takes itself for the first.
+  const lock = new RegExp(`READ +(?!${process.pid} )\\S+ \\S+:${statSync(index).ino} \\d+ 128$`, 'm')
+  // A read of this file can miss a line while other locks change.
+  if (process.platform === 'linux')
+    assert.match([1, 2, 3].map(() => readFileSync('/proc/locks')).join(''), lock)
+  await note(runtime, 'ann', 'after')
+  await fixture.stopAll()
+  await report('restore', await download(), fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.notes, 2)
+})
+
 test('a stop uploads all although Litestream waits for its restart', async t => {
   const { fixture, options, pid, download } = await setUp(t)
   const runtime = await fixture.start('data', { ...options, limits: { ...LIMITS, replicaSyncMs: 1_000 } })

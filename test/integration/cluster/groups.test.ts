@@ -1,10 +1,13 @@
 /** Consumer groups read journals: they outlast the stream of events, hold back retention, and keep their keys through restores. */
 import assert from 'node:assert/strict'
+import { copyFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
+import { openDatabase } from '../../../journal/files/database.js'
+import { hasEarlierSchema } from '../../../journal/index.js'
 import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
 import {
   activity,
@@ -282,8 +285,8 @@ test('an older consumer keeps its group when an embedded runtime moves to a clus
   assert.deepEqual(await read(runtime, 2), expected)
 })
 
-test('a backup without the history gives a group its unhandled events from the stream', async t => {
-  const { fixture, url } = await open(t)
+test('a backup without the history gives a group its unhandled events from the stream, also of an entry that has partly expired', async t => {
+  const { fixture, url, streams, copied } = await open(t)
   const start = () =>
     fixture.start('member', {
       cluster: { servers: url, shards: 1 },
@@ -310,6 +313,8 @@ test('a backup without the history gives a group its unhandled events from the s
     return ((await floors.get(0))?.position ?? 0) > position || undefined
   })
   await fixture.stopAll()
+  await copied(201)
+  await streams.purge('PERDURE_EVENTS', { seq: 4 })
   const { warnings } = await report('backup', fixture.path('backup'), '--nats', url)
   assert.match(warnings.join(), /history of shard 0/)
   await report('restore', fixture.path('backup'), fixture.path('embedded'))
@@ -322,8 +327,8 @@ test('a backup without the history gives a group its unhandled events from the s
     steady,
   )
   await until(() => got.at(-1)?.[0] === 200 || undefined)
-  assert.equal(got.length, 201)
-  assert.deepEqual(got.slice(0, -1), (await read(await start(), 201)).slow)
+  assert.equal(got.length, 198)
+  assert.deepEqual(got.slice(0, -1), (await read(await start(), 201)).slow?.slice(3))
   assert.equal((await restored.status()).missed?.length, 1)
 })
 
@@ -356,28 +361,41 @@ test('a consumer runs on through a restore with fewer shards', async t => {
   )
 })
 
-test('what a consumer reports of a lost journal does not make its restored group skip events', async t => {
-  const fixture = await BackupFixture.open(t, [newsroom])
-  const first = await fixture.start('first')
-  await first.consumerGroup('readers', newsroom)
-  await first.backup(fixture.path('backup'))
-  await publish(first, 'lost', 0)
-  await read(first, 1)
-  const entries = await all((first as EmbeddedRuntime).service.entries('perdure:group/readers', 0))
-  const sync = entries
-    .flatMap(({ command }) => (command.kind === 'message' ? command.event : []))
-    .find(event => 'read' in event)
-  assert.ok(sync)
-  await report('restore', fixture.path('backup'), fixture.path('second'))
-  const second = await fixture.start('second')
-  // A client sends it again if the disk was lost before the reply.
-  assert.ok((await sendAsOlder(second, 'readers', sync)).ok)
-  assert.equal((await (await second.consumerGroup('readers', newsroom)).status()).pending, 0)
-  await publish(second, 'a', 1)
-  assert.deepEqual(Object.keys(await read(second, 1)), ['a'])
-  await fixture.stopAll()
-  fixture.verify('second')
-})
+const TO_SCHEMA_12 = `DROP TABLE command_id; DROP TABLE record_chunk;
+  DROP TRIGGER actor_chunks_replaced; DROP TRIGGER actor_chunks_removed; PRAGMA user_version = 12`
+
+for (const schema of ['this', 'an earlier'])
+  test(`what a consumer reports of a lost journal does not make its restored group skip events (${schema} schema)`, async t => {
+    const fixture = await BackupFixture.open(t, [newsroom])
+    const first = await fixture.start('first')
+    await first.consumerGroup('readers', newsroom)
+    await first.backup(fixture.path('backup'))
+    await publish(first, 'lost', 0)
+    await read(first, 1)
+    const entries = await all((first as EmbeddedRuntime).service.entries('perdure:group/readers', 0))
+    const sync = entries
+      .flatMap(({ command }) => (command.kind === 'message' ? command.event : []))
+      .find(event => 'read' in event)
+    assert.ok(sync)
+    let backup = fixture.path('backup')
+    if (schema === 'an earlier') {
+      backup = fixture.path('earlier.db')
+      copyFileSync(fixture.path('backup/journal.db'), backup)
+      openDatabase(backup, {}).exec(TO_SCHEMA_12).close()
+    }
+    await report('restore', backup, fixture.path('second'))
+    assert.equal(hasEarlierSchema(fixture.path('second')), schema === 'an earlier')
+    const second = await fixture.start('second', { paused: true })
+    await second.resume()
+    assert.equal(existsSync(fixture.path('second/restored-groups')), false)
+    // A client sends it again if the disk was lost before the reply.
+    assert.ok((await sendAsOlder(second, 'readers', sync)).ok)
+    assert.equal((await (await second.consumerGroup('readers', newsroom)).status()).pending, 0)
+    await publish(second, 'a', 1)
+    assert.deepEqual(Object.keys(await read(second, 1)), ['a'])
+    await fixture.stopAll()
+    fixture.verify('second')
+  })
 
 test('a group keeps its events through two restores in quarantine, and passes nothing on when it is erased', async t => {
   const { fixture, url, member } = await open(t)

@@ -1,0 +1,109 @@
+/**
+ * Keeps a journal from overwriting a replica that another directory has written: Litestream would take it for the newest moment.
+ *
+ * A journal has a random mark for each location that it was replicated to, and its directory notes when it last wrote there. Only if the
+ * replica has later files, or a restore has left no note, is it downloaded and compared.
+ */
+import { constants, existsSync, readFileSync, rmSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Journal } from '../../actors/ports/journal.js'
+import { type Connection, openDatabase } from '../files/database.js'
+import { type JournalFiles, journalFiles } from '../files/directory.js'
+import { endOf } from '../sqlite/memtable/load.js'
+import { readFingerprint } from '../sqlite/tables/facts.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
+import type { Litestream } from './litestream.js'
+
+/** The type of the fingerprints that hold the marks. Backups and restores carry fingerprints along. */
+const MARK = '$replica'
+
+export class ReplicaGuard {
+  /** Whether the journal may be replicated. */
+  isPassed = false
+  readonly #litestream: Litestream
+  readonly #replicaId: string
+  readonly #files: JournalFiles
+  readonly #db: () => Connection
+  readonly #note: string
+  #checked: Promise<void> | undefined
+
+  constructor(litestream: Litestream, replicaId: string, directory: string, db: () => Connection) {
+    this.#litestream = litestream
+    this.#replicaId = replicaId
+    this.#files = journalFiles(directory)
+    this.#db = db
+    this.#note = join(directory, `replicated-${replicaId.slice(0, 16)}`)
+  }
+
+  /** Marks a journal that is new to the location. @throws SetupError `JournalMissing` unless that is empty; Litestream's errors */
+  async claim(journal: Pick<Journal, 'fingerprint'>, mark: string): Promise<void> {
+    if (this.#markIn(this.#db()) !== undefined) return
+    if ((await this.#litestream.replica()).state !== 'empty')
+      throw this.#refusal('was never replicated to this location, but its replica is not empty')
+    journal.fingerprint(MARK, this.#replicaId, mark)
+    this.isPassed = true
+  }
+
+  /** @throws SetupError `JournalMissing`, which is final; Litestream's errors */
+  async check(): Promise<void> {
+    if (this.isPassed) return
+    this.#checked ??= this.#compare().catch((error: Error) => {
+      if (error instanceof SetupError && error.code === 'JournalMissing') throw error
+      this.#checked = undefined
+      throw new Error(`cannot read the replica; if it is damaged, name an empty one: ${error.message}`)
+    })
+    await this.#checked
+    this.isPassed = true
+  }
+
+  /** A note that is lost or out of date costs only a download. */
+  async noteWrite(): Promise<void> {
+    const flag = constants.O_WRONLY | constants.O_CREAT
+    if (this.isPassed) await writeFile(this.#note, String(Date.now()), { flag }).catch(() => {})
+  }
+
+  async #compare(): Promise<void> {
+    const { state, writtenAt } = await this.#litestream.replica()
+    const isRestored = !existsSync(this.#note)
+    if (state !== 'complete' || (!isRestored && writtenAt <= Number(readFileSync(this.#note, 'utf8')))) return
+    // Erasures and Litestream's start remove what a killed process has left there.
+    const folder = join(this.#files.litestreamPages, 'download')
+    const file = join(folder, 'replica.db')
+    let replica: Connection | undefined
+    try {
+      rmSync(folder, { recursive: true, force: true })
+      await this.#litestream.download(file)
+      replica = openDatabase(file, { fileMustExist: true })
+      if (this.#markIn(replica) !== this.#markIn(this.#db()))
+        throw this.#refusal('was replicated to this location, but the replica is now that of another journal')
+      // Whoever restores an earlier moment gives up the later commits.
+      if (!isRestored && !this.#hasCommitsOf(replica))
+        throw this.#refusal('lacks commits that another directory has added to its replica')
+    } finally {
+      replica?.close()
+      rmSync(folder, { recursive: true, force: true })
+    }
+  }
+
+  #markIn(db: Connection): string | undefined {
+    return readFingerprint(db, MARK, this.#replicaId)
+  }
+
+  #hasCommitsOf(replica: Connection): boolean {
+    const { number, hash } = endOf(new SegmentTable(replica).newest())
+    const own = new SegmentTable(this.#db())
+    // Retention may have removed that commit.
+    return own.header(number)?.hash.equals(hash) ?? number <= endOf(own.newest()).number
+  }
+
+  #refusal(reason: string): SetupError {
+    const { journal: file } = this.#files
+    return new SetupError(
+      'JournalMissing',
+      `${file} ${reason}: restore the replica with 'litestream restore' and 'perdure restore', or name an empty one to continue with this directory`,
+      { file },
+    )
+  }
+}
