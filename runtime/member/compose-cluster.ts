@@ -270,12 +270,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       ...parts,
       ...checkpointing,
       api,
-      views: {
-        member,
-        shards: layout.shards,
-        storage,
-        settings: { storeId: parts.storeId, redact: parts.about.redact },
-      },
+      views: { member, shards: layout.shards, storage, storeId: parts.storeId, redact: parts.about.redact },
       member: id,
       version: parts.about.perdure,
       client,

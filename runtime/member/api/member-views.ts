@@ -84,11 +84,10 @@ interface ViewedMember {
   drain(): Promise<Drained>
 }
 
-export interface MemberViews {
+export interface MemberViews extends BackupSettings {
   readonly member: ViewedMember
   readonly shards: number
   readonly storage: StorageHealth
-  readonly settings: BackupSettings
 }
 
 /** Never rejects. */
@@ -102,7 +101,7 @@ export async function handleMemberVerb(
 }
 
 async function replyTo(
-  { member, shards, storage, settings }: MemberViews,
+  { member, shards, storage, storeId, redact }: MemberViews,
   verb: string,
   body: Uint8Array,
 ): Promise<MemberReply> {
@@ -115,7 +114,7 @@ async function replyTo(
       ok: true,
       shards: copies,
       fetchesHistories: true,
-      settings,
+      settings: { storeId, redact },
       ...defined({ [STORED_NAME.storageProblem]: storage.problem }),
     }
   }
