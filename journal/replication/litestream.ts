@@ -6,15 +6,20 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { request } from 'node:http'
+import type Http from 'node:http'
+import { createRequire } from 'node:module'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { here } from '../../actors/util/here.js'
 import { fileBytes } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
+
+/** Loaded by `require`, since an `import` would load undici and TLS at every start. */
+const { request }: typeof Http = createRequire(here)('node:http')
 
 export interface LitestreamOptions {
   /** A URL such as `s3://bucket/orders`, or the settings of a `replica` in Litestream's configuration. */

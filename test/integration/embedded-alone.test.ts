@@ -1,4 +1,4 @@
-/** An embedded program does not load the NATS client. */
+/** An embedded program does not load the NATS client, or other large modules that it does not use. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
@@ -18,4 +18,12 @@ test('an embedded program and its local client load no NATS module', async () =>
     cluster!.found.some(url => url.includes('@nats-io/transport-node')),
     'those of NATS would be seen',
   )
+})
+
+test("importing the package does not load Node's fetch", async () => {
+  const program = `const hasFetch = () => process.moduleLoadList.some(name => name.includes('undici'))
+    await import('${new URL('../../bundle/index.js', import.meta.url)}')
+    console.log(JSON.stringify([hasFetch(), new Headers() && hasFetch()]))`
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program])
+  assert.equal(stdout, '[false,true]\n')
 })
