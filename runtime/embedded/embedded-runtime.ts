@@ -160,6 +160,11 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       ...super.handlerDeps,
       metrics: () => this.metrics(),
       health: () => this.#health(),
+      watch: (address, listener) => {
+        // Not retryable here, so the stream ends, and its client can reach another server.
+        if (this.#shard.host.isOver) throw new UnavailableError('the runtime has stopped', undefined, false)
+        return this.service.watch(address, listener)
+      },
       admit: request => admitBuiltIn(request, this.service, this.bindings),
     }
   }

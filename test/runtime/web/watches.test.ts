@@ -11,7 +11,7 @@ for (const isRemote of [false, true])
   test(`a watch on a ${isRemote ? 'client' : 'runtime'}`, async t => {
     let hidden = 'b'
     let caller: string | undefined = 'ann'
-    const { runtime, served, server, client, clientWith, streams } = await webFixture(
+    const { runtime, served, server, url, client, clientWith, streams } = await webFixture(
       t,
       { authorize: (_, { key }) => key !== hidden && caller, redact: ['secret'] },
       isRemote,
@@ -114,6 +114,17 @@ for (const isRemote of [false, true])
       const before = streams.length
       await until(() => streams.length >= before + 2 || undefined)
       assert.deepEqual(all.at(-1), { data: 7n, error: undefined, isLive: false })
+    })
+
+    await t.test('is not held by a server that has shut down', async () => {
+      const response = await fetch(`${url}/actors/watch`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ watches: [{ type: 'account', key: 'a' }] }),
+      })
+      const events = await response.text()
+      assert.match(events, /"retryable":true/)
+      assert.doesNotMatch(events, /"renew"/)
     })
 
     await until(() => streams.every(stream => stream.destroyed) || undefined)
