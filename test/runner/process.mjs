@@ -3,6 +3,7 @@
  * to scope its hooks.
  */
 import { once } from 'node:events'
+import nodeModule from 'node:module'
 import { mock, suite, test } from 'node:test'
 import fc from 'fast-check'
 
@@ -77,6 +78,8 @@ async function run({ source, url }) {
   suite(source, async () => {
     try {
       await import(url)
+      // Node would write it only at the exit, and the programs that this file starts load the same modules.
+      nodeModule.flushCompileCache?.()
     } catch (error) {
       test('can be loaded', () => {
         throw error

@@ -13,8 +13,7 @@ import { until } from '../support/until.js'
 
 const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
 after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
-// Many processes load the same modules. They start faster from the published bundle, with a compile cache.
-process.env.NODE_COMPILE_CACHE = join(root, 'compiled')
+// Many processes load the same modules. They start faster from the published bundle.
 const USE_BUNDLE = `import { registerHooks } from 'node:module'
 registerHooks({ resolve: (name, context, next) =>
   next(name, /^perdure\\b/.test(name) ? { ...context, parentURL: ${JSON.stringify(new URL('../../../package.json', import.meta.url))} } : context) })`

@@ -10,6 +10,8 @@ underEither(() => {
   function collect(): void {
     setFlagsFromString('--expose-gc')
     runInNewContext('gc')()
+    // With other flags, the later files of this process would miss the compile cache.
+    setFlagsFromString('--no-expose-gc')
   }
 
   test('distinct event types that only a wildcard matches do not leak memory', () => {
