@@ -6,19 +6,19 @@
  * The first server leads the log and has no connections. The second leads the commands and events, and has all connections.
  */
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { halfOfTheCores, type NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { managerOf } from '../../support/nats/nats-fixture.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
+import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
 import type { Bench, BenchOptions, Line } from '../bench.js'
 import { round } from '../statistics.js'
 import { cpuSeconds } from './cluster.js'
 import { Peer } from './peer.js'
 import type { SizingSetting } from './sizing-peer.js'
 
-const LOOK_EVERY_MS = 200
 const { journalStream, commandsStream, eventsStream } = namesOf()
 
 export const sizingBench: Bench = {
@@ -52,7 +52,7 @@ async function measured(
   }
   try {
     const members = [await start(join(directory, order, 'a')), await start(join(directory, order, 'b'))]
-    while (!(await isBalanced(members, shards))) await delay(LOOK_EVERY_MS)
+    await until(async () => (await isBalanced(members, shards)) || undefined)
     await lead(nc, journalStream, leader)
     for (const stream of [commandsStream, eventsStream]) await lead(nc, stream, other)
     const client = await start()
@@ -89,13 +89,17 @@ async function leaderOf(nc: NatsConnection, stream: string): Promise<string | un
 
 async function lead(nc: NatsConnection, stream: string, server: NatsServer): Promise<void> {
   const preferred = await nameOf(server)
-  while ((await leaderOf(nc, stream)) !== preferred) {
-    await nc.request(
+  while ((await until(() => leaderOf(nc, stream))) !== preferred) {
+    const elections = nc.subscribe(`$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.${stream}`, {
+      timeout: TIMEOUT_MS,
+    })
+    const reply = await nc.request(
       `$JS.API.STREAM.LEADER.STEPDOWN.${stream}`,
       JSON.stringify({ placement: { preferred } }),
-      { timeout: 10_000 },
+      { timeout: REQUEST_TIMEOUT_MS },
     )
-    await delay(5 * LOOK_EVERY_MS)
+    if (reply.json<{ success?: boolean }>().success) await elections[Symbol.asyncIterator]().next()
+    elections.unsubscribe()
   }
 }
 
