@@ -30,6 +30,7 @@ import { HEADER, type LogMessage } from '../log/log-message.js'
 import { ClusterNotes, openBucket } from '../members/buckets.js'
 import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
 import { writeClusterPause } from '../members/cluster-pause.js'
+import { OperatorSettings } from '../members/operator-settings.js'
 import { isBeingRestored, Reservation } from '../members/reservations.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterShape, prepareStreams } from '../streams/setup.js'
@@ -191,11 +192,11 @@ export class NewCluster {
   /** Lets members join. */
   async complete(pause?: Pause): Promise<void> {
     const { names, durability } = this.layout
-    if (pause !== undefined)
-      await writeClusterPause(
-        await openBucket(this.#deps.connection.nc, names.membersBucket, durability.replicas),
-        pause,
-      )
+    if (pause !== undefined) {
+      const { connection } = this.#deps
+      await openBucket(connection.nc, names.membersBucket, durability.replicas)
+      await writeClusterPause(new OperatorSettings({ connection, names }), pause, pause.since)
+    }
     await agreeOnIdentity(this.notes, identityFromLog(this.layout))
     await this.#reservation.release()
   }

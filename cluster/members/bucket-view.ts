@@ -189,15 +189,17 @@ export class BucketView<Value> {
   /** Replaces the copy. Values that did not change keep the time at which they were first seen; those of another bucket get revision 0. */
   #adopt(loading: Entries<Value>, info: StreamInfo): void {
     const isSame = info.created === this.#created && info.state.last_seq >= this.#lastRevision
+    const readTo = Math.max(info.state.last_seq, ...[...loading.values()].map(one => one.revision))
     for (const [key, before] of this.#entries) {
       const now = loading.get(key)
       if (now === undefined && !isSame)
         loading.set(key, { ...before, revision: 0, observedMs: this.#deps.clock.elapsed() })
-      else if (isSame && now !== undefined && now.revision <= before.revision) loading.set(key, before)
+      // This member may have written a new key while the bucket was being read.
+      else if (isSame && before.revision >= (now?.revision ?? readTo + 1)) loading.set(key, before)
     }
     this.#entries = loading
     this.#created = info.created
-    this.#lastRevision = Math.max(info.state.last_seq, ...[...loading.values()].map(one => one.revision))
+    this.#lastRevision = readTo
     this.#isLoaded = true
     this.#deps.onChange(undefined)
   }

@@ -2,22 +2,22 @@
  * The pause of a cluster is a key in the members bucket. That is the stream of the heartbeats, so a member knows of a pause before it
  * has joined, and before it learns of a death that came later.
  */
-import type { KV } from '@nats-io/kv'
 import type { Pause } from '../../actors/contract/views.js'
 import { FIRST_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
-import { type Revised, updateKey } from './buckets.js'
 import type { MemberInfo } from './member-record.js'
+import { type OperatorSettings, PAUSE_KEY, type Setting } from './operator-settings.js'
 
-/** No member can have this id. */
-export const PAUSE_KEY = 'cluster.pause'
-
-export interface PauseRecord {
+export interface PauseRecord extends Setting {
   readonly pause?: Pause | undefined
 }
 
 /** Keeps a pause that is there. It writes in any case, since what it has read may be out of date. */
-export function writeClusterPause(kv: KV, wanted: Pause | undefined): Promise<Revised<PauseRecord>> {
-  return updateKey<PauseRecord>(kv, PAUSE_KEY, known => ({ pause: wanted && (known?.pause ?? wanted) }))
+export async function writeClusterPause(
+  settings: OperatorSettings,
+  wanted: Pause | undefined,
+  now: number,
+): Promise<void> {
+  await settings.change<PauseRecord>(PAUSE_KEY, now, known => ({ pause: wanted && (known?.pause ?? wanted) }))
 }
 
 export function ignoresPauses({ format = FIRST_FORMAT }: Pick<MemberInfo, 'format'>): boolean {

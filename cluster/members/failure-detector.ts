@@ -12,22 +12,24 @@ import type { Pause } from '../../actors/contract/views.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
-import { isRevisionConflict, REMOVED_FOR, updateKey } from './buckets.js'
-import { PAUSE_KEY, type PauseRecord, writeClusterPause } from './cluster-pause.js'
+import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
+import type { PauseRecord } from './cluster-pause.js'
 import { instant } from './lease-cell.js'
 import { beganBy, isOfBucket, type MemberRecord, readMember, readObject, sessionOf } from './member-record.js'
 import {
-  FormatAgreement,
-  mayOwn,
-  readWrittenFormat,
+  type OperatorSettings,
+  PAUSE_KEY,
+  SETTING_KEYS,
+  type Setting,
   WRITTEN_FORMAT,
-  type WrittenFormat,
-} from './written-format.js'
+} from './operator-settings.js'
+import { FormatAgreement, mayOwn, readWrittenFormat, type WrittenFormat } from './written-format.js'
 
 export interface FailureDetectorDeps
   extends Pick<BucketDeps<MemberRecord>, 'nc' | 'bucket' | 'replicas' | 'onWarning'> {
   readonly clock: Clock
   readonly limits: Limits
+  readonly settings: OperatorSettings
   /** The id of this member. */
   readonly me: string
   /** The newest format that it reads. */
@@ -90,31 +92,23 @@ export class FailureDetector {
   }
 
   get pause(): Pause | undefined {
-    return (this.#view.entries.get(PAUSE_KEY)?.value as PauseRecord | undefined)?.pause
+    return this.#deps.settings.get<PauseRecord>(PAUSE_KEY)?.pause
   }
 
-  get hasPauseRecord(): boolean {
-    return this.#view.entries.has(PAUSE_KEY)
-  }
-
-  async storePause(wanted: Pause | undefined): Promise<void> {
-    const { value = {}, revision } = await writeClusterPause(this.#view.kv, wanted)
-    this.#view.learn(PAUSE_KEY, value, revision, this.#deps.clock.now())
-  }
-
-  /** Writes the pause into a bucket that was recreated. */
-  #keepPause(): void {
-    const entry = this.#view.entries.get(PAUSE_KEY)
-    if (entry?.revision !== 0) return
-    updateKey(this.#view.kv, PAUSE_KEY, known => (known === undefined ? entry.value : undefined)).catch(
-      (error: unknown) =>
-        this.#deps.onWarning(`could not store the pause again, will retry: ${String(error)}`),
-    )
+  #followSettings(changed: string | undefined): void {
+    const { settings, me, onWarning } = this.#deps
+    for (const key of SETTING_KEYS)
+      settings.observe(key, this.#view.entries.get(key)?.value as Setting | undefined)
+    if (changed !== undefined && changed !== me) return
+    settings.repair(this.#view.kv).catch((error: unknown) => {
+      if (!this.#isClosed)
+        onWarning(`could not check the copies of the pause or format hold, will retry: ${String(error)}`)
+    })
   }
 
   get #heartbeats(): [string, BucketEntry<MemberRecord>][] {
     const entries = [...this.#view.entries] as [string, BucketEntry<MemberRecord>][]
-    return entries.filter(([key]) => key !== WRITTEN_FORMAT && key !== PAUSE_KEY)
+    return entries.filter(([key]) => !SETTING_KEYS.includes(key))
   }
 
   #entry(id: string): BucketEntry<MemberRecord> | undefined {
@@ -159,6 +153,7 @@ export class FailureDetector {
 
   #changed(key: string | undefined): void {
     if (this.#isClosed) return
+    this.#followSettings(key)
     const own = this.#entry(this.#deps.me)
     if (own !== undefined && own.revision > 0 && (key === this.#deps.me || key === undefined))
       this.#onOwnHeartbeat(own)
@@ -184,7 +179,6 @@ export class FailureDetector {
     this.#skewMs = Math.max(0, value.clock - createdMs) - Math.max(0, createdMs - wallMs)
     if (observedMs - this.#ownObservedMs > this.#gapMsMax) this.#connectedSinceMs = observedMs
     this.#ownObservedMs = Math.max(this.#ownObservedMs, observedMs)
-    this.#keepPause()
     this.#deps.onOwn()
   }
 

@@ -19,10 +19,11 @@ import { type ClusterConnection, StalledServer } from '../connection/connection.
 import type { ClusterOptions } from '../connection/connection-settings.js'
 import type { Names } from '../connection/names.js'
 import { assign, type ShardAssignment } from './assignment.js'
-import { ignoresPauses } from './cluster-pause.js'
+import { ignoresPauses, writeClusterPause } from './cluster-pause.js'
 import { FailureDetector, type LiveMember } from './failure-detector.js'
 import { Heartbeat, type LeaseStats } from './heartbeat.js'
 import type { MemberInfo } from './member-record.js'
+import { type LocalSettings, OperatorSettings } from './operator-settings.js'
 import { OwnedShards, type Released } from './owned-shards.js'
 import { type LastRelease, lastReleaseOf, ShardTable } from './shard-table.js'
 import { type HandOver, ShardTransfers } from './shard-transfers.js'
@@ -50,6 +51,7 @@ export interface MembershipDeps {
    * once; otherwise a shards bucket that was just created is not used before `leaseMs` have passed.
    */
   readonly foundedMs?: number
+  readonly localSettings?: LocalSettings
   /** Reports problems that are retried. */
   onWarning?(message: string): void
   /** Another process has taken its id: it gets no lease again. */
@@ -60,6 +62,7 @@ export type Validity = { readonly valid: true } | { readonly valid: false; reado
 
 export class Membership {
   readonly id: string
+  readonly settings: OperatorSettings
   readonly #deps: MembershipDeps
   readonly #heartbeat: Heartbeat
   readonly #failureDetector: FailureDetector
@@ -79,6 +82,7 @@ export class Membership {
     const { connection, cluster, names, shards, replicas, clock, limits, about } = deps
     this.id = about.id
     this.#deps = deps
+    this.settings = new OperatorSettings(deps)
     const { format = CURRENT_FORMAT } = about
     this.#about = { weight: 1, ...about, format, since: clock.now(), draining: false, skewed: false }
     this.#stalledServer = new StalledServer(connection, limits.leaseMs, clock.elapsed())
@@ -101,6 +105,7 @@ export class Membership {
       ...common,
       bucket: names.membersBucket,
       format,
+      settings: this.settings,
       onChange: () => {
         this.#assignments = undefined
         onChange()
@@ -185,11 +190,6 @@ export class Membership {
     return this.#failureDetector.pause
   }
 
-  /** A resume leaves a record too, so false means that there never was a pause, or that the bucket was lost. */
-  get hasPauseRecord(): boolean {
-    return this.#failureDetector.hasPauseRecord
-  }
-
   /** Pauses the cluster, or with undefined resumes it. Resolves with its pause. @throws UnavailableError */
   async storePause(wanted: Pause | undefined): Promise<Pause | undefined> {
     const older = this.#failureDetector.members.find(({ record }) => ignoresPauses(record))?.record.id
@@ -199,7 +199,7 @@ export class Membership {
         undefined,
         false,
       )
-    await this.#failureDetector.storePause(wanted).catch((error: unknown) => {
+    await writeClusterPause(this.settings, wanted, this.#deps.clock.now()).catch((error: unknown) => {
       throw new UnavailableError(`could not store whether the cluster is paused: ${String(error)}`)
     })
     return this.pause

@@ -8,19 +8,16 @@
  * Invariant: the format only grows.
  */
 
-import { type KV, Kvm } from '@nats-io/kv'
+import type { KV } from '@nats-io/kv'
 import { SetupError } from '../../actors/errors/errors.js'
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { ClusterConnection } from '../connection/connection.js'
-import type { Names } from '../connection/names.js'
-import { unlessGone } from '../streams/check-streams.js'
-import type { ClusterLayout } from '../streams/stream-plans.js'
 import type { BucketEntry } from './bucket-view.js'
-import { ClusterNotes, isRevisionConflict, openBucket, readKey, updateKey } from './buckets.js'
+import { isRevisionConflict } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'
+import { OperatorSettings, type Setting, type SettingsDeps, WRITTEN_FORMAT } from './operator-settings.js'
 
-export interface WrittenFormat {
+export interface WrittenFormat extends Setting {
   readonly written: number
   /** The member that raised it, and when, ms since 1970 by its clock. */
   readonly member: string
@@ -29,11 +26,6 @@ export interface WrittenFormat {
   readonly heldSince?: number | undefined
 }
 
-/** No member can have this id. */
-export const WRITTEN_FORMAT = 'format.written'
-/** A copy of a held format among the notes, which are in another bucket. */
-const HOLD_COPY = 'format-hold'
-
 /** Undefined for a malformed record. */
 export function readWrittenFormat(bytes: Uint8Array): WrittenFormat | undefined {
   const value = readObject(bytes)
@@ -41,43 +33,16 @@ export function readWrittenFormat(bytes: Uint8Array): WrittenFormat | undefined 
 }
 
 /** Keeps the format from being raised, or ends that. Returns the format afterwards. */
-export async function holdFormat(
-  { connection, names }: { readonly connection: ClusterConnection; readonly names: Names },
+export function holdFormat(
+  cluster: SettingsDeps,
   isHeld: boolean,
   now: number,
 ): Promise<WrittenFormat | undefined> {
-  const kv = await new Kvm(connection.js).open(names.membersBucket)
-  const notes = new ClusterNotes(connection, names)
-  if (!isHeld) await notes.delete(HOLD_COPY)
   const first: WrittenFormat = { written: FIRST_FORMAT, member: '', at: now }
-  const { value } = await updateKey<WrittenFormat>(kv, WRITTEN_FORMAT, known =>
-    isHeld ? { heldSince: now, ...(known ?? first) } : known && { ...known, heldSince: undefined },
-  )
-  if (isHeld) await notes.update(HOLD_COPY, () => value)
-  // A member may have copied it again meanwhile.
-  else await notes.delete(HOLD_COPY)
-  return value
-}
-
-/** Makes the copy of a hold again, after the loss of its bucket. */
-export async function copyFormatHold(connection: ClusterConnection, names: Names): Promise<void> {
-  const kv = await new Kvm(connection.js).open(names.membersBucket)
-  const read = async () => (await unlessGone(readKey<WrittenFormat>(kv, WRITTEN_FORMAT)))?.value
-  const notes = new ClusterNotes(connection, names)
-  const held = await read()
-  if (held?.heldSince === undefined || (await notes.get(HOLD_COPY)) !== undefined) return
-  await notes.update(HOLD_COPY, () => held)
-  const wasReleased = ((await read()) ?? held).heldSince === undefined
-  if (wasReleased) await notes.delete(HOLD_COPY)
-}
-
-/** Call it before joining: the members bucket may have been lost while no member ran that knew of the hold. */
-export async function restoreFormatHold(connection: ClusterConnection, layout: ClusterLayout): Promise<void> {
-  const held = await new ClusterNotes(connection, layout.names).get<WrittenFormat>(HOLD_COPY)
-  if (held === undefined) return copyFormatHold(connection, layout.names)
-  const kv = await openBucket(connection.nc, layout.names.membersBucket, layout.durability.replicas)
-  await updateKey<WrittenFormat>(kv, WRITTEN_FORMAT, known =>
-    known?.heldSince === undefined && (known?.written ?? FIRST_FORMAT) <= held.written ? held : undefined,
+  return new OperatorSettings(cluster).change<WrittenFormat>(WRITTEN_FORMAT, now, known =>
+    isHeld
+      ? { ...(known ?? first), heldSince: known?.heldSince ?? now }
+      : known && { ...known, heldSince: undefined },
   )
 }
 
@@ -145,11 +110,9 @@ export class FormatAgreement {
       this.#raiseAtMs = clock.elapsed() + limits.formatWaitMs
     this.#allRead = read
     this.#warn(live)
-    if (this.#isRaising) return
-    if (entry?.value.heldSince !== undefined) {
-      if (entry.revision === 0) void this.#write(entry.value, kv)
-    } else if (read > written && clock.elapsed() >= this.#raiseAtMs)
-      void this.#write({ written: read, member: me, at: clock.now() }, kv)
+    if (this.#isRaising || entry?.value.heldSince !== undefined) return
+    if (read > written && clock.elapsed() >= this.#raiseAtMs)
+      void this.#write({ written: read, member: me, at: clock.now(), changedAt: entry?.value.changedAt }, kv)
   }
 
   async #write(to: WrittenFormat, kv: KV): Promise<void> {

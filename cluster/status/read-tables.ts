@@ -12,16 +12,11 @@ import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { DeniedError } from '../connection/permissions.js'
 import { assign } from '../members/assignment.js'
-import { PAUSE_KEY, type PauseRecord } from '../members/cluster-pause.js'
+import type { PauseRecord } from '../members/cluster-pause.js'
 import { type MemberRecord, readMember, readObject, sessionOf } from '../members/member-record.js'
+import { PAUSE_KEY, WRITTEN_FORMAT } from '../members/operator-settings.js'
 import type { ShardRecord } from '../members/shard-table.js'
-import {
-  mayOwn,
-  readsAll,
-  readWrittenFormat,
-  WRITTEN_FORMAT,
-  type WrittenFormat,
-} from '../members/written-format.js'
+import { mayOwn, readsAll, readWrittenFormat, type WrittenFormat } from '../members/written-format.js'
 import { CANNOT_STORE, causedBy } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 

@@ -120,7 +120,17 @@ function directoryOf(
   const defaultMember = found.cluster.member === undefined ? found.member : file?.defaultMember
   return new MemberDirectory(
     path,
-    { ...ids, name: names.name, shards, logCreated, directory, defaultMember, copies, roster },
+    {
+      ...ids,
+      name: names.name,
+      shards,
+      logCreated,
+      directory,
+      defaultMember,
+      copies,
+      roster,
+      settings: file?.settings,
+    },
     file,
   )
 }

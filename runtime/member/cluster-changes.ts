@@ -9,7 +9,6 @@ import { coalesced } from '../../actors/util/coalesced.js'
 import {
   type BlobBucket,
   type ClusterConnection,
-  copyFormatHold,
   readStoredCluster,
   streamInfo,
 } from '../../cluster/index.js'
@@ -58,7 +57,6 @@ export function followClusterChanges(
     // Not awaited by the next comparison, which may be urgent.
     if (replicas > 1) void blobs.raiseReplicas(replicas).catch(warn)
     void blobs.restoreQuota(deps.cluster.blobQuotaBytes).catch(() => {})
-    void copyFormatHold(connection, layout.names).catch(() => {})
     void restoreRedactedFields(deps.notes, deps.about.redact).catch(() => {})
   })
   // Servers that do not respond are reported by the work that needs them.

@@ -28,7 +28,6 @@ import { type Grace, graceOf, NO_GRACE, type StopOptions } from '../engine/dispa
 import type { PauseSwitch } from '../engine/ports/pause-switch.js'
 import { PoisonLock } from '../engine/recovery/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { readPause, writePause } from '../shard/pause-file.js'
 import { queueNetwork } from '../transports/cluster/cluster-queues.js'
 import { type HandlerDeps, metricsOff } from '../transports/http/handler.js'
 import type { RemoteService } from '../transports/remote/remote-service.js'
@@ -134,10 +133,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   /** Resolves once it is a member. Its shards are taken over after that. */
-  async join(directory: string, initialPause?: Pause): Promise<void> {
+  async join(initialPause?: Pause): Promise<void> {
     const { membership, connection, recreatedLog } = this.#deps
     await membership.join()
-    await this.#followPause(directory, initialPause)
+    await this.#followPause(initialPause)
     const reconcile = () => this.#reconcile()
     this.historyKeeper.start({
       shards: () => this.shards,
@@ -154,29 +153,16 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.#deps.keeper.start(() => this.#shards.values())
   }
 
-  async #followPause(directory: string, initial: Pause | undefined): Promise<void> {
-    const { membership, pause, logger } = this.#deps
+  async #followPause(initial: Pause | undefined): Promise<void> {
+    const { membership, pause } = this.#deps
     try {
-      const wanted = initial ?? (membership.hasPauseRecord ? undefined : readPause(directory))
-      if (wanted !== undefined) await pause.set(wanted)
+      if (initial !== undefined) await pause.set(initial)
     } catch (error) {
       await membership.leave(0)
       throw error
     }
     pause.follow(membership.pause)
     membership.onChange(() => pause.follow(membership.pause))
-    const keepCopy = () => {
-      try {
-        writePause(directory, pause.current)
-      } catch (error) {
-        logger.warn(
-          { error: toErrorValue(error) },
-          'could not note in the data directory whether the cluster is paused',
-        )
-      }
-    }
-    if (membership.hasPauseRecord) keepCopy()
-    pause.onChange(keepCopy)
   }
 
   get bindings(): Bindings {

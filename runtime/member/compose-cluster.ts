@@ -32,7 +32,6 @@ import {
   logDenials,
   Membership,
   positionsAfterNewLog,
-  restoreFormatHold,
   SentRetention,
   Stalls,
   StreamErasure,
@@ -178,7 +177,6 @@ async function compose(
     await waitForServers(parts, () =>
       assertIdUnused({ id, directory: admitted.directory.id }, { ...parts, connection, layout }),
     )
-    await waitForServers(parts, () => restoreFormatHold(connection, layout))
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
     const within = fitLimitsToServers(limits, layout)
@@ -213,6 +211,7 @@ type ConnectedParts = MemberParts &
 async function join(id: string, parts: ConnectedParts, release: () => void): Promise<ClusterMember> {
   const { clock, limits, logger, bindings, connection, layout, storage, stalls, onFailed } = parts
   const membership = membershipOf(id, parts, error => member.fail(error))
+  await waitForServers(parts, () => membership.settings.restore(layout.durability.replicas))
   const client = clientFor(id, parts)
   const { histories, deploy } = await versioningOf(parts, client, membership)
   await waitForServers(parts, () => shareRedactedFields(parts.notes, parts.about?.redact))
@@ -276,7 +275,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       client,
     }),
   )
-  await member.join(parts.path, parts.initialPause)
+  await member.join(parts.initialPause)
   startUpkeep(member, { ...parts, ...checkpointing, client })
   return member
 }
@@ -372,6 +371,7 @@ function membershipOf(id: string, parts: ConnectedParts, onReplaced: (error: Err
     clock,
     limits,
     about: { id, ...holder, directory: parts.directory.id, ...versionsOf(bindings) },
+    localSettings: parts.directory,
     onReplaced,
     foundedMs: Date.parse(layout.journalCreated),
     onWarning: message => logger.warn({ member: id }, message),

@@ -35,6 +35,8 @@ export interface MemberFile {
   /** The shards of which it has held a journal. */
   readonly copies: readonly number[]
   readonly roster?: Roster
+  /** Its copy of the pause and the format hold (cluster/members/operator-settings.ts). */
+  readonly settings?: Readonly<Record<string, object>>
 }
 
 /** Undefined when there is none. @throws SetupError `JournalCorrupt` */

@@ -1,7 +1,4 @@
-/**
- * The pause of an embedded runtime is a file in its data directory. So it outlasts the process, and is in no backup.
- * A member keeps its cluster's pause there, in case the bucket is lost while no member runs.
- */
+/** The pause of an embedded runtime is a file in its data directory. So it outlasts the process, and is in no backup. */
 
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

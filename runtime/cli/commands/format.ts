@@ -33,11 +33,10 @@ async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlag
       if (action === undefined) return found
       // Only the first release runs without the key. Any other cluster would be held at that release's format.
       if (
-        action === 'hold' &&
         found.format === undefined &&
         found.members.every(one => (one.format ?? FIRST_FORMAT) > FIRST_FORMAT)
       )
-        throw new UnavailableError('the cluster has no format to hold yet: start a member first')
+        throw new UnavailableError(`the cluster has no format to ${action} yet: start a member first`)
       return {
         ...found,
         format: await holdFormat({ connection, names: layout.names }, action === 'hold', clock.now()),

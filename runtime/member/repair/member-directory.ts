@@ -58,6 +58,15 @@ export class MemberDirectory {
     return this.#file
   }
 
+  get settings(): MemberFile['settings'] {
+    return this.#file.settings
+  }
+
+  /** @throws SetupError `DirectoryUnwritable` */
+  saveSettings(settings: MemberFile['settings']): void {
+    this.#write({ ...this.#file, settings })
+  }
+
   /** Records changes of the cluster until the member has stopped. */
   follow(member: FollowedMember, deps: FollowDeps): Endpoint {
     const { clock, limits, logger } = deps

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { namesOf } from '../../../cluster/connection/names.js'
-import { holdFormat, WRITTEN_FORMAT } from '../../../cluster/members/written-format.js'
+import { WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
+import { holdFormat } from '../../../cluster/members/written-format.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { OwnersFixture, until } from '../../support/cluster-member.js'
@@ -87,4 +88,38 @@ test('a hold and its release outlast the loss of the members bucket while no mem
     assert.equal(member.membership.format === 5, isHeld)
     await member.stop()
   }
+})
+
+test('a hold and a pause outlast both buckets, and a member that missed their end does not undo it', async t => {
+  const cluster = await OperatedCluster.open(t, [newsroom])
+  const start = (directory: string) => cluster.member(directory) as Promise<ClusterMember>
+  await (await start('a')).stop()
+  const { connection } = await cluster.access()
+  const names = namesOf()
+  const lose = (...buckets: string[]) =>
+    Promise.all(buckets.map(one => connection.jsm.streams.delete(`KV_${one}`)))
+  await connection.js.publish(`$KV.${names.membersBucket}.${WRITTEN_FORMAT}`, JSON.stringify({ written: 5 }))
+  await holdFormat({ connection, names }, true, 2)
+  await (await cluster.member('a', {}, {}, { paused: true })).stop()
+  for (const directory of ['away', 'long away']) await (await start(directory)).stop()
+
+  await lose(names.membersBucket, names.shardsBucket)
+  const member = await start('a')
+  assert.deepEqual([member.membership.format, member.membership.pause?.reason], [5, 'started paused'])
+  await member.membership.storePause(undefined)
+  // By a clock that is behind.
+  await holdFormat({ connection, names }, false, 1)
+  await until('the format is raised', () => member.membership.format > 5)
+  await member.stop()
+
+  await lose(names.membersBucket)
+  const away = await start('away')
+  assert.equal(away.membership.pause, undefined)
+  await until('the hold stays released', () => away.membership.format > 5)
+  await away.stop()
+
+  await lose(names.membersBucket, names.shardsBucket)
+  const { membership } = await start('long away')
+  assert.equal((await start('a')).membership.pause, undefined)
+  await until('the newer values have spread', () => membership.pause === undefined && membership.format > 5)
 })

@@ -1,0 +1,140 @@
+/**
+ * What an operator sets for a whole cluster: its pause, and the hold of its format. Each is a key in the members bucket, with copies in
+ * the shards bucket and in every member's directory. The end of a pause or hold is a value too, and the newest value replaces all others.
+ *
+ * Invariant: no copy goes back to an older value.
+ */
+import { type KV, Kvm } from '@nats-io/kv'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
+import { ClusterNotes, openBucket, updateKey } from './buckets.js'
+
+/** No member can have these ids. */
+export const PAUSE_KEY = 'cluster.pause'
+export const WRITTEN_FORMAT = 'format.written'
+export const SETTING_KEYS: readonly string[] = [PAUSE_KEY, WRITTEN_FORMAT]
+
+export interface Setting {
+  /** When an operator last changed it, in ms since 1970. It grows with each change, whatever the clocks say. */
+  readonly changedAt?: number | undefined
+  /** A format that has been written cannot be taken back, so it counts before the time. */
+  readonly written?: number
+}
+
+type Settings = Readonly<Record<string, Setting>>
+
+/** The copy in a member's directory. */
+export interface LocalSettings {
+  readonly settings: Settings | undefined
+  saveSettings(settings: Settings): void
+}
+
+export interface SettingsDeps {
+  readonly connection: ClusterConnection
+  readonly names: Names
+  readonly localSettings?: LocalSettings
+  onWarning?(message: string): void
+}
+
+export class OperatorSettings {
+  readonly #deps: SettingsDeps
+  readonly #notes: ClusterNotes
+  #newest: Settings
+  #saved: Settings
+  #isRepairing = false
+
+  constructor(deps: SettingsDeps) {
+    this.#deps = deps
+    this.#notes = new ClusterNotes(deps.connection, deps.names)
+    this.#newest = deps.localSettings?.settings ?? {}
+    this.#saved = this.#newest
+  }
+
+  /** The newest value that this process has seen; undefined if no operator has set one. */
+  get<Value extends Setting>(key: string): Value | undefined {
+    return this.#newest[key] as Value | undefined
+  }
+
+  /** Takes note of a stored value. */
+  observe(key: string, value: Setting | undefined): void {
+    const known = this.get(key)
+    if (value === undefined || (known === undefined && value.changedAt === undefined)) return
+    if (!isNewer(value, known)) return
+    this.#newest = { ...this.#newest, [key]: value }
+    this.#save()
+  }
+
+  /** Stores what `change` makes of the newest value, unless that is undefined. Returns the value afterwards. */
+  async change<Value extends Setting>(
+    key: string,
+    now: number,
+    change: (known: Value | undefined) => Value | undefined,
+  ): Promise<Value | undefined> {
+    this.observe(key, await this.#notes.get(key))
+    const { value } = await updateKey<Value>(await this.#membersBucket(), key, stored => {
+      const known = this.#newerThan(key, stored) ?? stored
+      const changed = change(known)
+      return changed && { ...changed, changedAt: Math.max(now, (known?.changedAt ?? 0) + 1) }
+    })
+    this.observe(key, value)
+    await this.#updateNote(key)
+    return value
+  }
+
+  /** Call it before joining: buckets may have been lost while no member ran. */
+  async restore(replicas: number): Promise<void> {
+    const { connection, names } = this.#deps
+    const kv = await openBucket(connection.nc, names.membersBucket, replicas)
+    for (const key of SETTING_KEYS) this.observe(key, await this.#notes.get(key))
+    await this.#updateCopies(kv)
+  }
+
+  /** Replaces lost and outdated copies. To be called with each heartbeat. */
+  async repair(kv: KV): Promise<void> {
+    if (this.#isRepairing) return
+    this.#isRepairing = true
+    try {
+      this.#save()
+      await this.#updateCopies(kv)
+    } finally {
+      this.#isRepairing = false
+    }
+  }
+
+  async #updateCopies(kv: KV): Promise<void> {
+    const keys = Object.keys(this.#newest)
+    for (const key of keys) await updateKey<Setting>(kv, key, stored => this.#newerThan(key, stored))
+    for (const key of keys) await this.#updateNote(key)
+  }
+
+  async #updateNote(key: string): Promise<void> {
+    await this.#notes.update<Setting>(key, stored => this.#newerThan(key, stored))
+  }
+
+  /** The value that must replace a stored one, if any. */
+  #newerThan<Value extends Setting>(key: string, stored: Value | undefined): Value | undefined {
+    this.observe(key, stored)
+    const newest = this.get<Value>(key)
+    return newest !== undefined && isNewer(newest, stored) ? newest : undefined
+  }
+
+  #save(): void {
+    if (this.#saved === this.#newest) return
+    try {
+      this.#deps.localSettings?.saveSettings(this.#newest)
+      this.#saved = this.#newest
+    } catch (error) {
+      this.#deps.onWarning?.(
+        `could not keep a copy of the pause or format hold, will retry: ${String(error)}`,
+      )
+    }
+  }
+
+  #membersBucket(): Promise<KV> {
+    return new Kvm(this.#deps.connection.js).open(this.#deps.names.membersBucket)
+  }
+}
+
+function isNewer({ written = 0, changedAt = 0 }: Setting, other: Setting = {}): boolean {
+  return (written - (other.written ?? 0) || changedAt - (other.changedAt ?? 0)) > 0
+}
