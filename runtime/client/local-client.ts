@@ -178,19 +178,19 @@ export class LocalClient {
   }
 
   compact(): Promise<CompactReply> {
-    return this.api.compact()
+    return this.#service.api.compact()
   }
 
   pause(options: PauseOptions = {}): Promise<void> {
-    return pauseRuntime(options, this.api, this.#service)
+    return pauseRuntime(options, this.#service)
   }
 
   async resume(): Promise<void> {
-    await this.api.resume()
+    await this.#service.api.resume()
   }
 
   stats(): Promise<Stats> {
-    return this.api.stats()
+    return this.#service.api.stats()
   }
 
   async backup(directory: string): Promise<Backup> {
@@ -203,7 +203,7 @@ export class LocalClient {
   }
 
   get deadLetters(): DeadLetters {
-    return deadLettersOf(this.api)
+    return deadLettersOf(this.#service.api)
   }
 
   attempt(token: string): AttemptHandle {

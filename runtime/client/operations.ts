@@ -76,8 +76,7 @@ const PAUSE_OPTIONS = new OptionNames<PauseOptions>('pause', { reason: true, tim
 
 export async function pauseRuntime(
   options: PauseOptions,
-  api: Api,
-  { limits, logger }: ActorService,
+  { api, limits, logger }: ActorService,
 ): Promise<void> {
   if (typeof options !== 'object' || options === null)
     throw new InvalidEventError('pause', 'options such as { reason }', String(options))

@@ -15,7 +15,6 @@ import type {
   DeadLetterView,
   Description,
   ListedView,
-  PauseReply,
   Stats,
 } from '../../../actors/contract/views.js'
 import { InvalidEventError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
@@ -36,6 +35,7 @@ import type { Transport } from '../remote/transport.js'
 import { waitingVerbs } from '../remote/waiting-verbs.js'
 import { actorEvents } from './actor-events.js'
 import { ClusterEvents } from './cluster-events.js'
+import { pauseOfAllShards } from './cluster-pause.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type CheckCluster, statusVerbs } from './cluster-status.js'
 import { letterId, summariesOfAllShards } from './cluster-summaries.js'
@@ -69,6 +69,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     ...ofOwner,
     ...commandsThrough(client, deps),
     ...ofAllShards(requests, client, limits),
+    ...pauseOfAllShards(client, requests, limits),
     ...summariesOfAllShards(requests, limits),
     ...statusVerbs(client, requests, page, () => transport, deps.checkCluster),
     ...workerVerbs(client, requests, limits),
@@ -195,12 +196,6 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
     },
     retryDeadLetter: request => ofLetter('retryDeadLetter', request),
     dropDeadLetter: request => ofLetter('dropDeadLetter', request),
-    pause: async (request = {}) => ({
-      running: sum((await requests.ofAll<PauseReply>('pause', request)).map(one => one.running)),
-    }),
-    resume: async () => ({
-      wasPaused: (await requests.ofAll<{ wasPaused: boolean }>('resume', {})).some(one => one.wasPaused),
-    }),
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(

@@ -22,7 +22,7 @@ function shop(t: TestContext) {
   const made = payments()
   const logged: string[] = []
   const logger = { warn: (_: object, message: string) => void logged.push(message), error() {} }
-  const limits = { ...testLimits, leaseMs: 20_000, leaveMsMax: 100 }
+  const limits = { ...testLimits, leaseMs: 20_000, leaveMsMax: 100, shardAwayMsMax: TIMEOUT_MS }
   const at = (name: string) => join(path, name)
   const start = async (name: string, options: Partial<RuntimeOptions> = {}) => {
     const runtime = await createRuntime({
@@ -81,6 +81,9 @@ test('a paused cluster takes in a member and gets other shards, and no activity 
   await until(() => calls[2])
   assert.equal((await perdure(undefined, 'pause', '--timeout', '1ms', ...inCluster('old'))).code, 1)
 
+  // As over HTTP and from the command line, which wait out no outage.
+  const whileMoving = first.api.pause({})
+
   // The attempts go on where they have begun, and the new owner waits for them.
   const second = await member('m2', 'old', 2)
   await first.drain()
@@ -90,6 +93,7 @@ test('a paused cluster takes in a member and gets other shards, and no activity 
   )
   respond()
   await second.pause({ timeoutMs: TIMEOUT_MS })
+  assert.deepEqual(await whileMoving, { running: 0 })
   const later = ['a', 'b', 'c', 'd']
   for (const name of later) await second.actor(payment, name).start({ name })
   await second.backup(at('backup'))
