@@ -22,6 +22,7 @@ import { CommitMaker } from '../../support/journal-commits.js'
 import { commitBatch, openBatch } from '../../support/nats/atomic-batch.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 import { filesWith } from '../../support/stored-text.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 let server: NatsServer
@@ -455,4 +456,39 @@ test('while 50 atomic publishes are open, commits of one message are written, an
   await commitBatch(nc, [other], { id: 'open-0', from: 2 })
   assert.equal((await waiting).sequence, 6)
   assert.deepEqual(new Set(outcomes), new Set(['stored', 'busy']))
+})
+
+test('26 members on slow links stay within the 50 atomic publishes that NATS keeps open', async t => {
+  const { url } = await serverFor(t, { jetstream: 'limits { batch { timeout: "10m" } }' })
+  const member = await memberFor(t, url, 'm', { shape: { shards: 52 }, limits: { clusterAckMs: TIMEOUT_MS } })
+  const outcomes = new Set<string>()
+  const members = await Promise.all(
+    Array.from({ length: 26 }, (_, n) => {
+      const log = new ClusterCommitLog({
+        ...member,
+        member: `m${n}`,
+        members: () => 26,
+        observer: { appended: ({ outcome }) => outcomes.add(outcome) },
+      })
+      return Promise.all([claimed({ ...member, log }, n), claimed({ ...member, log }, 26 + n)])
+    }),
+  )
+  const { nc } = member.connection
+  const publish = nc.publish.bind(nc)
+  // The last message of each publish is delayed until all members have sent what they may.
+  const delayed: Parameters<typeof publish>[] = []
+  const slow = t.mock.method(nc, 'publish', (...message: Parameters<typeof publish>) =>
+    message[2]?.reply === undefined ? publish(...message) : void delayed.push(message),
+  )
+  const appends: Promise<unknown>[] = []
+  for (const turn of [0, 1] as const) {
+    for (const shards of members)
+      appends.push(shards[turn].append({ ...commitsOf('order/a')(), sent: [hello('s', 'order/b')] }))
+    await new Promise<void>(resolve => member.clock.soon(resolve))
+    await nc.flush()
+  }
+  slow.mock.restore()
+  for (const message of delayed) publish(...message)
+  await Promise.all(appends)
+  assert.deepEqual([...outcomes], ['stored'])
 })
