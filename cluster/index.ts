@@ -31,7 +31,7 @@ export { ClusterCommitLog, sendThroughLog } from './log/commit-log.js'
 export type { CommitForm } from './log/commit-messages.js'
 export { followCommits } from './log/commit-reader.js'
 export type { ClusterObserver, LogAppendReport } from './log/in-flight-commits.js'
-export { unexportedError } from './log/omissions.js'
+export { unexportedError, waitingReaders } from './log/omissions.js'
 export {
   isLongerJournal,
   type JournalLength,

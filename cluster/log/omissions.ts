@@ -6,7 +6,7 @@
  */
 
 import { PerdureError } from '../../actors/errors/errors.js'
-import { encodeToken, typeOf } from '../../actors/model/address.js'
+import { type Address, encodeToken, typeOf } from '../../actors/model/address.js'
 import type { PublishedEvent } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { parseOffset, UNEXPORTED } from '../../actors/ports/event-log.js'
@@ -107,6 +107,25 @@ export async function firstOmitted(
   }
   const notice = await connection.jsm.streams.getMessage(names.eventsStream, next)
   return notice === null ? undefined : Number(notice.header.get(HEADER.position))
+}
+
+/** The consumers that wait for the events of a single actor of those types, and so see no notice. Only members may ask. */
+export async function waitingReaders(
+  { connection, layout: { names } }: LogDeps,
+  types: readonly string[],
+): Promise<{ name: string; root: Address }[]> {
+  const tokens = new Set(types.map(encodeToken))
+  const found = []
+  for await (const { name, config, num_waiting, push_bound } of connection.jsm.consumers.list(
+    names.eventsStream,
+  )) {
+    if (num_waiting === 0 && !push_bound) continue
+    for (const filter of config.filter_subjects ?? [config.filter_subject ?? '']) {
+      const [, , type = '', key = '>'] = filter.split('.')
+      if (tokens.has(type) && key !== '>' && key !== '*') found.push({ name, root: `${type}/${key}` })
+    }
+  }
+  return found
 }
 
 export function unexportedError(type: string): PerdureError {

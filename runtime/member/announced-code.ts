@@ -10,18 +10,22 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Membership } from '../../cluster/index.js'
 import type { Deploy } from '../engine/ports/shard-options.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { RepeatedFailures } from '../util/repeated-failures.js'
 
 interface AnnouncedDeps extends Pick<Deploy, 'validate'> {
   readonly membership: Membership
   readonly bindings: Bindings
   readonly clock: Clock
   readonly limits: Limits
+  readonly logger: HostLogger
   /** Called when a member has joined, and again later if it rejects. */
   onJoined(): Promise<void>
 }
 
 export class AnnouncedCode implements Deploy {
   readonly validate: Deploy['validate']
+  readonly #failures: RepeatedFailures
   readonly #deps: AnnouncedDeps
   /** By `type@version`. */
   readonly #missing = new Map<
@@ -34,6 +38,7 @@ export class AnnouncedCode implements Deploy {
 
   constructor(deps: AnnouncedDeps) {
     this.#deps = deps
+    this.#failures = new RepeatedFailures(deps.logger)
     this.validate = deps.validate
     deps.membership.onChange(() => this.#update())
   }
@@ -80,11 +85,16 @@ export class AnnouncedCode implements Deploy {
       }
     for (const [name, { seenAt }] of this.#missing)
       if (now - seenAt > limits.deployWaitMsMax) this.#missing.delete(name)
+    const work = "read the other members' versions"
     const known = this.#sessions
     this.#sessions = membership.sessions()
     if ([...this.#sessions].some(session => !known.has(session)))
-      onJoined().catch(() => {
-        this.#sessions = new Set()
-      })
+      onJoined().then(
+        () => this.#failures.succeeded(work),
+        (error: unknown) => {
+          this.#failures.failed(work, error)
+          this.#sessions = new Set()
+        },
+      )
   }
 }

@@ -1,6 +1,5 @@
-/** Follows what an operator changes in NATS under a running member: the replicas of the log, a bucket, or the whole cluster by a restore. */
+/** Follows what an operator changes in NATS under a running member: `max_payload`, the replicas of the log, a bucket, or the whole cluster by a restore. */
 
-import { toErrorValue } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -13,13 +12,17 @@ import {
   streamInfo,
 } from '../../cluster/index.js'
 import type { HostLogger } from '../util/default-logger.js'
+import { RepeatedFailures } from '../util/repeated-failures.js'
 import type { AdmittedDirectory } from './admit-directory.js'
 import { restoreRedactedFields } from './api/backup-notes.js'
+import { assertRecordsFit, fitLimitsToServers } from './stream-maintenance.js'
 
 interface ChangesDeps extends Pick<AdmittedDirectory, 'layout' | 'directory' | 'notes'> {
   readonly connection: ClusterConnection
   readonly clock: Clock
+  /** Those in force. All parts of the member share this object, so it is changed in place. */
   readonly limits: Limits
+  readonly givenLimits: Limits
   readonly logger: HostLogger
   readonly cluster: { readonly blobQuotaBytes?: number }
   readonly about: { readonly redact?: readonly string[] | undefined }
@@ -32,12 +35,12 @@ export function followClusterChanges(
   onReplaced: (error: SetupError) => void,
 ): () => void {
   const { connection, layout, clock, limits, logger } = deps
-  let logged: string | undefined
-  const warn = (error: unknown): void => {
-    const { message: reason } = toErrorValue(error)
-    if (reason !== logged)
-      logger.warn({ reason }, 'could not give the blobs as many replicas as the log: this is retried')
-    logged = reason
+  const failures = new RepeatedFailures(logger)
+  const refit = async () => {
+    // Unfit servers are reported. Limits that were fitted to them would turn usual steps into dead letters.
+    if (connection.problem !== undefined) return
+    assertRecordsFit(deps.givenLimits, layout)
+    Object.assign(limits, fitLimitsToServers(deps.givenLimits, layout))
   }
   const compare = coalesced(async () => {
     const log = await streamInfo(connection, layout.names.journalStream)
@@ -55,12 +58,17 @@ export function followClusterChanges(
     const { num_replicas: replicas } = log.config
     layout.durability.replicas = replicas
     // Not awaited by the next comparison, which may be urgent.
-    if (replicas > 1) void blobs.raiseReplicas(replicas).catch(warn)
-    void blobs.restoreQuota(deps.cluster.blobQuotaBytes).catch(() => {})
-    void restoreRedactedFields(deps.notes, deps.about.redact).catch(() => {})
+    if (replicas > 1)
+      void failures.watch('give the blobs as many replicas as the log', blobs.raiseReplicas(replicas))
+    void failures.watch('store the quota of blobs', blobs.restoreQuota(deps.cluster.blobQuotaBytes))
+    void failures.watch("store 'redact' for backups", restoreRedactedFields(deps.notes, deps.about.redact))
   })
-  // Servers that do not respond are reported by the work that needs them.
-  const check = () => compare().catch(() => {})
+  const check = async () => {
+    // A lost connection is reported separately.
+    if (!connection.isConnected) return
+    await failures.watch("adapt to the servers' max_payload", refit())
+    await failures.watch('check whether the cluster was changed', compare())
+  }
   const stopRepeating = repeat(clock, limits.streamsCheckMs, check)
   const stopListening = connection.onChange(state => {
     if (state === 'connected') void check()

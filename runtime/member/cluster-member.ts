@@ -518,7 +518,15 @@ export class ClusterMember extends RemoteClient implements Runtime {
     for (const end of this.#ends) end()
     for (const shard of this.#shards.values()) shard.stopWaitingForSpace()
     await Promise.all(this.#busy.values())
-    await Promise.all(this.owned.map(number => this.#handOver(number, undefined).catch(() => {})))
+    const release = (shard: number) =>
+      this.#handOver(shard, undefined).catch((error: unknown) => {
+        if (this.isConnected && this.failure === undefined)
+          this.#deps.logger.warn(
+            { shard, error: toErrorValue(error) },
+            'could not release a shard: it is taken over as after a crash',
+          )
+      })
+    await Promise.all(this.owned.map(release))
     if (drained?.lastCopies?.length) await Promise.race([this.historyKeeper.sendLastCopies(), outage.lasted])
     await this.historyKeeper.stop()
     await Promise.all([...this.#shards.keys()].map(number => this.#drop(number)))

@@ -86,7 +86,8 @@ import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
 import { refreshVersions, shareVersions } from './shared-versions.js'
-import { fitLimitsToServers, watchStreams } from './stream-maintenance.js'
+import { assertRecordsFit, fitLimitsToServers, watchStreams } from './stream-maintenance.js'
+import { watchUnservedReaders } from './unserved-readers.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
   /** This member's name, unique in the cluster and valid as a NATS subject token. Default: made from the host name at the first start, and kept in the data directory. */
@@ -179,9 +180,10 @@ async function compose(
     )
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
-    const within = fitLimitsToServers(limits, layout)
+    assertRecordsFit(limits, layout)
+    const fitted = { limits: fitLimitsToServers(limits, layout), givenLimits: limits }
     const health = { storage: new StorageHealth(logger), stalls: new Stalls(parts.clock, limits.stalledMs) }
-    const connected = { ...parts, ...health, limits: within, bindings, own, connection, ...admitted }
+    const connected = { ...parts, ...health, ...fitted, bindings, own, connection, ...admitted }
     return await join(id, connected, release)
   }
   try {
@@ -201,6 +203,7 @@ interface OwnService {
 type ConnectedParts = MemberParts &
   AdmittedDirectory & {
     readonly own: OwnService
+    readonly givenLimits: Limits
     readonly storage: StorageHealth
     readonly stalls: Stalls
     readonly sharedThread: JournalThread
@@ -303,6 +306,7 @@ function startUpkeep(
   const stops = [
     watchStreams({ ...parts, membership: member.membership }),
     followClusterChanges(parts, parts.client.blobs, error => member.fail(error)),
+    watchUnservedReaders(member, parts),
     parts.blobCollector.start(),
   ]
   for (const retire of stops) member.addEndpoint({ retire, close: async () => {} })
@@ -553,10 +557,15 @@ function repairOf(
 }
 
 /** The module is loaded only with metrics. */
-async function metricsOf({ metrics, notes, clock }: ConnectedParts): Promise<MemberMetrics | undefined> {
+async function metricsOf({
+  metrics,
+  notes,
+  clock,
+  logger,
+}: ConnectedParts): Promise<MemberMetrics | undefined> {
   if (metrics === undefined) return undefined
   const { ClusterMetrics } = await import('../observe/cluster-metrics.js')
-  return new MemberMetrics(metrics, new ClusterMetrics(), notes, clock)
+  return new MemberMetrics(metrics, new ClusterMetrics(), notes, clock, logger)
 }
 
 /** All shards share one observer. */

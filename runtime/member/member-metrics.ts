@@ -4,6 +4,8 @@ import type { ClusterCommitLog, ClusterNotes } from '../../cluster/index.js'
 import type { ClusterMetrics, MemberState } from '../observe/cluster-metrics.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import type { Load } from '../observe/load.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { RepeatedFailures } from '../util/repeated-failures.js'
 import type { StorageHealth } from '../util/storage-health.js'
 import { lastClusterBackupAt } from './api/backup-notes.js'
 import type { MemberCounts, WatchedMember } from './member-health.js'
@@ -22,9 +24,17 @@ export class MemberMetrics {
   readonly #load = new MemberLoad()
   readonly #notes: ClusterNotes
   readonly #clock: Clock
+  readonly #failures: RepeatedFailures
   #backupAt: number | undefined
 
-  constructor(engine: EngineMetrics, cluster: ClusterMetrics, notes: ClusterNotes, clock: Clock) {
+  constructor(
+    engine: EngineMetrics,
+    cluster: ClusterMetrics,
+    notes: ClusterNotes,
+    clock: Clock,
+    logger: HostLogger,
+  ) {
+    this.#failures = new RepeatedFailures(logger)
     this.#notes = notes
     this.#clock = clock
     this.engine = engine
@@ -34,7 +44,9 @@ export class MemberMetrics {
   async text(member: MeasuredMember, deps: MeasuredDeps): Promise<string> {
     const [state, backupAt] = await Promise.all([
       stateOf(member, deps.log),
-      member.isConnected ? lastClusterBackupAt(this.#notes).catch(() => undefined) : undefined,
+      member.isConnected
+        ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#notes))
+        : undefined,
     ])
     this.#backupAt = backupAt ?? this.#backupAt
     this.engine.backedUp('backup', this.#backupAt, this.#clock.now())

@@ -21,6 +21,7 @@ import {
   type Stalls,
 } from '../../cluster/index.js'
 import type { HostLogger } from '../util/default-logger.js'
+import { RepeatedFailures } from '../util/repeated-failures.js'
 import type { StorageHealth, StorageLocation } from '../util/storage-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 
@@ -32,11 +33,13 @@ interface WatchDeps {
   readonly storage: StorageHealth
   readonly membership: Pick<Membership, 'leaseStats'>
   readonly stalls: Stalls
+  readonly logger: HostLogger
 }
 
 /** @returns a function that stops it. */
 export function watchStreams(deps: WatchDeps): () => void {
   const { connection, layout, clock, limits, storage, membership } = deps
+  const failures = new RepeatedFailures(deps.logger)
   const accountProblem = async () => {
     const { bytes, bytesMax, isFull } = await accountUse(connection, layout.durability.replicas)
     // Heartbeats are the smallest messages that are stored. If even they fail, nothing can be stored.
@@ -46,8 +49,13 @@ export function watchStreams(deps: WatchDeps): () => void {
   return repeat(clock, limits.streamsCheckMs, isStopped => {
     // Without a reply nothing changes: a lost connection is reported separately.
     const check = async (location: StorageLocation, ask: Promise<string | undefined>) => {
-      const problem = await ask.catch(() => 'unknown' as const)
+      const work = `check the ${location} in NATS`
+      const problem = await ask.catch((error: unknown) => {
+        if (connection.isConnected) failures.failed(work, error)
+        return 'unknown' as const
+      })
       if (isStopped() || problem === 'unknown') return
+      failures.succeeded(work)
       if (problem === undefined) storage.works(location)
       else storage.fails(location, problem)
     }
@@ -101,33 +109,37 @@ const CHUNKS_SHARE = 0.09
 /** Share for one message to each shard. Large sends take further messages, at most twice as many as chunks. */
 const SHARDS_SHARE = 1 - 2 * CHUNKS_SHARE
 
+type ServerLimits = Pick<ClusterLayout, 'publishMessagesMax' | 'maxPayload' | 'shards'>
+
+/** @throws SetupError `ServerUnfit` when the largest record would not fit one atomic publish. */
+export function assertRecordsFit(limits: Limits, servers: ServerLimits): void {
+  const { publishMessagesMax: found, maxPayload } = servers
+  const bytesMin = 2 * limits.recordBytesMax
+  if (
+    found >= limits.atomicPublishMessagesMax ||
+    fitLimitsToServers(limits, servers).clusterCommitBytesMax >= bytesMin
+  )
+    return
+  const expected = Math.ceil(bytesMin / (maxPayload - HEADER_RESERVE_BYTES) / CHUNKS_SHARE)
+  throw new SetupError(
+    'ServerUnfit',
+    `NATS: expected atomic batches of at least ${expected} messages (max_msgs of 'batch' in the limits of ` +
+      `JetStream), found ${found}`,
+    { expected, found },
+  )
+}
+
 /**
  * Lowers the limits of a member so that each commit, with what it sends, fits one atomic publish of the log, which the
  * servers bound in messages and bytes.
- *
- * @throws SetupError `ServerUnfit` when the largest record would not fit one.
  */
 export function fitLimitsToServers(
   limits: Limits,
-  {
-    publishMessagesMax,
-    maxPayload,
-    shards,
-  }: Pick<ClusterLayout, 'publishMessagesMax' | 'maxPayload' | 'shards'>,
+  { publishMessagesMax, maxPayload, shards }: ServerLimits,
 ): Limits {
   const messages = Math.min(limits.atomicPublishMessagesMax, publishMessagesMax)
   const chunkBytes = maxPayload - HEADER_RESERVE_BYTES
   const bytes = Math.min(limits.clusterCommitBytesMax, Math.floor(messages * CHUNKS_SHARE) * chunkBytes)
-  const bytesMin = 2 * limits.recordBytesMax
-  if (publishMessagesMax < limits.atomicPublishMessagesMax && bytes < bytesMin) {
-    const expected = Math.ceil(bytesMin / chunkBytes / CHUNKS_SHARE)
-    throw new SetupError(
-      'ServerUnfit',
-      `NATS: expected atomic batches of at least ${expected} messages (max_msgs of 'batch' in the limits of ` +
-        `JetStream), found ${publishMessagesMax}`,
-      { expected, found: publishMessagesMax },
-    )
-  }
   // A third each for the steps before the last, for the last, and for the creation of an actor by it.
   const share = Math.floor(messages * 0.3)
   return {

@@ -51,14 +51,22 @@ export async function findingsOf(
     return { count, first: first.map(({ id }) => id) }
   }
   try {
+    const unchecked: Finding[] = []
     const [{ types }, stats, [letter], quarantined, failed, { problems, queues }] = await Promise.all([
       api.describe(),
       api.stats(),
       api.deadLetters({ limit: 1 }),
       found({ quarantined: true }),
       found({ status: 'error' }),
-      // A release that cannot list problems stores no failed tasks.
-      api.problems({}).catch((): ProblemsReply => ({ problems: [], more: 0 })),
+      api.problems({}).catch((error: unknown): ProblemsReply => {
+        // An earlier release cannot list them, so this is no warning.
+        unchecked.push({
+          about: 'problems',
+          verdict: 'note',
+          found: `not checked: ${toErrorValue(error).message}`,
+        })
+        return { problems: [], more: 0 }
+      }),
     ])
     const retrying = retryingIn(problems, await found({ retrying: true }))
     const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
@@ -71,6 +79,7 @@ export async function findingsOf(
         failed,
         problems,
       }),
+      ...unchecked,
       ...(queues ?? []).map(queueFinding),
       ...(await groupFindingsOf(api)),
       ...versionFindings(stats.actors, hasDefinitions ? types : undefined),

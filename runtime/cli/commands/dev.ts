@@ -124,8 +124,9 @@ class SourceWatch {
       // Stops watching a folder that was deleted.
       watcher.on('error', () => watcher.close())
       this.#folders.set(folder, watcher)
-    } catch {
-      // The folder was deleted, or the system allows no further watchers. The process runs without it.
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException
+      if (code !== 'ENOENT') printError(`changes of ${file} will not restart the process: ${message}`)
     }
   }
 

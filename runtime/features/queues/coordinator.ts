@@ -22,6 +22,7 @@ import type {
   SyncRequest,
 } from '../../engine/ports/queues.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { RepeatedFailures } from '../../util/repeated-failures.js'
 import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
 import { RateLimiter } from './rate-limiter.js'
 import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'
@@ -81,6 +82,7 @@ const UNBOUNDED = Number.POSITIVE_INFINITY
 const KEY_GRANTS_MAX = 500
 
 export class Coordinator {
+  readonly #failures: RepeatedFailures
   readonly #deps: CoordinatorDeps
   readonly #shards: readonly ShardView[]
   readonly #workers: Workers
@@ -95,6 +97,7 @@ export class Coordinator {
 
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps
+    this.#failures = new RepeatedFailures(deps.logger)
     this.#startedAt = deps.clock.elapsed()
     this.#workers = new Workers(deps.clock, deps.limits)
     this.#turns = new KeyTurns(deps.shards)
@@ -371,6 +374,7 @@ export class Coordinator {
     const ticket = view.state === 'idle' ? view.reply?.ticket : undefined
     view.state = 'syncing'
     view.isStale = false
+    const work = `get the queued tasks of shard ${view.number}`
     let leased: SyncReply['tasks'] = []
     try {
       const { tasks, ...reply } = await this.#deps.sync(view.number, {
@@ -385,7 +389,9 @@ export class Coordinator {
       view.grants = []
       view.granted.clear()
       view.state = 'idle'
-    } catch {
+      this.#failures.succeeded(work)
+    } catch (error) {
+      this.#failures.failed(work, error)
       view.state = 'failed'
     }
     view.repliedAt = this.#deps.clock.elapsed()

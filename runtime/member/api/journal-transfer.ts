@@ -17,6 +17,7 @@ import { onAbort } from '../../../actors/util/listeners.js'
 import type { ClusterClient, ClusterLayout } from '../../../cluster/index.js'
 import { backupJournal, journalFiles, manifestFile, readManifest } from '../../../journal/index.js'
 import { mintCommandId } from '../../util/command-id.js'
+import type { HostLogger } from '../../util/default-logger.js'
 import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
 
 export const TRANSFER_VERB = 'transfer'
@@ -57,6 +58,7 @@ interface Transfer {
 }
 
 interface TransfersDeps {
+  readonly logger: HostLogger
   /** The member's data directory. */
   readonly path: string
   readonly clock: Clock
@@ -75,7 +77,7 @@ export class JournalTransfers {
   constructor(deps: TransfersDeps) {
     this.#deps = deps
     this.#directory = join(deps.path, 'transfers')
-    this.#cleaned = remove(this.#directory)
+    this.#cleaned = remove(this.#directory, deps)
   }
 
   /** Never rejects. */
@@ -94,7 +96,7 @@ export class JournalTransfers {
 
   async close(): Promise<void> {
     await Promise.all([...this.#transfers.keys()].map(id => this.#end(id)))
-    await remove(this.#directory)
+    await remove(this.#directory, this.#deps)
   }
 
   async #read({ id, shard, file, offset }: Request): Promise<Uint8Array | undefined> {
@@ -138,7 +140,7 @@ export class JournalTransfers {
     transfer.cancelExpiry()
     transfer.aborting.abort()
     await transfer.copied.catch(noop)
-    await remove(transfer.directory)
+    await remove(transfer.directory, this.#deps)
   }
 }
 
@@ -188,7 +190,7 @@ export async function fetchJournal(
         `the journal of shard ${shard} from member ${member} does not match its checksum`,
       )
   } catch (error) {
-    await remove(to)
+    await rm(to, { recursive: true, force: true })
     throw error
   } finally {
     // Otherwise the member deletes its copy when that expires.
@@ -215,8 +217,13 @@ async function ask(
   )
 }
 
-function remove(directory: string): Promise<void> {
-  return rm(directory, { recursive: true, force: true }).catch(noop)
+function remove(directory: string, { logger }: TransfersDeps): Promise<void> {
+  return rm(directory, { recursive: true, force: true }).catch((error: unknown) =>
+    logger.warn(
+      { directory, error: toErrorValue(error) },
+      'could not delete the copy of a journal, which erasures do not reach: delete it',
+    ),
+  )
 }
 
 function noop(): void {}

@@ -21,6 +21,7 @@ import { syncDirectory } from '../../../journal/index.js'
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
 import { MEMBER_FILE, type MemberFile, type Roster, shardsIn } from '../../shard/directory-mode.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { RepeatedFailures } from '../../util/repeated-failures.js'
 
 interface FollowedMember {
   readonly membership: Membership
@@ -70,6 +71,7 @@ export class MemberDirectory {
   /** Records changes of the cluster until the member has stopped. */
   follow(member: FollowedMember, deps: FollowDeps): Endpoint {
     const { clock, limits, logger } = deps
+    const failures = new RepeatedFailures(logger)
     let isFailing = false
     const record = (roster: Roster | undefined) => {
       try {
@@ -84,8 +86,8 @@ export class MemberDirectory {
     // A shard becomes owned here some time after the change of the table.
     const tick = () => {
       update()
-      // Asked again at the next tick.
-      if (this.#cluster === undefined) this.#learnIdentity(deps).catch(() => {})
+      if (this.#cluster === undefined)
+        void failures.watch("read the cluster's identity", this.#learnIdentity(deps))
       cancel = clock.after(limits.leaseMs, tick)
     }
     let cancel = () => {}

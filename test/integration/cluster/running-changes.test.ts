@@ -143,6 +143,31 @@ test('under a lowered max_payload large commits are written and earlier ones rea
   await probed(empty, 'readyz', /^503.*max_payload of at least/)
 })
 
+test('a running member lowers its limits with max_payload, and logs when a record would not fit', async t => {
+  const jetstream = 'limits { batch { max_msgs: 120 } }'
+  const cluster = await OperatedCluster.open(t, actors, { jetstream, maxPayloadBytes: 8 * 1024 ** 2 })
+  const member = await cluster.member('a')
+  await member.actor(book, 'before').start(5)
+  await cluster.replaceServer({ jetstream })
+  await assert.rejects(member.actor(book, 'after').start(5), /1566720/)
+  assert.equal(await add(member, 'p-4'), 2)
+  await cluster.replaceServer({ jetstream, maxPayloadBytes: 600_000 })
+  await until(() => /could not adapt to .*max_payload.*batches of at least/.test(cluster.log) || undefined)
+})
+
+test('settings that cannot be stored again are logged', async t => {
+  const cluster = await OperatedCluster.open(t, actors)
+  const member = await cluster.member('a', { blobQuotaBytes: 1e6 }, {}, { redact: ['card'], paused: true })
+  await add(member)
+  const { streams } = (await cluster.access()).connection.jsm
+  await streams.update('KV_perdure_shards', { max_msg_size: 1 })
+  for (const key of ['redact', 'blob-quota', 'cluster.pause'])
+    await streams.purge('KV_perdure_shards', { filter: `$KV.perdure_shards.${key}` })
+  for (const what of ['redact', 'quota', 'pause'])
+    await until(() => new RegExp(`could not .*${what}.*exceeds maximum`).test(cluster.log) || undefined)
+  await streams.update('KV_perdure_shards', { max_msg_size: -1 })
+})
+
 test("a member with a running one's id is refused; one that was replaced while it was away stops", async t => {
   const cluster = await OperatedCluster.open(t, actors)
   const link = await cluster.link()

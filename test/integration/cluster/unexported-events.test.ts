@@ -6,6 +6,7 @@ import { type Client, connect, defineActor, type Runtime, workflow } from '../..
 import { BackupFixture, report } from '../../support/bank.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '../../support/newsroom.js'
+import { OperatedCluster } from '../../support/operated-cluster.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -177,4 +178,16 @@ test('the option must be true or false', () => {
     () => defineActor({ machine: newsroom.machine, exportEvents: 'no' as never }),
     /exportEvents.*expected true or false/,
   )
+})
+
+test("a reader that waits on the subjects of one actor, as older clients do, is in its owner's log", async t => {
+  const cluster = await OperatedCluster.open(t, [whole, newsroom])
+  await cluster.member('a', {}, { streamsCheckMs: 30 })
+  const { client } = await cluster.access()
+  const reading = new AbortController()
+  for (const address of ['newsroom/a', 'whole/a'])
+    await client.events(address, () => {}, reading.signal, true)
+  const logged = await until(() => /clients wait on NATS subjects.*/.exec(cluster.log)?.[0])
+  reading.abort()
+  assert.match(logged, /"types":\["whole"\],"readers":1/)
 })

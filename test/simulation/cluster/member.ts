@@ -143,6 +143,7 @@ export class Member implements Owner {
       limits: this.#deps.plan.limits,
       validate: command =>
         checkCommand(command, undefined, bindings, undefined, this.#deploy.startVersionOf(command)),
+      logger: this.#logger,
       onJoined: async () => {},
     })
   }
