@@ -217,8 +217,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   await waitForServers(parts, () => membership.settings.restore(layout.durability.replicas))
   const client = clientFor(id, parts)
   const { histories, deploy } = await versioningOf(parts, client, membership)
-  await waitForServers(parts, () => shareRedactedFields(parts.notes, parts.about?.redact))
-  await waitForServers(parts, () => client.blobs.setQuota(parts.cluster.blobQuotaBytes))
+  await shareOptions(parts, client)
   const checkCluster = () => clusterFindings({ ...parts, client }, parts)
   const api = clusterApi(client, { ...parts, deploy, checkCluster })
   const service = new RemoteService({ ...parts, transport: api })
@@ -281,6 +280,11 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   await member.join(parts.initialPause)
   startUpkeep(member, { ...parts, ...checkpointing, client })
   return member
+}
+
+async function shareOptions(parts: ConnectedParts, client: ClusterClient): Promise<void> {
+  await waitForServers(parts, () => shareRedactedFields(parts.notes, parts.about?.redact))
+  await waitForServers(parts, () => client.blobs.setQuota(parts.cluster.blobQuotaBytes))
 }
 
 function logSettings(
