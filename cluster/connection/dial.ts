@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { connect, type NatsConnection, type NodeConnectionOptions, wsconnect } from '@nats-io/transport-node'
 import { SetupError } from '../../actors/errors/errors.js'
 import { messageOf } from './message-of.js'
+import { openWithOwnTransport } from './own-transport.js'
 
 const WEBSOCKET = /^wss?:\/\//
 
@@ -13,7 +14,7 @@ export function isWebSocket(address: string): boolean {
 /** @throws SetupError `InvalidDefinition` for addresses of both kinds, `ClusterRefused` for a TLS file that cannot be read */
 export async function dial(settings: NodeConnectionOptions): Promise<NatsConnection> {
   const servers = [settings.servers ?? []].flat()
-  if (!servers.some(isWebSocket)) return connect(settings)
+  if (!servers.some(isWebSocket)) return openWithOwnTransport(connect, settings)
   if (!servers.every(isWebSocket))
     throw new SetupError(
       'InvalidDefinition',
@@ -27,7 +28,7 @@ export async function dial(settings: NodeConnectionOptions): Promise<NatsConnect
   const { WebSocket } = await import('ws')
   const readFiles = () => Promise.all([tls?.caFile, tls?.certFile, tls?.keyFile].map(contentOf))
   let files = await readFiles()
-  return wsconnect({
+  return openWithOwnTransport(wsconnect, {
     ...rest,
     // Servers behind a proxy advertise addresses that cannot be reached from here.
     ignoreClusterUpdates: true,
@@ -41,7 +42,7 @@ export async function dial(settings: NodeConnectionOptions): Promise<NatsConnect
       socket.on('error', () => {})
       return { socket, encrypted: url.startsWith('wss:') }
     },
-  } as Parameters<typeof wsconnect>[0])
+  })
 }
 
 async function contentOf(path: string | undefined): Promise<Buffer | undefined> {

@@ -228,13 +228,18 @@ test('a member, a client and a worker reach the JetStream domain of a hub throug
   await assert.rejects(connect({ actors: [order], ...as('admin'), domain: 'hob' }), /in the domain 'hob'/)
 })
 
-test('a member, a client and a worker connect over WebSocket, also after the server has restarted', async t => {
+test('a member, a client and a worker connect over WebSocket beside TCP, also after a restart of the server', async t => {
   const port = await freePort()
   const server = await serverFor(t, { config: `websocket { listen: "127.0.0.1:${port}", no_tls: true }` })
   const over = { servers: `ws://127.0.0.1:${port}` }
   await memberOn(t, over)
+  // The host's own connection over TCP, between two of Perdure's over WebSocket.
+  const own = await connectNats({ servers: server.url, maxReconnectAttempts: -1, reconnectTimeWait: 50 })
+  t.after(() => own.close())
+  await using _client = await connect({ actors: [order], ...over, limits: testLimits })
   await server.kill()
   await server.start()
+  await until(() => own.request('$JS.API.INFO'))
   await server.ready()
   await assertWorks({ client: over, worker: over })
 })
