@@ -1,10 +1,11 @@
 /** Runs a thread's job in a child process. A thread cannot be stopped while it is in SQLite, and `process.exit` waits for it. */
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { basename, dirname } from 'node:path'
+import { IS_WINDOWS } from '../files/directory.js'
 import type { JobResult } from './result.js'
 import { type ThreadData, threadSource } from './start-thread.js'
 
-/** Ends with its parent, however that ends. It ignores the signals that reach the whole group, since the parent may still need the result. */
+/** Ends with its parent, however that ends. It ignores the signals that reach a whole service, since the parent may still need the result. */
 const PROGRAM = `
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL')).on('SIGINT', () => {}).on('SIGTERM', () => {})
 process.on('message', ({ source, isText, data }) => {
@@ -27,18 +28,8 @@ export async function inProcess<Done>(
   signal?.throwIfAborted()
   if (!/^(node|nodejs|bun)[-\d]*(\.exe)?$/i.test(basename(process.execPath))) return undefined
   const source = threadSource()
-  // Without the host's preloads, debugger and watch mode.
-  const inherited = Object.entries(process.env).filter(([name]) => !/^(NODE_(?!PATH)|BUN_|WATCH_)/.test(name))
-  const child = spawn(process.execPath, ['-e', PROGRAM], {
-    cwd: dirname(process.execPath),
-    env: { ...Object.fromEntries(inherited), SQLITE_USE_URI: '1' },
-    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
-    serialization: 'advanced',
-    windowsHide: true,
-  })
-  // Both a failed start and a failed message are noticed below.
-  child.on('error', () => {})
-  if (child.pid === undefined) return undefined
+  const child = startProcess()
+  if (child?.pid === undefined) return undefined
   const kill = () => void child.kill('SIGKILL')
   let result: JobResult<Done> | undefined
   try {
@@ -52,11 +43,34 @@ export async function inProcess<Done>(
       child.once('exit', (code, name) => resolve(name ?? `code ${code}`)),
     )
     signal?.throwIfAborted()
+    // It was still starting, and did not ignore these yet.
+    if (how === 'SIGTERM' || how === 'SIGINT') return await inProcess(data, what, signal)
     if (result === undefined)
       throw new Error(`the process of ${what} ended with ${how}, perhaps for lack of memory`)
     return result
   } finally {
     signal?.removeEventListener('abort', kill)
     kill()
+  }
+}
+
+/** Some failures are thrown, such as a lack of memory or of `--allow-child-process`. Others leave the child without a `pid`. */
+function startProcess(): ChildProcess | undefined {
+  // Without the host's preloads, debugger and watch mode.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(NODE_(?!PATH)|BUN_|WATCH_)/.test(name))
+  try {
+    const child = spawn(process.execPath, ['-e', PROGRAM], {
+      cwd: dirname(process.execPath),
+      env: { ...Object.fromEntries(inherited), SQLITE_USE_URI: '1' },
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+      serialization: 'advanced',
+      // Out of reach of the signals for the host's process group.
+      detached: !IS_WINDOWS,
+      windowsHide: true,
+    })
+    // The caller notices both a failed start and a failed message.
+    return child.on('error', () => {})
+  } catch {
+    return undefined
   }
 }

@@ -158,3 +158,20 @@ test("a query leaves the log's index alone after this process has lost its locks
   assert.deepEqual(await queryJournal(path, 'SELECT address FROM actors'), [{ address: 'order/1' }])
   assert.notEqual(transactions(), 0)
 })
+
+test("a query survives a signal to its host's group, and runs where no process can be started", async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  openForTest(path).close()
+  const program = `
+    import { queryJournal } from '${new URL('../../../../journal/index.js', import.meta.url)}'
+    const query = async n => (await queryJournal(process.argv[1], 'SELECT ? AS n', [n]))[0].n
+    process.on('SIGHUP', () => {})
+    setImmediate(() => process.kill(-process.pid, 'SIGHUP'))
+    const first = await query(3)
+    process.env.TOO_LARGE_FOR_A_CHILD = 'x'.repeat(2 ** 21)
+    process.exitCode = first + await query(40)`
+  const host = spawn(process.execPath, ['--input-type=module', '-e', program, path], { detached: true })
+  t.after(() => host.kill('SIGKILL'))
+  assert.deepEqual(await ended(once(host, 'exit')), [43, null])
+})
