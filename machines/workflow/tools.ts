@@ -84,6 +84,7 @@ function reject(body: Owner, event: ActorEvent, error: unknown): void {
   const call = takeCall('reject', body, event)
   if (error === undefined)
     throw new WorkflowMistake(`reject: expected an error after the event '${event.type}', found undefined`)
+  body.recorder.sent?.push(toErrorValue(error))
   if (call !== undefined) callsOf(body).reject(call, toErrorValue(error))
 }
 

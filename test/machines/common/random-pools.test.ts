@@ -325,3 +325,26 @@ for (const [source, read, count] of [
     await runtime.actor(raffle, 'r').ask({ type: 'GO' })
     assert.equal(messages.filter(message => message.includes('two replays')).length, count)
   })
+
+for (const [source, read, count] of [
+  ['a copy of Math.random', () => copiedRandom(), 1],
+  ["the step's own values", () => Math.random(), 0],
+] as const)
+  test(`a rejection that is made from ${source} causes ${count} warnings in a replay`, async () => {
+    const desk = workflow({
+      type: 'desk',
+      version: '1',
+      types: { events: {} as { type: 'GO' } },
+      *run({ receive, reject }) {
+        const ticket = read()
+        for (;;) reject(yield* receive('GO'), new Error(`see ticket ${ticket}`))
+      },
+    })
+    const { messages, logger } = warnings()
+    await using runtime = await createTestRuntime({ actors: [desk], logger })
+    await runtime.actor(desk, 'd').start()
+    await runtime.actor(desk, 'd').ask({ type: 'GO' })
+    await runtime.crash()
+    await runtime.actor(desk, 'd').ask({ type: 'GO' })
+    assert.equal(messages.filter(message => message.includes('two replays')).length, count)
+  })
