@@ -435,6 +435,13 @@ export class ClusterClient {
     }
   }
 
+  /** Calls the listener before anything arrives over a new connection. Returns a function that stops it. */
+  onReconnect(listener: () => void): () => void {
+    return this.#deps.connection.onChange(state => {
+      if (state === 'connected') listener()
+    })
+  }
+
   /** Whether that stream is known to lack events of a type. */
   hasOmissions(type: string): Promise<boolean> {
     return hasNotices(this.#deps, type).catch(this.#eventsUnavailable)

@@ -9,17 +9,13 @@ import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { Journal } from '../../../actors/ports/journal.js'
 import type { CommittedState, StateSource } from '../../handle/service.js'
 import { StateFollower } from '../../handle/states.js'
-import { eventsMessage, NO_ACTOR_MESSAGE, stateMessage } from '../../transports/cluster/feeds.js'
+import { NO_ACTOR_MESSAGE, stateMessage } from '../../transports/cluster/feeds.js'
 import type { FeedRequest } from '../../transports/remote/transport.js'
 
 export interface FeedDeps {
-  readonly service: StateSource & {
-    readonly journal: Pick<Journal, 'events'>
-    readSync(address: Address): CommittedState | undefined
-  }
+  readonly service: StateSource & { readSync(address: Address): CommittedState | undefined }
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
@@ -103,20 +99,10 @@ export class Feed {
   }
 
   #sendState(state: CommittedState | undefined): void {
+    const { address, isCompact } = this.#request
     this.#isKnown = state !== undefined
     this.#skipped = undefined
-    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : this.#messageOf(state))
-  }
-
-  #messageOf(state: CommittedState): Uint8Array {
-    const { address, isCompact, isForEvents } = this.#request
-    if (isForEvents !== true) return stateMessage(address, state, !isCompact)
-    const [entry] = this.#deps.service.journal.events(address, state.seq - 1, 1)
-    return eventsMessage(
-      address,
-      state,
-      entry?.seq === state.seq ? entry.published.map(one => one.event) : [],
-    )
+    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, !isCompact))
   }
 
   #over(how: () => void): void {

@@ -34,6 +34,7 @@ import type { HostLogger } from '../../util/default-logger.js'
 import { callByName } from '../../views/forwarding-api.js'
 import type { BlobRequest } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
+import { EventFeed } from './event-feed.js'
 import { Feed } from './feed.js'
 import { describedToOlderClient } from './legacy.js'
 import { MemberActors } from './member-actors.js'
@@ -185,7 +186,7 @@ interface ShardVerbsDeps {
 class ShardVerbs {
   readonly #deps: ShardVerbsDeps
   /** By the subject to which each feed is sent. */
-  readonly #feeds = new Map<string, Feed>()
+  readonly #feeds = new Map<string, Feed | EventFeed>()
   #isShut = false
 
   constructor(deps: ShardVerbsDeps) {
@@ -283,7 +284,8 @@ class ShardVerbs {
     bindings.current(idOf(request.address).type)
     if (!this.#deps.isHere(request.address))
       throw new UnavailableError('the cluster has another number of shards than this client expects')
-    const feed = new Feed(request, { service, clock, limits, send: reply })
+    const deps = { service, clock, limits, send: reply }
+    const feed = request.isForEvents === true ? new EventFeed(request, deps) : new Feed(request, deps)
     this.#feeds.set(subject, feed)
     try {
       await feed.run()

@@ -8,18 +8,20 @@
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { sleep } from '../../../actors/ports/timers.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import type { ClusterClient } from '../../../cluster/index.js'
 import { EventQueue, resumedEvents } from '../../handle/events.js'
-import { isRemoved } from '../remote/subscriptions.js'
 import type { FeedListener } from '../remote/transport.js'
 import type { EventExport } from './cluster-events.js'
 import { type EventsView, openFeed } from './feeds.js'
 
 /** The announcement of a new owner may be lost. */
 const CHECK_EVERY_MS = 30_000
+/** A feed may bring more events at once than the reader's queue holds. */
+const EVENTS_PER_TURN = 100
 
 interface Deps {
   readonly client: ClusterClient
@@ -61,6 +63,13 @@ class EventFollower {
   #after = 0
   #passed = 0
   #closeFeed = () => {}
+  /** Set while an owner that exported nothing may have come and gone unnoticed: it wrote no entry after `seq`. */
+  #unchecked: { seq: number } | undefined
+  /** Events from the stream that wait for the check that it lacks none before them. */
+  readonly #held: { readonly event: ActorEvent; readonly seq: number }[] = []
+  /** Resolves when all events that were passed on are in the queue. */
+  #queued = Promise.resolve()
+  #queuedCount = 0
 
   constructor(address: Address, queue: EventQueue, signal: AbortSignal, deps: Deps) {
     this.#address = address
@@ -82,20 +91,57 @@ class EventFollower {
     client.liveEvents.subscribe(this.#address, this.#queue.push, this.#signal)
     if (!isExported) return this.#readFeed()
     this.#watchOwners()
-    await client.events(
-      this.#address,
-      this.#fromStream,
-      this.#leavingStream.signal,
-      onlyNew,
-      this.#queue.fail,
-    )
+    await client.events(this.#address, this.#fromStream, this.#leavingStream.signal, onlyNew, this.#fail)
   }
 
   readonly #fromStream = (event: ActorEvent, seq: number): void => {
+    if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(event, seq)
+    else if (this.#held.push({ event, seq }) === 1) void this.#passHeld()
+    if (this.#unchecked !== undefined && seq > this.#unchecked.seq) this.#unchecked = undefined
+  }
+
+  /** An omission notice is in the stream before any later event. */
+  async #passHeld(): Promise<void> {
+    while (this.#held.length > 0 && !this.#leavingStream.signal.aborted) {
+      const count = this.#held.length
+      await this.#leaveIfOmitted()
+      for (const { event, seq } of this.#held.splice(0, count)) this.#pass(event, seq)
+    }
+  }
+
+  async #leaveIfOmitted(): Promise<void> {
+    const { client, limits } = this.#deps
+    while (!this.#leavingStream.signal.aborted) {
+      const hasOmissions = await client.hasOmissions(typeOf(this.#address)).catch(() => undefined)
+      if (hasOmissions === true) this.#leaveStream()
+      if (hasOmissions !== undefined) return
+      await sleep(client.clock, limits.clusterRetryMs)
+    }
+  }
+
+  #leaveStream(): void {
+    if (this.#leavingStream.signal.aborted) return
+    this.#leavingStream.abort()
+    this.#readFeed()
+  }
+
+  #pass(event: ActorEvent, seq: number): void {
     if (this.#leavingStream.signal.aborted) return
     this.#passed = seq === this.#after + 1 ? this.#passed + 1 : 1
     this.#after = seq - 1
-    this.#queue.push(event, seq)
+    this.#enqueue(event, seq)
+  }
+
+  #enqueue(event: ActorEvent, seq: number): void {
+    this.#queued = this.#queued.then(async () => {
+      this.#queue.push(event, seq)
+      if (++this.#queuedCount % EVENTS_PER_TURN === 0)
+        await new Promise<void>(resolve => this.#deps.client.clock.soon(resolve))
+    })
+  }
+
+  readonly #fail = (error: unknown): void => {
+    void this.#queued.then(() => this.#queue.fail(error as Error))
   }
 
   #watchOwners(): void {
@@ -104,17 +150,26 @@ class EventFollower {
     const check = async () => {
       cancel()
       cancel = client.clock.after(CHECK_EVERY_MS, check)
+      const unchecked = this.#unchecked
       // A failure is left to the next check.
       const found = await exportOf(this.#address).catch(() => undefined)
-      if (found?.isExported !== false || signal.aborted) return
-      this.#leavingStream.abort()
-      this.#readFeed()
+      if (found?.isExported === false) this.#leaveStream()
+      else if (found !== undefined && unchecked?.seq === Number.POSITIVE_INFINITY) {
+        unchecked.seq = found.seq
+        await this.#leaveIfOmitted()
+      }
     }
+    const begins = () => {
+      this.#unchecked = { seq: Number.POSITIVE_INFINITY }
+      void check()
+    }
+    const stopListening = client.onReconnect(begins)
     let cancel = client.clock.after(CHECK_EVERY_MS, check)
     const shard = client.shardOf(this.#address)
-    const slot = client.ownershipNotices.on(shard, { begins: check })
+    const slot = client.ownershipNotices.on(shard, { begins })
     onAbort(signal, () => {
       cancel()
+      stopListening()
       client.ownershipNotices.forget(shard, slot)
     })
   }
@@ -125,12 +180,8 @@ class EventFollower {
     const listener: FeedListener = {
       answered() {},
       next: view => this.#fromFeed(view ?? { seq: 0, events: [] }),
-      ended: () => this.#readFeed(),
-      lost: error => {
-        if (!isRemoved(error, this.#after)) return this.#queue.fail(error as Error)
-        listener.next(undefined)
-        listener.ended()
-      },
+      ended: () => void this.#queued.then(() => this.#readFeed()),
+      lost: this.#fail,
     }
     try {
       this.#closeFeed = openFeed(this.#deps.client, this.#deps.limits, request, listener)
@@ -142,7 +193,7 @@ class EventFollower {
   #fromFeed({ seq, events }: EventsView): void {
     if (events === undefined)
       throw new UnavailableError('the shard has moved to an earlier version of Perdure')
-    for (const event of events.slice(seq === this.#after + 1 ? this.#passed : 0)) this.#queue.push(event, seq)
+    for (const event of events.slice(seq === this.#after + 1 ? this.#passed : 0)) this.#enqueue(event, seq)
     this.#after = seq
     this.#passed = 0
   }

@@ -59,12 +59,8 @@ export interface EventsView {
   readonly events?: readonly ActorEvent[]
 }
 
-export function eventsMessage(
-  address: string,
-  { seq, version, at }: CommittedState,
-  events: readonly ActorEvent[],
-): Uint8Array {
-  return packFrame([STATE, address, seq, version, at, null, null, [], { events }])
+export function eventsMessage(address: string, seq: number, events: readonly ActorEvent[]): Uint8Array {
+  return packFrame([STATE, address, seq, null, null, null, null, [], { events }])
 }
 
 export function errorMessage(error: PerdureError | SetupError): Uint8Array {

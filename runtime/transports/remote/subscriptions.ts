@@ -304,7 +304,7 @@ class SharedFeed {
 }
 
 /** Whether the error says that the address no longer has an entry that it had. */
-export function isRemoved(error: unknown, after = 0): boolean {
+function isRemoved(error: unknown, after = 0): boolean {
   return (
     error instanceof PerdureError && error.code === 'NotFound' && after > 0 && error.details?.atSeq === after
   )

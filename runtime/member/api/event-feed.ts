@@ -1,0 +1,93 @@
+/**
+ * Sends the events of an actor's entries to a subscriber in another process. It ends after `changesWaitMs` as a `Feed` does, or after one
+ * page of the history if more follow.
+ *
+ * Invariant: once it has caught up, it sends each entry when that is dispatched, before retention can remove it.
+ */
+
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { StateSource } from '../../handle/service.js'
+import { eventsMessage, NO_ACTOR_MESSAGE } from '../../transports/cluster/feeds.js'
+import type { FeedRequest } from '../../transports/remote/transport.js'
+import type { FeedDeps } from './feed.js'
+
+interface EventFeedDeps extends Omit<FeedDeps, 'service'> {
+  readonly service: StateSource & { readonly journal: Journal }
+}
+
+export class EventFeed {
+  readonly #deps: EventFeedDeps
+  readonly #address: string
+  /** The last entry that was sent, and the journal's position at the last read. */
+  #after: number
+  #position = 0
+  readonly #stops: (() => void)[] = []
+
+  constructor({ address, after = 0 }: FeedRequest, deps: EventFeedDeps) {
+    this.#address = address
+    this.#after = after
+    this.#deps = deps
+  }
+
+  /** Resolves when the feed has ended. @throws PerdureError when the runtime has ended */
+  run(): Promise<void> {
+    const { service, clock, limits } = this.#deps
+    return new Promise((resolve, reject) => {
+      if (this.#after > (service.journal.stateOf(this.#address)?.seq ?? 0)) this.#restart()
+      this.#sendPage()
+      if (service.journal.events(this.#address, this.#after, 1).length > 0) return resolve()
+      const fail = (error: unknown) => {
+        reject(error)
+        this.end()
+      }
+      const next = ({ seq }: { readonly seq: number }) => {
+        try {
+          this.#sendUpTo(seq)
+        } catch (error) {
+          fail(error)
+        }
+      }
+      this.#stops.push(
+        service.watch(this.#address, { next }).stop,
+        service.onEnd(fail),
+        clock.after(limits.changesWaitMs, () => this.end()),
+        resolve,
+      )
+    })
+  }
+
+  end(): void {
+    for (const stop of this.#stops.splice(0)) stop()
+  }
+
+  #sendUpTo(seq: number): void {
+    const [first] = seq === 1 ? this.#deps.service.journal.entries(this.#address, 0, 1) : []
+    if (first !== undefined && first.position > this.#position) this.#restart()
+    while (this.#after < seq) if (this.#sendPage() === 0) return
+  }
+
+  /** The next actor at an address counts its entries from the beginning. */
+  #restart(): void {
+    this.#after = 0
+    this.#deps.send(NO_ACTOR_MESSAGE)
+  }
+
+  /** Returns the number of entries. */
+  #sendPage(): number {
+    const { service, limits, send } = this.#deps
+    const { journal } = service
+    const page = journal.events(
+      this.#address,
+      this.#after,
+      limits.readAheadEntriesMax,
+      limits.readAheadBytesMax,
+    )
+    this.#position = journal.position
+    for (const { seq, published } of page) {
+      const events = published.map(one => one.event)
+      send(eventsMessage(this.#address, seq, events))
+      this.#after = seq
+    }
+    return page.length
+  }
+}
