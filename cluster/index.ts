@@ -1,6 +1,6 @@
 /** Everything that `runtime/` may import from `cluster/`. */
 
-export { ClusterCut, type EventInLog } from './backup/cut.js'
+export { ClusterCut, type EventInLog, type NoticeInLog } from './backup/cut.js'
 export { NewCluster } from './backup/new-cluster.js'
 export { assertBlobQuota, BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'

@@ -49,6 +49,13 @@ export interface EventInLog extends PublishedEvent {
   readonly json?: Uint8Array
 }
 
+/** An omission notice of the event log. */
+export interface NoticeInLog {
+  readonly isNotice: true
+  readonly id: string
+  readonly address: string
+}
+
 export class ClusterCut {
   /** The cut: all commits with a lower sequence in the log are before it. */
   readonly sequence: number
@@ -109,13 +116,13 @@ export class ClusterCut {
   }
 
   /** The event log up to the cut, once the servers have copied it that far, and then the events that were unpublished at the cut. */
-  async *events(unpublished: readonly PublishedEvent[]): AsyncGenerator<EventInLog> {
+  async *events(unpublished: readonly PublishedEvent[]): AsyncGenerator<EventInLog | NoticeInLog> {
     yield* this.#loggedEvents()
     for (const [index, event] of unpublished.entries())
       yield { ...event, id: `${this.#deps.layout.incarnation}.${this.sequence + index + 1}` }
   }
 
-  async *#loggedEvents(): AsyncGenerator<EventInLog> {
+  async *#loggedEvents(): AsyncGenerator<EventInLog | NoticeInLog> {
     const { connection, layout } = this.#deps
     const { eventsStream, name } = layout.names
     await untilEventsCopied(this.#deps, await lastEventToCopy(connection.slow, layout.names))
@@ -128,12 +135,16 @@ export class ClusterCut {
       state.last_seq,
     )) {
       const source = headers && sourceOf(headers)
-      if (headers === undefined || source === undefined || isNotice(headers)) continue
+      if (headers === undefined || source === undefined) continue
       const id = `${source.incarnation}.${source.sequence}`
       if (isAfter(id, `${layout.incarnation}.${this.sequence}`)) return
       // The servers may have copied it twice.
       if (!isAfter(id, last)) continue
       last = id
+      if (isNotice(headers)) {
+        yield { isNotice: true, id, address: headers.get(HEADER.address) }
+        continue
+      }
       yield {
         id,
         address: headers.get(HEADER.address),

@@ -27,6 +27,7 @@ import { type Names, namesOf, shardOf } from '../connection/names.js'
 import { ClusterCommitLog } from '../log/commit-log.js'
 import { type CommitForm, eventMessage } from '../log/commit-messages.js'
 import { HEADER, type LogMessage } from '../log/log-message.js'
+import { restoredNotice } from '../log/omissions.js'
 import { ClusterNotes, openBucket } from '../members/buckets.js'
 import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
 import { writeClusterPause } from '../members/cluster-pause.js'
@@ -37,7 +38,7 @@ import { type ClusterShape, prepareStreams } from '../streams/setup.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { commandMessage } from '../wire/command-message.js'
 import { HEADER as WIRE_HEADER } from '../wire/header.js'
-import type { EventInLog } from './cut.js'
+import type { EventInLog, NoticeInLog } from './cut.js'
 
 /** In place of a member's name, in commits and checkpoints. */
 const WRITER = 'restore'
@@ -133,6 +134,11 @@ export class NewCluster {
     this.#write(names.journalStream, { ...message, body: event.json ?? message.body })
     const sequence = ++this.#events
     return `${incarnation}.${sequence}.${sequence}.${createdOf({ created: eventsCreated })}`
+  }
+
+  publishNotice({ address }: NoticeInLog): void {
+    this.#write(this.layout.names.journalStream, restoredNotice(this.layout, address))
+    this.#events++
   }
 
   /** A message from an actor of shard `from`. */

@@ -72,6 +72,18 @@ export class Omissions {
   }
 }
 
+/** The positions and shards of a backup's notices mean nothing after a restore, so `firstOmitted` does not find this one. */
+export function restoredNotice({ names, incarnation }: ClusterLayout, address: string): LogMessage {
+  return {
+    subject: names.published(incarnation, 0, address, 'restored'),
+    body: BODY,
+    headers: [
+      [HEADER.omitted, encodeToken(typeOf(address))],
+      [HEADER.address, address],
+    ],
+  }
+}
+
 /** No key is encoded as `%`. */
 function noticeAddress(type: string): string {
   return `${encodeToken(type)}/%`

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { BlobSource } from '../../actors/codec/blob.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Journal } from '../../actors/ports/journal.js'
+import type { NoticeInLog } from '../../cluster/index.js'
 import {
   type Holder,
   JournalSource,
@@ -39,7 +40,7 @@ export interface BackupContents {
   readonly isOrderly?: boolean
   /** By shard. */
   readonly journals: readonly JournalSource[]
-  events(): Iterable<BackupEvent>
+  events(): Iterable<BackupEvent | NoticeInLog>
   messages(): Iterable<SavedCommand>
   commands(): Iterable<SavedCommand>
   blobHashes(): Iterable<string>

@@ -6,7 +6,7 @@ import { toReplyJson } from '../../actors/codec/codec.js'
 import type { PublishedEvent } from '../../actors/model/commit.js'
 import { inShard } from '../../actors/ports/event-log.js'
 import { required } from '../../actors/util/invariant.js'
-import { type EventInLog, shardOf } from '../../cluster/index.js'
+import { type EventInLog, type NoticeInLog, shardOf } from '../../cluster/index.js'
 import type { JournalSource } from '../../journal/index.js'
 import type { OldEvent } from '../features/consumer-groups/offset-translation.js'
 
@@ -20,13 +20,18 @@ export function* embeddedEvents(journal: JournalSource): Generator<BackupEvent> 
 
 export function* clusterEvents(
   journals: readonly JournalSource[],
-  stream: Iterable<EventInLog>,
-): Generator<BackupEvent> {
+  stream: Iterable<EventInLog | NoticeInLog>,
+): Generator<BackupEvent | NoticeInLog> {
   const cursors = journals.map((journal, shard) => {
     const rest = byPosition(journal, shard)
     return { rest, next: rest.next().value, historyFrom: journal.historyFrom, position: 0, number: 0 }
   })
-  for (const { id, originalId, number, ...logged } of stream) {
+  for (const item of stream) {
+    if ('isNotice' in item) {
+      yield item
+      continue
+    }
+    const { id, originalId, number, ...logged } = item
     const shard = shardOf(logged.address, journals.length)
     const cursor = required(cursors[shard], 'every shard has a journal')
     for (

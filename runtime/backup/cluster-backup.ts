@@ -161,7 +161,7 @@ class ClusterBackup {
       for await (const event of cut.events(states.flatMap(({ unpublished }) => unpublished))) {
         signal.throwIfAborted()
         writer.write(event)
-        onProgress('saving events', ++count)
+        if (!('isNotice' in event)) onProgress('saving events', ++count)
       }
     })
     const journals = await this.#eachShard('checking shards', shard => this.#seal(shard))

@@ -22,7 +22,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import { inShard, parseOffset } from '../../actors/ports/event-log.js'
 import type { Journal, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
 import { required } from '../../actors/util/invariant.js'
-import { type EventInLog, shardOf } from '../../cluster/index.js'
+import { type EventInLog, type NoticeInLog, shardOf } from '../../cluster/index.js'
 import {
   checkIntegrity,
   entryHead,
@@ -59,6 +59,7 @@ export interface RestoreTarget {
     readonly streamStart: string
     /** Adds an event to the stream, and returns its offset; undefined if it is left out. */
     publish(event: EventInLog, isNeeded: boolean): string | undefined
+    publishNotice(notice: NoticeInLog): void
   }
   /** Queues a message behind the pending ones of its target's shard. */
   send(fromShard: number, command: Command): void
@@ -207,8 +208,13 @@ export class Rebuild {
       this.#cursors.push({ entries, next: entries.next().value })
     }
     for (const event of this.#contents.events()) {
-      await this.#copyEntries(shardOf(event.address, journals.length), event.position)
-      this.#publish(event)
+      if ('isNotice' in event) {
+        this.#target.cluster?.publishNotice(event)
+        this.#offsets.addNotice(event.address, event.id)
+      } else {
+        await this.#copyEntries(shardOf(event.address, journals.length), event.position)
+        this.#publish(event)
+      }
       await this.#pace('restoring histories', this.#copiedEntries, this.#totals.entries)
     }
     for (const shard of journals.keys()) await this.#copyEntries(shard, Number.POSITIVE_INFINITY)

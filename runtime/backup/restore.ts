@@ -95,6 +95,7 @@ async function fill(
     cluster: {
       incarnation: cluster.layout.incarnation,
       streamStart: cluster.streamStart,
+      publishNotice: notice => cluster.publishNotice(notice),
       publish(event, isNeeded) {
         if (!isNeeded && event.at < since) return void expired++
         published++

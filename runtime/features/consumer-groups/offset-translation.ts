@@ -145,6 +145,15 @@ export class OffsetTranslation {
     }
   }
 
+  /** For an omission notice of the former stream. */
+  addNotice(address: Address, id: string): void {
+    for (const group of this.#groups.values()) {
+      const { source, state } = group
+      if (state.shards === undefined && isRootOfType(address, source.type) && isAfter(id, state.offset))
+        this.#incomplete.add(group)
+    }
+  }
+
   /** After the last event: the commands that give each group its new offsets. */
   commands(mintId: () => string, now: number): Command[] {
     const { cluster } = this.#logs

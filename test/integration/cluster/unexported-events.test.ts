@@ -4,10 +4,11 @@ import { type TestContext, test } from 'node:test'
 import { decode, encode } from '../../../actors/codec/codec.js'
 import { type Client, connect, defineActor, type Runtime, workflow } from '../../../runtime/index.js'
 import { BackupFixture, report } from '../../support/bank.js'
+import { Link } from '../../support/faults/link.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { type News, newsroom, publish } from '../../support/newsroom.js'
 import { OperatedCluster } from '../../support/operated-cluster.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const OLDER_SYNC = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
@@ -37,7 +38,7 @@ async function open(t: TestContext) {
   const fixture = await BackupFixture.open(t, [])
   const { url } = await serverFor(t)
   const nc = await connectionTo(t, url)
-  const deploy = async (exportEvents: boolean, name = 'perdure') => {
+  const deploy = async (exportEvents: boolean, name = 'perdure', limits = {}) => {
     await fixture.stopAll()
     const type = defineActor({
       machine: newsroom.machine,
@@ -45,7 +46,7 @@ async function open(t: TestContext) {
       create: () => undefined,
       exportEvents,
     })
-    return fixture.start(name, { actors: [type, whole], cluster: { servers: url, name, shards: 2 } })
+    return fixture.start(name, { actors: [type, whole], limits, cluster: { servers: url, name, shards: 2 } })
   }
   return { fixture, url, nc, deploy }
 }
@@ -116,6 +117,49 @@ test('groups, on and events get every event once while deploys turn the export o
   assert.match(await streamed(member, '', /"offset"/), /"offset"/)
 })
 
+async function linkedClient(t: TestContext, url: string) {
+  const link = await Link.to(Number(new URL(url).port))
+  const limits = { ...testLimits, changesWaitMs: NEVER_MS }
+  const client = await connect({ actors: [newsroom], servers: link.url, limits })
+  t.after(() => client.close().finally(() => link.close()))
+  return { link, client }
+}
+
+test('events has no gap when the export was off only while its client was disconnected', async t => {
+  const { url, deploy } = await open(t)
+  await deploy(true)
+  const { link, client } = await linkedClient(t, url)
+  const events = client.actor(newsroom, 'a').events({ after: '0' })[Symbol.asyncIterator]()
+  const next = async () => numberOf((await events.next()).value.event)
+  await publish(client, 'a', 1)
+  assert.equal(await next(), 1)
+  await link.refuse()
+  await publish(await deploy(false), 'a', 2)
+  await publish(await deploy(true), 'a', 3)
+  await link.heal()
+  assert.equal(await next(), 2)
+  assert.equal(await next(), 3)
+})
+
+test('a connected listener gets the events of actors that are removed before it could ask for more', async t => {
+  const { url, deploy } = await open(t)
+  const member = await deploy(false, 'perdure', { changesWaitMs: NEVER_MS, readAheadEntriesMax: 2 })
+  const { link, client } = await linkedClient(t, url)
+  const heard: number[] = []
+  client.actor(newsroom, 'a').on('story', ({ n }) => heard.push(n))
+  await publish(client, 'a', 0)
+  await has(heard, 1)
+  await link.slow(500)
+  const numbers = Array.from({ length: 1_802 }, (_, n) => n)
+  for (let entry = 0; entry < 6; entry++) {
+    await publish(member, 'a', ...numbers.slice(1 + 300 * entry, 301 + 300 * entry))
+    if (entry % 3 === 2) await member.actor(newsroom, 'a').erase()
+  }
+  await publish(member, 'a', 1_801)
+  await until(() => heard.includes(1_801) || undefined)
+  assert.deepEqual(heard, numbers)
+})
+
 test('only notices reach the subjects, and older clients and consumers are refused', async t => {
   const { nc, deploy } = await open(t)
   const member = await deploy(false)
@@ -169,6 +213,9 @@ test('a group that reads the stream drains it, and gets the rest from the journa
   await report('restore', fixture.path('backup'), '--nats', url, '--cluster-name', 'second')
   const second = await deploy(false, 'second')
   assert.deepEqual(await consumed(second, 'newer', 6), { a: [1, 2, 3], b: [1, 2, 3] })
+  assert.match(await streamed(second, '?after=0.0', /"n":3/), LACKS)
+  assert.deepEqual(await consumed(second, 'older', 4), { a: [1, 3], b: [1, 3] })
+  assert.ok((await (await second.consumerGroup('older', newsroom)).status()).missed)
   const oldest = await second.consumerGroup('oldest', newsroom)
   await until(async () => (await oldest.status()).missed)
 })
