@@ -67,7 +67,7 @@ export interface Revised<Value> {
   readonly revision: number
 }
 
-export async function readKey<Value>(kv: KV, key: string): Promise<Revised<Value>> {
+async function readKey<Value>(kv: KV, key: string): Promise<Revised<Value>> {
   const entry = await kv.get(key)
   return {
     value: entry?.operation === 'PUT' ? entry.json<Value>() : undefined,
