@@ -41,14 +41,18 @@ export function isRepeatable(first: Body, replayAgain: () => Body): boolean {
   }
 }
 
-/** Undefined if it cannot be stored, which a step reports by itself. */
-function resultOf({ recorder, context }: Body): number | undefined {
+function resultOf({ recorder, context }: Body): string {
   return runDeterministically({ at: recorder.at, seed: 0 }, () => {
     resumeBody(recorder)
-    try {
-      return inputHash(normalize([context, recorder.sent]))
-    } catch {
-      return undefined
-    }
+    return [context, ...(recorder.sent ?? [])].map(hashOf).join()
   })
+}
+
+/** Undefined if it cannot be stored, such as a reply that its schema has not parsed yet. */
+function hashOf(value: unknown): number | undefined {
+  try {
+    return inputHash(normalize([value]))
+  } catch {
+    return undefined
+  }
 }

@@ -348,3 +348,26 @@ for (const [source, read, count] of [
     await runtime.actor(desk, 'd').ask({ type: 'GO' })
     assert.equal(messages.filter(message => message.includes('two replays')).length, count)
   })
+
+for (const [source, read, count] of [
+  ['a copy of Math.random', () => copiedRandom(), 1],
+  ["the step's own values", () => Math.random(), 0],
+] as const)
+  test(`${source} beside a reply that cannot be stored causes ${count} warnings in a replay`, async () => {
+    const booth = workflow({
+      type: 'booth',
+      version: '1',
+      types: { events: {} as { type: 'GO' }, emitted: {} as { type: 'DRAWN'; value: number } },
+      *run({ receive, reply, emit }) {
+        emit({ type: 'DRAWN', value: read() })
+        for (;;) reply(yield* receive('GO'), { read } as never)
+      },
+    })
+    const { messages, logger } = warnings()
+    await using runtime = await createTestRuntime({ actors: [booth], logger })
+    await runtime.actor(booth, 'b').start()
+    await runtime.actor(booth, 'b').ask({ type: 'GO' })
+    await runtime.crash()
+    await runtime.actor(booth, 'b').ask({ type: 'GO' })
+    assert.equal(messages.filter(message => message.includes('two replays')).length, count)
+  })
