@@ -1,9 +1,7 @@
 /** A full-text index (SQLite FTS5, ranked by BM25) over the sections of Perdure's manual. */
-import { readdirSync, readFileSync } from 'node:fs'
 import Database from 'better-sqlite3'
+import { listPages, readPage } from './manual-pages.js'
 
-/** Seen from `dist/examples/agents`. */
-const MANUAL = new URL('../../../docs/', import.meta.url)
 const QUERY_WORDS_MAX = 32
 
 export type Search = (query: string) => { source: string; text: string }[]
@@ -12,10 +10,8 @@ export function indexManual(): Search {
   const db = new Database(':memory:')
   db.exec("CREATE VIRTUAL TABLE section USING fts5(source, text, tokenize = 'porter')")
   const insert = db.prepare('INSERT INTO section VALUES (?, ?)')
-  for (const file of readdirSync(MANUAL, { recursive: true, encoding: 'utf8' }).filter(name =>
-    name.endsWith('.md'),
-  ))
-    for (const section of readFileSync(new URL(file, MANUAL), 'utf8').split(/^#+ /m).slice(1))
+  for (const file of listPages())
+    for (const section of readPage(file).split(/^#+ /m).slice(1))
       insert.run(`${file}: ${section.split('\n', 1)[0]}`, section)
   const best = db.prepare<[string], { source: string; text: string }>(
     "SELECT source, snippet(section, 1, '', '', '…', 64) AS text FROM section(?) ORDER BY rank LIMIT 3",

@@ -1,10 +1,8 @@
 /** A minimal MCP server on standard input and output. Its tools list and read the pages of Perdure's manual. */
-import { readdirSync, readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { listPages, readPage } from './manual-pages.js'
 
-/** Seen from `dist/examples/agents`. */
-const MANUAL = new URL('../../../docs/', import.meta.url)
-const pages = readdirSync(MANUAL, { recursive: true, encoding: 'utf8' }).filter(name => name.endsWith('.md'))
+const pages = listPages()
 
 const tools = [
   {
@@ -23,7 +21,7 @@ function call(name: string, page = '') {
   const result = (text: string, isError = false) => ({ content: [{ type: 'text', text }], isError })
   if (name === 'listPages') return result(pages.join('\n'))
   if (!pages.includes(page)) return result(`there is no page '${page}'; call listPages`, true)
-  return result(readFileSync(new URL(page, MANUAL), 'utf8'))
+  return result(readPage(page))
 }
 
 const serverInfo = { name: 'manual', version: '1' }

@@ -6,6 +6,7 @@ import { type ToolSet, tool } from 'ai'
 import { createRuntime } from 'perdure'
 import { agent } from 'perdure/agents'
 import { z } from 'zod'
+import { MANUAL_PATH } from './manual-pages.js'
 import { setup } from './setup.js'
 
 await using example = await setup()
@@ -14,7 +15,7 @@ const { model, path } = example
 // Any MCP server can take its place. For a remote one, the transport is `{ type: 'http', url }`.
 const server = fileURLToPath(new URL('manual-mcp-server.js', import.meta.url))
 const mcp = await createMCPClient({
-  transport: new StdioTransport({ command: process.execPath, args: [server] }),
+  transport: new StdioTransport({ command: process.execPath, args: [server], env: { MANUAL_PATH } }),
 })
 await using _ = { [Symbol.asyncDispose]: () => mcp.close() }
 

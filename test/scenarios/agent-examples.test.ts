@@ -1,7 +1,7 @@
 /** The programs of `examples/agents`, each killed with SIGKILL in the middle and started again. Calls are counted at the model server. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -19,6 +19,17 @@ registerHooks({ resolve: (name, context, next) =>
   next(name, /^perdure\\b/.test(name) ? { ...context, parentURL: ${JSON.stringify(new URL('../../../package.json', import.meta.url))} } : context) })`
 const execArgv = ['--import', `data:text/javascript,${encodeURIComponent(USE_BUNDLE)}`]
 
+// With the real manual, any edit of a page could change what the examples find.
+const MANUAL_PATH = join(root, 'manual')
+mkdirSync(join(MANUAL_PATH, 'guides'), { recursive: true })
+for (const [page, text] of Object.entries({
+  queues: '# Queues\n\nWorkers run the jobs.\n\n## Rates\n\nA queue has no schedule.\n',
+  schedules:
+    '# Schedules\n\nThey start actors.\n\n## Downtime\n\nBackfill the missed ticks of a cron pattern.\n',
+  timers: '# Timers\n\nNone is missed.\n',
+}))
+  writeFileSync(join(MANUAL_PATH, 'guides', `${page}.md`), text)
+
 /**
  * @param at the call of the model, `<role> <number>`, or the line of output at which the first run is killed. The second run answers that line with yes.
  * @returns the output of the second run, and the calls of both by role.
@@ -34,7 +45,10 @@ async function killed(name: string, at: string): Promise<{ lines: string[]; call
   })
   const program = new URL(`../../examples/agents/${name}.js`, import.meta.url)
   const start = () =>
-    new ChildProgram(program, ['--data', join(root, name), '--model-url', server.url], { execArgv })
+    new ChildProgram(program, ['--data', join(root, name), '--model-url', server.url], {
+      execArgv,
+      env: { MANUAL_PATH },
+    })
   const first: ChildProgram = start()
   first.output.on('line', line => line === at && first.end())
   assert.equal(await first.ended(), 'SIGKILL')
@@ -48,13 +62,16 @@ async function killed(name: string, at: string): Promise<{ lines: string[]; call
 
 test('retrieval answers from the best section, and does not search again', async () => {
   const { lines, calls } = await killed('retrieval', 'librarian 2')
-  assert.match(lines.join('\n'), /^See guides\/schedules\.md.*$/)
+  assert.deepEqual(lines, ['See guides/schedules.md: Downtime.'])
   assert.deepEqual(calls, { librarian: 3 })
 })
 
 test('research keeps the reports that its sub-agents made with MCP tools', async () => {
   const { lines, calls } = await killed('research', 'editor 2')
-  assert.match(lines.join('\n'), /^Schedules: .*\nQueues.*\n\(120 tokens/)
+  assert.match(
+    lines.join('\n'),
+    /^Schedules: They start actors\.\nQueues: Workers run the jobs\.\n\(120 tokens/,
+  )
   assert.deepEqual(calls, { editor: 3, 'manual reader': 6 })
 })
 
@@ -161,7 +178,7 @@ test('the goal service', async t => {
     else if (++calls.second <= GOALS.length) return hangs
     return scriptedAnswer(request)
   })
-  await using service = new GoalService(join(root, 'service'), server.url)
+  await using service = new GoalService(join(root, 'service'), server.url, { MANUAL_PATH })
   const execute = (id: string, more: object = {}) =>
     service.request('execute-goal', { goal_id: id, description: id, agent_type: 'code', ...more })
   const result = (id: string) =>

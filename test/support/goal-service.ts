@@ -15,17 +15,19 @@ const PROGRAM = new URL('../../examples/agents/goal-service/main.js', import.met
 
 export class GoalService implements AsyncDisposable {
   readonly #args: readonly string[]
+  readonly #env: Record<string, string>
   #child: ChildProgram
 
-  constructor(path: string, modelUrl: string) {
+  constructor(path: string, modelUrl: string, env: Record<string, string> = {}) {
+    this.#env = env
     this.#args = ['--data', path, '--model-url', modelUrl, '--port', '0']
-    this.#child = new ChildProgram(PROGRAM, this.#args)
+    this.#child = new ChildProgram(PROGRAM, this.#args, { env })
   }
 
   /** Sends SIGKILL, and resolves when a new process listens. */
   async crash(): Promise<void> {
     await this.#child.end()
-    this.#child = new ChildProgram(PROGRAM, this.#args)
+    this.#child = new ChildProgram(PROGRAM, this.#args, { env: this.#env })
     await this.#child.ready()
   }
 
