@@ -149,6 +149,9 @@ function restoreBare({ from, to }: BackupJob): BackedUp {
     assertPagesIntact(db, 'integrity_check')
     const end = endOf(new SegmentTable(db).newest())
     assertChainIntact(db, end)
+    // SQLite reads the missing part of a last page as zeros.
+    if (fileBytes(from) % Number(db.value('PRAGMA page_size')) !== 0)
+      throw new SetupError('JournalCorrupt', `${from} is damaged: its end is missing`, { file: from })
     db.pragma('journal_mode = DELETE')
     dropLitestreamTables(db)
     writeMark(target, end)

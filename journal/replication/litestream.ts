@@ -41,8 +41,6 @@ const COMMAND_MS_MAX = 30_000
 /** The first sync copies the whole journal. */
 const SYNC_MS_MAX = 30 * 60_000
 const STOP_MS_MAX = 10_000
-/** Longest time for which the process stands still while Litestream opens the journal, which takes milliseconds. */
-const OPEN_MS_MAX = 2_000
 const SNAPSHOT_LEVEL = 9
 /** Its input ends when this process dies. Otherwise two Litestreams would write to one replica after a restart. */
 const WATCHDOG = 'read _; kill -9 "$0"; rm -rf "$1"'
@@ -134,7 +132,7 @@ export class Litestream {
   }
 
   /** It opens the journal at its first sync. Returns a function that requests this sync, and blocks until the journal is open. */
-  async prepareOpen(): Promise<() => void> {
+  async prepareOpen(msMax: number): Promise<() => void> {
     const socket = connect(this.#socket)
     await once(socket, 'connect')
     socket.setTimeout(SYNC_MS_MAX, () => socket.destroy()).resume()
@@ -148,7 +146,7 @@ export class Litestream {
       // Unlike `request`, a connected socket writes without a turn of the event loop.
       socket.write(`POST /sync HTTP/1.0\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
       this.#firstSync = closed
-      const [cell, end] = [new Int32Array(new SharedArrayBuffer(4)), performance.now() + OPEN_MS_MAX]
+      const [cell, end] = [new Int32Array(new SharedArrayBuffer(4)), performance.now() + msMax]
       while (!existsSync(folder) && performance.now() < end) Atomics.wait(cell, 0, 0, 1)
     }
   }
@@ -167,8 +165,11 @@ export class Litestream {
     return at === undefined ? undefined : Date.parse(at)
   }
 
-  /** Ends it after a last upload. Its own command `stop` would keep a position in the old write-ahead log in memory. */
-  async stop(): Promise<void> {
+  /**
+   * Ends it after a last upload. Its own command `stop` would keep a position in the old write-ahead log in memory.
+   * @param onFailed is called if it could not read the last commits, as when it had died.
+   */
+  async stop(onFailed: (error: Error) => void): Promise<void> {
     if (this.#running === undefined) return
     const { child, ended } = this.#running
     const timeout = setTimeout(() => {
@@ -176,7 +177,7 @@ export class Litestream {
       child.kill('SIGKILL')
     }, STOP_MS_MAX)
     // It makes a last sync of its own only if it has made one before.
-    await this.sync().catch(() => {})
+    await this.sync().catch((error: Error) => child.killed || onFailed(error))
     child.kill('SIGTERM')
     await ended
     clearTimeout(timeout)

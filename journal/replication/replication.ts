@@ -150,7 +150,7 @@ export class Replication {
     })
   }
 
-  /** For a Litestream that was waiting for its restart. */
+  /** For a Litestream that has failed. */
   async #runOnce(): Promise<void> {
     await this.#checkBriefly()
     if (!this.#guard.isPassed) throw new Error('the check of the replica has not ended')
@@ -204,7 +204,7 @@ export class Replication {
     if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
     await this.#litestream.start()
-    const open = await this.#litestream.prepareOpen()
+    const open = await this.#litestream.prepareOpen(this.#deps.limits.replicaOpenMsMax)
     await this.#afterReaders(() => this.#whileWriterWaits(open))
     this.#syncAfter(0)
   }
@@ -225,12 +225,16 @@ export class Replication {
   }
 
   async #stop(): Promise<void> {
+    const onFailed = ({ message }: Error): void => {
+      this.#failures ||= 1
+      if (this.#isEnded) this.#report(`its last sync has failed: ${message}`)
+    }
     this.#stops++
     clearTimeout(this.#timer)
     try {
       this.openGate()
     } finally {
-      await (this.#deps.hasFiles() ? this.#litestream.stop() : this.#litestream.kill())
+      await (this.#deps.hasFiles() ? this.#litestream.stop(onFailed) : this.#litestream.kill())
       this.#unpin()
       if (this.#deps.hasFiles()) await this.#guard.noteWrite()
     }

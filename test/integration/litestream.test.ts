@@ -13,6 +13,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
@@ -30,6 +31,7 @@ import { serverFor } from '../support/nats/nats-fixture.js'
 import { person } from '../support/note-taker.js'
 import { findLitestream } from '../support/programs.js'
 import { filesWith } from '../support/stored-text.js'
+import { NEVER_MS, TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
@@ -260,7 +262,8 @@ test('a directory does not overwrite what another has written to its replica sin
 
 test('Litestream has built the index before commits go on, if the host drops the locks while it starts', async t => {
   const { fixture, options, download } = await setUp(t)
-  const runtime = await fixture.start('data', options)
+  const limits = { ...LIMITS, replicaOpenMsMax: TIMEOUT_MS }
+  const runtime = await fixture.start('data', { ...options, limits })
   const index = fixture.path('data/journal.db-shm')
   await note(runtime, 'ann', 'before')
   const reading = setInterval(() => readFileSync(index), 1)
@@ -274,6 +277,28 @@ test('Litestream has built the index before commits go on, if the host drops the
   await fixture.stopAll()
   await report('restore', await download(), fixture.path('restored'))
   assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.notes, 2)
+})
+
+test('a bare journal that ends within its last page is refused', async t => {
+  const { fixture, options, download } = await setUp(t)
+  await fixture.start('data', options)
+  await fixture.stopAll()
+  const file = await download()
+  truncateSync(file, statSync(file).size - 1)
+  assert.match((await perdure(undefined, 'restore', file, fixture.path('restored'))).stderr, /is damaged/)
+})
+
+test('a stop uploads all although Litestream has died since the last sync', async t => {
+  const { fixture, options, pid, download } = await setUp(t)
+  const limits = { ...LIMITS, replicaSyncMs: NEVER_MS }
+  const runtime = await fixture.start('data', { ...options, limits })
+  await until(() => readdirSync(fixture.path('data')).find(name => name.startsWith('replicated-')))
+  process.kill(pid(), 'SIGKILL')
+  await note(runtime, 'ann', 'last')
+  await fixture.stopAll()
+  assert.match(fixture.errors.join(), /its last sync has failed/)
+  await report('restore', await download(), fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'last')
 })
 
 test('a stop uploads all although Litestream waits for its restart', async t => {
