@@ -408,7 +408,7 @@ export async function createEmbeddedRuntime(
     storeRedactedFields(runtime.shard.journal, path, embedded.about?.redact)
     runtime.replication = options.litestream && journal?.replicate(options.litestream, onError)
     await runtime.replication?.begin(runtime.shard.journal, embedded.mintId())
-    await continueRestore(path, runtime)
+    await continueRestore(path, runtime, logger)
   } catch (error) {
     await runtime.stop()
     throw error
@@ -435,10 +435,10 @@ export async function createEmbeddedRuntime(
 }
 
 /** Applies the commands that a restore has left in the directory. */
-async function continueRestore(path: string, runtime: EmbeddedRuntime): Promise<void> {
+async function continueRestore(path: string, runtime: EmbeddedRuntime, logger: HostLogger): Promise<void> {
   const { restoredGroups, commands } = journalFiles(path)
   if (existsSync(restoredGroups))
-    await (await import('./backup/restored-groups.js')).markGroupsAtStart(path, runtime)
+    await (await import('./backup/restored-groups.js')).markGroupsAtStart(path, runtime, logger)
   if (existsSync(commands))
     await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
 }

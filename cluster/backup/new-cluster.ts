@@ -80,6 +80,7 @@ export class NewCluster {
     deps: NewClusterDeps,
     name: string | undefined,
     shape: Pick<ClusterShape, 'shards' | 'replicas'>,
+    onLeftBehind: (error: unknown) => void,
   ): Promise<NewCluster> {
     const { connection, clock } = deps
     const names = namesOf(name)
@@ -100,11 +101,10 @@ export class NewCluster {
       const layout = await prepareStreams(connection, name, { ...shape, reserve }, deps.limits)
       return new NewCluster(deps, layout, required(reservation, 'new streams are reserved'))
     } catch (error) {
-      // If this fails too, the next restore replaces the streams.
       await reservation
         ?.abandon()
         .then(() => deleteStreams(connection, names))
-        .catch(() => {})
+        .catch(onLeftBehind)
       throw error
     }
   }

@@ -4,11 +4,12 @@ import { join } from 'node:path'
 
 const FILE = 'last-backup'
 
-export function noteBackup(directory: string, at: number): void {
+export function noteBackup(directory: string, at: number, onError?: (error: Error) => void): void {
   try {
     writeFileSync(join(directory, FILE), `${new Date(at).toISOString()}\n`)
-  } catch {
+  } catch (error) {
     // A disk that is full or read-only must not fail its backup. The last one then seems older than it is.
+    onError?.(error as Error)
   }
 }
 

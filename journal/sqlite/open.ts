@@ -37,6 +37,8 @@ interface CommonOptions {
   readonly acceptLoss?: boolean
   /** Decides when blobs that no commit names expire. */
   readonly clock?: Clock
+  /** Called if the time of a complete backup could not be stored. */
+  readonly onBackupNotNoted?: (error: Error) => void
   readonly limits?: Partial<JournalLimits>
 }
 
@@ -193,6 +195,7 @@ function openFiles(
     wasKilled: lock?.wasKilled ?? false,
     limits: bounds,
     clock: options.clock,
+    onBackupNotNoted: options.onBackupNotNoted,
     begin,
     onDamage: options.onDamage ?? (() => {}),
     close: () => cleanup.close(),

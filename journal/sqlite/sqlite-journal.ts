@@ -95,6 +95,7 @@ export interface OpenedFiles {
   readonly wasKilled: boolean
   readonly limits: JournalLimits
   readonly clock: Clock | undefined
+  readonly onBackupNotNoted?: ((error: Error) => void) | undefined
   readonly onDamage: (damage: Damage) => void
   /**
    * Checks the high-water mark and starts the writer; returns undefined for a read-only journal. Call it after the last
@@ -523,7 +524,7 @@ export class SqliteJournal implements Journal {
     const { files, clock } = this.#opened
     const at = clock?.now()
     const backedUp = await backupJournal(files.directory, directory, options)
-    if (at !== undefined) noteBackup(files.directory, at)
+    if (at !== undefined) noteBackup(files.directory, at, this.#opened.onBackupNotNoted)
     return backedUp
   }
 

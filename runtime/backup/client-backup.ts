@@ -45,6 +45,7 @@ async function connectAndBackUp(to: string, deps: ClientBackupDeps): Promise<Bac
       ...deps,
       holder: { ...holder, since: clock.now() },
       onProgress: () => {},
+      warn: (what, error) => deps.logger.warn({ to, error: toErrorValue(error) }, what),
       copies,
     })
     return { to, bytes, warnings }

@@ -63,6 +63,9 @@ const SHARDS_AT_ONCE = 4
 const ROUND_MS_MAX = 5_000
 const ROUNDS_MAX = 3
 const CACHE_KIB = 2 * 1024
+const NO_SETTINGS =
+  "the backup may lack the option 'redact' and the identity in idempotency keys, since neither NATS nor a running member has them: " +
+  'start a member of this release and back up again'
 
 export interface BackupDeps extends Omit<ClusterAccess, 'close'> {
   readonly clock: Clock
@@ -70,6 +73,8 @@ export interface BackupDeps extends Omit<ClusterAccess, 'close'> {
   readonly holder: Holder
   readonly signal: AbortSignal
   readonly onProgress: OnProgress
+  /** For a failure that changes nothing in the backup. */
+  warn(what: string, error: unknown): void
   /** The copies of shards that the members have now. */
   copies(): Promise<readonly MemberCopies[]>
 }
@@ -115,7 +120,9 @@ export async function backupCluster(to: string, deps: BackupDeps): Promise<Clust
   } catch (error) {
     const failure = { at: deps.clock.now(), reason: toErrorValue(error).message }
     if (!deps.signal.aborted && deps.connection.isConnected)
-      await noteBackupFailure(notes, failure).catch(() => {})
+      await noteBackupFailure(notes, failure).catch((cause: unknown) =>
+        deps.warn("could not note the backup's failure for 'perdure doctor'", cause),
+      )
     throw error
   } finally {
     outages.close()
@@ -153,8 +160,11 @@ class ClusterBackup {
     const reservation = await Reservation.take('backup', notes, clock, write => this.#outages.retry(write))
     const { cut, at, states, ...files } = await this.#copyUpToCut(reservation).finally(async () => {
       await this.#checkpointFiles.close()
-      // It expires anyway.
-      await reservation.release().catch(() => {})
+      await reservation
+        .release()
+        .catch((error: unknown) =>
+          this.#deps.warn("could not release the backup's reservation, which expires by itself", error),
+        )
     })
     const events = await this.#writeFile('events', async writer => {
       let count = 0
@@ -185,6 +195,7 @@ class ClusterBackup {
       warnings: [...this.#missingBlobs]
         .map(hash => `blob ${hash} is not in the backup: it was erased meanwhile, lost, or never stored`)
         .concat(
+          this.#storeId === undefined ? [NO_SETTINGS] : [],
           states.flatMap(({ historyFrom }, shard) =>
             historyFrom === 1
               ? []

@@ -48,6 +48,7 @@ export interface ClusterRestore extends Pick<ClusterShape, 'shards' | 'replicas'
   readonly name: string | undefined
   /** Where the journals are rebuilt. */
   readonly workDirectory: string
+  warn(what: string, error: unknown): void
 }
 
 /**
@@ -56,21 +57,27 @@ export interface ClusterRestore extends Pick<ClusterShape, 'shards' | 'replicas'
  */
 export async function restoreToCluster(
   backup: string,
-  { connection, name, workDirectory, shards, replicas }: ClusterRestore,
+  { connection, name, workDirectory, shards, replicas, warn }: ClusterRestore,
   deps: RebuildDeps,
 ): Promise<RestoreReport> {
   mkdirSync(workDirectory, { recursive: true })
   const work = mkdtempSync(join(workDirectory, 'perdure-restore-'))
   try {
     const shape = { shards: shards ?? readClusterManifest(backup)?.shards.length, replicas }
-    const cluster = await NewCluster.create({ ...deps, connection, form: commitForm }, name, shape)
+    const onLeftBehind = (error: unknown): void =>
+      warn('could not delete the new streams, which the next restore replaces', error)
+    const cluster = await NewCluster.create(
+      { ...deps, connection, form: commitForm },
+      name,
+      shape,
+      onLeftBehind,
+    )
     try {
       const report = await withContents(backup, work, deps, contents => fill(cluster, contents, work, deps))
       await cluster.complete(deps.pause)
       return report
     } catch (error) {
-      // If this fails too, the next restore replaces the streams.
-      await cluster.remove().catch(() => {})
+      await cluster.remove().catch(onLeftBehind)
       throw error
     }
   } finally {

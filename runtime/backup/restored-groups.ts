@@ -12,6 +12,7 @@ import { NO_MOVE } from '../features/consumer-groups/group-actor.js'
 import { groupsIn } from '../features/consumer-groups/unread-events.js'
 import { commitOffline } from '../shard/offline-operations.js'
 import { mintCommandId } from '../util/command-id.js'
+import type { HostLogger } from '../util/default-logger.js'
 import type { RebuildDeps } from './rebuild.js'
 
 export async function markGroupsRestored(
@@ -34,6 +35,7 @@ export async function markGroupsRestored(
 export async function markGroupsAtStart(
   path: string,
   { shard: { host, journal } }: Pick<EmbeddedRuntime, 'shard'>,
+  logger: HostLogger,
 ): Promise<void> {
   const deliver = (command: Command) =>
     new Promise<boolean>(resolve =>
@@ -41,6 +43,7 @@ export async function markGroupsAtStart(
     )
   const stored = await Promise.all(marksFor(journal).map(deliver))
   if (stored.every(Boolean)) rmSync(journalFiles(path).restoredGroups)
+  else logger.error({ path }, 'a consumer group was not told of the restore: restart its consumers')
 }
 
 function marksAt(path: string): Command[] {

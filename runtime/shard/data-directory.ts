@@ -60,6 +60,8 @@ export function openDataDirectory(options: DataDirectory): SqliteJournal {
         logger.error({ reason }, 'the write-ahead log was deleted, and has been restored')
       else logger.error({ damage }, 'part of the journal is damaged and was skipped')
     },
+    onBackupNotNoted: ({ message: reason }) =>
+      logger.warn({ reason }, 'the backup is complete, but the metrics do not show it'),
     acceptLoss,
     sharedThread,
     durability,

@@ -117,6 +117,7 @@ async function backup(dir: string, flags: SourceFlags): Promise<void> {
       const work = backupCluster(to, {
         ...cluster,
         ...deps,
+        warn,
         copies: async () => copiesOf(cluster, await members()),
       })
       return asMember(cluster.connection, flags, work)
@@ -192,7 +193,7 @@ async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> 
   const report = await runRestore(flags, async deps => {
     const connection = await connectCluster(clusterOf(flags), 'perdure-restore', limits)
     try {
-      const work = restoreToCluster(from, { connection, name, shards, replicas, workDirectory }, deps)
+      const work = restoreToCluster(from, { connection, name, shards, replicas, workDirectory, warn }, deps)
       return await asMember(connection, flags, work)
     } finally {
       await connection.close()
@@ -267,6 +268,10 @@ async function asMember<Report>(
       false,
     )
   }
+}
+
+function warn(what: string, error: unknown): void {
+  printError(`warning: ${what}: ${toErrorValue(error).message}`)
 }
 
 function printCopied(reply: BackupReply, { json }: ClusterFlags): void {

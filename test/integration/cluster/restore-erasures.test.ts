@@ -1,6 +1,6 @@
 /** What a restore keeps from being read: actors that were erased after the backup, and hidden fields. Also the age of the last backup. */
 import assert from 'node:assert/strict'
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setup } from 'xstate'
 import { openJournal } from '../../../journal/index.js'
@@ -121,6 +121,16 @@ test('a stopped directory of an earlier release keeps its hidden fields, and a w
   assert.match((await perdure(path, 'export', 'person/bob')).stdout, /\[redacted\]/)
 })
 
+test('a backup whose time cannot be stored succeeds with a warning', async t => {
+  const fixture = await BackupFixture.open(t, [person])
+  const lines: string[] = []
+  const log = (_: object, message: string): void => void lines.push(message)
+  const runtime = await fixture.start('data', { logger: { warn: log, error: log } })
+  mkdirSync(fixture.path('data/last-backup'))
+  await runtime.backup(fixture.path('backup'))
+  assert.match(lines.join(), /the metrics do not show it/)
+})
+
 test('a backup keeps the hidden fields after NATS has lost them', async t => {
   const cluster = await OperatedCluster.open(t, [person])
   const member = await cluster.member('a', {}, {}, { redact: ['text'] })
@@ -148,6 +158,10 @@ test('and before a member has stored them again; so too the identity in idempote
   journal.close()
   assert.ok(storeId)
   assert.equal(storeId, readMemberFile(cluster.path('a'))?.store)
+
+  await member.stop()
+  const { warnings } = await report('backup', cluster.path('without members'), '--nats', cluster.server.url)
+  assert.match(warnings.join(), /may lack the option 'redact' and the identity/)
 })
 
 const desk = defineActor({

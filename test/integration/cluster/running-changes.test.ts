@@ -300,6 +300,7 @@ test('a backup outlasts a silence or a lost connection, and gives up after a lon
   const access = await cluster.accessTo(link.url, testLimits)
   const backup = (name: string, remoteAwayMsMax: number, onStep: (step: string) => unknown) =>
     backupCluster(cluster.path(name), {
+      warn() {},
       ...access,
       clock: new SystemClock(),
       limits: limitsWith({ remoteAwayMsMax }),
