@@ -5,6 +5,7 @@
 import { nuid } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { messageOf } from '../connection/message-of.js'
 import type { ClusterNotes } from './buckets.js'
 
 const EXPIRY_MS = 30_000
@@ -27,6 +28,8 @@ export class Reservation {
   readonly #clock: Clock
   readonly #id = nuid.next()
   #needsMessages = false
+  #renewedAt = 0
+  #warning: string | undefined
   #renewal: Promise<unknown> = Promise.resolve()
   #cancel = () => {}
 
@@ -47,6 +50,11 @@ export class Reservation {
     await retry(() => reservation.#renew())
     reservation.#schedule()
     return reservation
+  }
+
+  /** Why it has expired at some time, if renewals failed for that long. */
+  get warning(): string | undefined {
+    return this.#warning
   }
 
   /** Switches the purging of commands and messages off or on. The stream of commands is bounded, so it must not be off for long. */
@@ -70,7 +78,10 @@ export class Reservation {
     this.#cancel = this.#clock.after(RENEWAL_MS, () => {
       this.#schedule()
       // What is purged after it has expired is noticed when it is read.
-      this.#renewal = this.#renew().catch(() => {})
+      this.#renewal = this.#renew().catch((error: unknown) => {
+        if (this.#clock.now() - this.#renewedAt >= EXPIRY_MS)
+          this.#warning ??= `the ${this.#work} could not renew its reservation for ${EXPIRY_MS / 1000} s: ${messageOf(error)}`
+      })
     })
   }
 
@@ -83,6 +94,7 @@ export class Reservation {
         )
       return { id: this.#id, expiresAt: now + EXPIRY_MS, holdsMessages: this.#needsMessages }
     })
+    this.#renewedAt = this.#clock.now()
   }
 }
 

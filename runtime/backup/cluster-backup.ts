@@ -196,6 +196,7 @@ class ClusterBackup {
         .map(hash => `blob ${hash} is not in the backup: it was erased meanwhile, lost, or never stored`)
         .concat(
           this.#storeId === undefined ? [NO_SETTINGS] : [],
+          reservation.warning ?? [],
           states.flatMap(({ historyFrom }, shard) =>
             historyFrom === 1
               ? []
