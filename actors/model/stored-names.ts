@@ -5,6 +5,8 @@ export const STORED_NAME = {
   checkpoint: 'image',
   /** In the name of their stream, in messages about an erasure, and as the subject of a finding. */
   checkpoints: 'images',
+  /** The key in a cluster's buckets and in a member's directory. */
+  clusterPause: 'cluster.pause',
   /** Ends the id of the result that reports a child's failed start. */
   failedStart: 'stillborn',
   /** The column of an actor that has attempts to dispatch or replies to wait for. */

@@ -5,12 +5,13 @@
  * Invariant: no copy goes back to an older value.
  */
 import { type KV, Kvm } from '@nats-io/kv'
+import { STORED_NAME } from '../../actors/model/stored-names.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { ClusterNotes, openBucket, updateKey } from './buckets.js'
 
 /** No member can have these ids. */
-export const PAUSE_KEY = 'cluster.pause'
+export const PAUSE_KEY = STORED_NAME.clusterPause
 export const WRITTEN_FORMAT = 'format.written'
 export const SETTING_KEYS: readonly string[] = [PAUSE_KEY, WRITTEN_FORMAT]
 

@@ -7,7 +7,7 @@ import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Finding } from '../../../actors/contract/system.js'
-import type { Description } from '../../../actors/contract/views.js'
+import type { Description, Pause } from '../../../actors/contract/views.js'
 import { PerdureError, SetupError, type SetupErrorCode } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
@@ -184,18 +184,22 @@ function memberFindings(path: string): Finding[] {
     found: `of shards ${aside.join(', ')}`,
     advice,
   }
-  return aside.length === 0 ? [clusterFinding(path)] : [clusterFinding(path), note]
+  return aside.length === 0 ? memberFileFindings(path) : [...memberFileFindings(path), note]
 }
 
-function clusterFinding(path: string): Finding {
+function memberFileFindings(path: string): Finding[] {
   const about = 'cluster'
   try {
     const file = readMemberFile(path)
     const cluster = file?.cluster === undefined ? 'a cluster' : `'${file.name}' with id ${file.cluster}`
     const advice = "these are one member's copies: check the cluster with 'perdure doctor --nats …'"
-    return { about, verdict: 'note', found: `a member of ${cluster}`, advice }
+    const copy = file?.settings?.[STORED_NAME.clusterPause] as { readonly pause?: Pause } | undefined
+    return [
+      { about, verdict: 'note', found: `a member of ${cluster}`, advice },
+      ...pauseFindings(copy?.pause),
+    ]
   } catch (error) {
-    return { about, verdict: 'bad', found: toErrorValue(error).message }
+    return [{ about, verdict: 'bad', found: toErrorValue(error).message }]
   }
 }
 

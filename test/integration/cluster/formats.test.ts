@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
 import { holdFormat } from '../../../cluster/members/written-format.js'
+import { directoryFindings } from '../../../runtime/cli/doctor/directory-findings.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { OwnersFixture, until } from '../../support/cluster-member.js'
@@ -102,6 +103,9 @@ test('a hold and a pause outlast both buckets, and a member that missed their en
   await holdFormat({ connection, names }, true, 2)
   await (await cluster.member('a', {}, {}, { paused: true })).stop()
   for (const directory of ['away', 'long away']) await (await start(directory)).stop()
+  const showsPause = async (directory: string) =>
+    (await directoryFindings(cluster.path(directory), undefined)).some(({ about }) => about === 'paused')
+  assert.equal(await showsPause('away'), true)
 
   await lose(names.membersBucket, names.shardsBucket)
   const member = await start('a')
@@ -117,6 +121,7 @@ test('a hold and a pause outlast both buckets, and a member that missed their en
   assert.equal(away.membership.pause, undefined)
   await until('the hold stays released', () => away.membership.format > 5)
   await away.stop()
+  assert.equal(await showsPause('away'), false)
 
   await lose(names.membersBucket, names.shardsBucket)
   const { membership } = await start('long away')
