@@ -81,9 +81,10 @@ const filter = {
   status: described(status, 'Only actors with this status.'),
   version: described(string, 'Only actors pinned to this version.'),
   quarantined: described(boolean, 'Whether the actor is quarantined.'),
-  retrying: described(
+  retrying: described(boolean, 'Whether an activity of the actor has failed and awaits its next attempt.'),
+  withChildren: described(
     boolean,
-    'Whether an activity of the actor or of a child has failed and is being retried.',
+    '`retrying` also covers the activities of children, and further attempts that run or are queued.',
   ),
   idleMs: ms('Only actors without a new entry for this many milliseconds.'),
   prefix: described(string, 'Only actors whose key begins with this.'),

@@ -189,7 +189,7 @@ export const ListedView = named(
     },
     {
       quarantined: isTrue,
-      /** An activity of it or of a child has failed and is being retried. */
+      /** An activity of it has failed and waits for its next attempt; see also `withChildren`. */
       retrying: isTrue,
       /** Milliseconds since 1970 at which it started, and at which its state last changed. Earlier releases send neither. */
       startedAt: number,

@@ -162,6 +162,8 @@ export const FORMAT_OF = {
   shardOffsets: 6,
   /** The operation `cancel` of a batch. */
   batchCancels: 6,
+  /** `withChildren` in the query of a batch. */
+  batchChildren: 6,
   /** The last part of the id of a problem, and `problem` of a list. */
   problemDetails: 6,
   /** In agents: `input` of an approval, `schemaInput` of a call, answer tools, and an error for a sub-agent that has not finished. */

@@ -152,8 +152,10 @@ export interface ListFilter {
   readonly version?: string
   /** Only quarantined actors, or only others. */
   readonly quarantined?: boolean
-  /** Only actors with an activity that failed and will be retried, or only others. With `roots` also in a child, and while the attempt runs. */
+  /** Only actors with an activity that failed and will be retried, or only others. */
   readonly retrying?: boolean
+  /** With `roots`: an actor is also retrying if a child is, and while the attempt runs. */
+  readonly withChildren?: boolean
   /** Last entry at or before that time, in ms since 1970. */
   readonly idleSince?: number
   readonly where?: Where

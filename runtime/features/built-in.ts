@@ -48,6 +48,7 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
 
 function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
   if ('cancel' in order) return { field: 'cancel', format: FORMAT_OF.batchCancels }
+  if (query.withChildren !== undefined) return { field: 'withChildren', format: FORMAT_OF.batchChildren }
   const field = newerFilterIn(query)
   return field === undefined ? undefined : { field, format: FORMAT_OF.batchFilters }
 }

@@ -235,7 +235,7 @@ export interface ListOptions {
   readonly status?: Snapshot<unknown>['status']
   /** The version it is pinned to. */
   readonly version?: string
-  /** Whether an activity of it or of a child has failed and is being retried. */
+  /** Whether an activity of it has failed and waits for its next attempt. */
   readonly retrying?: boolean
   /** Only actors without a new entry for at least this long. */
   readonly idleMs?: Duration

@@ -9,7 +9,7 @@ const PAGE_CHILDREN = 100
 export async function listedRoot(address: Address, service: ShardService): Promise<ListedActor | undefined> {
   const { type, key: prefix } = idOf(address)
   const [first] = await service.scan(
-    service.journal.listing({ type, prefix, roots: true, withTimes: true, limit: 1 }),
+    service.journal.listing({ type, prefix, roots: true, withChildren: true, withTimes: true, limit: 1 }),
   )
   return first?.address === address ? first : undefined
 }

@@ -70,13 +70,17 @@ async function request(runtime: Runtime, route: string, body?: object) {
   return Object(await (await runtime.fetch(new Request(`http://localhost${route}`, init))).json())
 }
 
+async function retryingTrees(runtime: Runtime): Promise<number> {
+  return (await request(runtime, '/actors/count?type=order&retrying=true&withChildren=true')).count
+}
+
 for (const open of [embedded, cluster])
   test(`operations: ${open.name}`, async t => {
     const runtime = await open(t)
     const http = (route: string, body?: object) => request(runtime, route, body)
 
     await t.test(
-      'lists, counts, charts, retries and batches include the activities of children',
+      'lists, counts, charts, retries and batches include the activities of children on request',
       async () => {
         await runtime.actor(order, 'a').start('failing')
         await runtime.actor(order, 'a-1').start('fine')
@@ -86,17 +90,17 @@ for (const open of [embedded, cluster])
             return (task?.attempt === attempt && task.state === state) || undefined
           })
           const rows = async (query: string) =>
-            (await http(`/actors?type=order&${query}`)).actors.map(
+            (await http(`/actors?type=order&withChildren=true&${query}`)).actors.map(
               (one: { key: string; retrying?: true }) => `${one.key} ${one.retrying}`,
             )
           assert.deepEqual(await rows(''), ['a true', 'a-1 undefined'])
           assert.deepEqual(await rows('retrying=true&order=newest'), ['a true'])
           assert.deepEqual(await rows('retrying=false'), ['a-1 undefined'])
-          assert.equal(await runtime.count(order, { retrying: true }), 1)
+          assert.equal(await retryingTrees(runtime), 1)
           assert.equal((await http('/states/order')).states[0].retrying, 1)
         }
-        const batch = async (key: string, operation: object) => {
-          const input = { query: { type: 'order', retrying: true }, order: operation }
+        const batch = async (key: string, operation: object, withChildren?: true) => {
+          const input = { query: { type: 'order', retrying: true, withChildren }, order: operation }
           return (await http(`/actors/perdure:batch/${key}/start?until=done`, { input })).snapshot.context
             .applied
         }
@@ -107,10 +111,14 @@ for (const open of [embedded, cluster])
           await isAt(attempt, 'waiting')
           assert.equal((await http('/actors/order/a/retry?commandId=r', {})).begun, begun)
         }
-        assert.equal(await batch('retry', { retry: true }), 1)
+        for await (const { key, retrying } of runtime.list(order)) assert.ok(!retrying, key)
+        assert.equal(await runtime.count(order, { retrying: true }), 0)
+        assert.equal(await runtime.count(order, { retrying: false }), 2)
+        for (const name of ['cancel', 'terminate']) assert.equal(await batch(name, { [name]: 'own' }), 0)
+        assert.equal(await batch('retry', { retry: true }, true), 1)
         await isAt(3, 'elsewhere')
-        assert.equal(await batch('end', { terminate: 'hopeless' }), 1)
-        await until(async () => (await runtime.count(order, { retrying: true })) === 0 || undefined)
+        assert.equal(await batch('end', { terminate: 'hopeless' }, true), 1)
+        await until(async () => (await retryingTrees(runtime)) === 0 || undefined)
       },
     )
 
@@ -161,18 +169,18 @@ test('pages from the tables have each root of a retrying child once, also if its
   t.after(() => runtime.stop().then(remove))
   const keys = ['a', ...Array.from({ length: 270 }, (_, at) => `a-${at}`), 'b'].sort()
   await Promise.all(keys.map(key => runtime.actor(order, key).start('failing')))
-  await until(async () => (await runtime.count(order, { retrying: true })) === keys.length || undefined)
+  await until(async () => (await retryingTrees(runtime)) === keys.length || undefined)
   await runtime.stop()
   runtime = await createRuntime({ ...options, path })
   const found: string[] = []
   for (let page = 0; page < 3; page++) {
     const { actors } = await request(
       runtime,
-      `/actors?retrying=true&limit=100${page ? `&after=order/${found.at(-1)}` : ''}`,
+      `/actors?retrying=true&withChildren=true&limit=100${page ? `&after=order/${found.at(-1)}` : ''}`,
     )
     found.push(...actors.map(({ key }: { key: string }) => key))
   }
   assert.deepEqual(found, keys)
-  assert.equal(await runtime.count(order, { retrying: true }), keys.length)
+  assert.equal(await retryingTrees(runtime), keys.length)
   assert.equal((await request(runtime, '/states/order')).states[0].retrying, keys.length)
 })

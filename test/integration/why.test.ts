@@ -251,7 +251,7 @@ for (const open of [embedded, cluster])
       const findings = await cli('doctor')
       assert.match(findings, found)
       // Both are in children.
-      const { actors: retrying } = await until(() => http('/actors?retrying=true'))
+      const { actors: retrying } = await until(() => http('/actors?retrying=true&withChildren=true'))
       assert.deepEqual(
         retrying.map(({ id }: WhyView) => id),
         ['order/o', 'pallet/p'],
@@ -358,7 +358,10 @@ for (const open of [embedded, cluster])
       await t.test('on a stopped runtime, without definitions', async () => {
         await runtime.stop()
         assert.equal(await cli('why', 'door/d'), 'waits for an event or its timer until TIME\n')
-        assert.match(await cli('list', 'order', '--retrying'), /order\/o .*retrying/)
+        assert.match(
+          (await perdure(undefined, 'list', 'order', '--retrying', ...host.flags)).stderr,
+          /leaves out children.* all 1/,
+        )
         assert.equal(await cli('why', 'cart/c'), `order/o › parcel › ${FAILS}\n`)
       })
   })

@@ -268,6 +268,7 @@ export class MemoryJournal implements Journal {
     return inOneShare(() => {
       const totals = new StateTotals()
       for (const { value, tags, status, retrying, enteredAt } of this.#listed({
+        withChildren: true,
         ...of,
         roots: true,
         withTimes: true,
@@ -493,7 +494,9 @@ export class MemoryJournal implements Journal {
   #listed(query: Omit<ListQuery, 'limit'>): ListedActor[] {
     const withTimes = query.withTimes || query.order !== undefined || hasStartBounds(query)
     const ofTrees =
-      query.roots && (query.withTimes || query.retrying !== undefined) ? this.#occurrences() : []
+      query.roots && query.withChildren && (query.withTimes || query.retrying !== undefined)
+        ? this.#occurrences()
+        : []
     const retrying = new Set(
       ofTrees.filter(one => one.cause.kind === 'retrying').map(one => rootOf(one.address)),
     )

@@ -77,10 +77,10 @@ export class Lists {
     return page
   }
 
-  /** In a list of roots, each stands for its children too. */
+  /** With `withChildren`, each root stands for its children too. */
   *#withTrees(filter: Filter): TimeSliced<Filter> {
     const isAsked = filter.retrying !== undefined
-    if (filter.roots !== true || !(isAsked || filter.withTimes)) return filter
+    if (!filter.roots || !filter.withChildren || !(isAsked || filter.withTimes)) return filter
     return { ...filter, trees: yield* this.#problems.retryingRoots(filter.type, isAsked) }
   }
 
@@ -134,7 +134,7 @@ export class Lists {
     const totals = new StateTotals()
     const pathsOf = (value: unknown, tags: readonly string[]) =>
       withTags === true ? [...statePaths(value), ...tags.map(tag => `#${tag}`)] : statePaths(value)
-    const retrying = yield* this.#withTrees({ ...filter, retrying: true })
+    const retrying = yield* this.#withTrees({ ...filter, retrying: true, withChildren: true })
     yield* this.#walk(retrying, { after: '', limit: Number.POSITIVE_INFINITY }, ({ value, tags }) => {
       totals.add(pathsOf(value, tags), { count: 0, active: 0, retrying: 1 })
       return true

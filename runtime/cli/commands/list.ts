@@ -64,6 +64,7 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
   const order = (['newest', 'oldest', 'longest'] as const).find(name => flags[name])
   const asked: Input<'list'> = { ...filter, orderBy: flags.orderBy, order }
   await withApi(flags, async api => {
+    if (filter.retrying) await noteOtherRetries(api, type)
     if (flags.count) {
       const count = await api.count(filter)
       return flags.json ? printJson({ count }) : printLine(String(count))
@@ -71,6 +72,17 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
     if (!flags.json) return printRows(api, asked, flags)
     for await (const one of listed(api, asked, flags)) printJson(one)
   })
+}
+
+/** The filter knows only an actor's own activities, while they wait for their next attempt. */
+async function noteOtherRetries(api: Api, type: string | undefined): Promise<void> {
+  // An older runtime may not know problems.
+  const reply = await api.problems({ type }).catch(() => undefined)
+  const total = reply?.problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
+  if (total && total > (await api.count({ type, retrying: true })))
+    printError(
+      `--retrying leaves out children and attempts that run or are queued: 'perdure problems' has all ${total}`,
+    )
 }
 
 type Row = ListedView & { readonly why?: string | undefined }

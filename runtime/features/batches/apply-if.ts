@@ -25,10 +25,11 @@ export async function appliedIf(
     if (problem !== undefined)
       return await retriedMember({ ...request, problem }, service, retries, recipient)
     const { address, id, caller } = request
+    const { retrying, withChildren } = request.onlyIf
     const onlyIf =
-      request.onlyIf.retrying === undefined ? request.onlyIf : await stepCondition(request, service)
+      withChildren && retrying !== undefined ? await stepCondition(request, service) : request.onlyIf
     if (!(await isHandled(recipient(), service.revisions, { ...request, onlyIf }))) return 'unhandled'
-    if ('retry' in request.order)
+    if (withChildren && 'retry' in request.order)
       for (const child of await retryingChildren(address, service))
         await service.submit(retryCommand(child, id, caller))
     return 'applied'

@@ -49,7 +49,12 @@ const isProblem: Check = id => (isProblemId(id) ? undefined : `must be ${A_PROBL
 const hasBatchFields = hasFields({
   query: hasFields(
     { type: isString },
-    { ...filterFields, quarantined: isOneOf(true, false), problem: isProblem },
+    {
+      ...filterFields,
+      quarantined: isOneOf(true, false),
+      withChildren: isOneOf(true, false),
+      problem: isProblem,
+    },
   ),
   operation: operation => {
     const given = Object.values(operation ?? {})
@@ -163,6 +168,8 @@ export interface BatchQuery {
   readonly quarantined?: boolean
   /** Defaults to true for a `retry` operation. */
   readonly retrying?: boolean
+  /** `retrying` and `retry` also cover children, and `retrying` further attempts that run or are queued. */
+  readonly withChildren?: boolean
   readonly idleMs?: number
   readonly where?: Where
   readonly prefix?: string

@@ -57,6 +57,7 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
     type,
     status: filter.status ?? 'active',
     ...(operation === 'retry' && { retrying: true }),
+    ...((operation === 'retry' || filter.retrying) && { withChildren: true }),
   }
   return (
     <Dialog title="Run a batch" onClose={onClose}>

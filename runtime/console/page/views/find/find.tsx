@@ -151,6 +151,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   const after = parameters.value.get('after') ?? undefined
   const page = {
     ...filter,
+    withChildren: true,
     problem: group,
     order: order === 'key' ? undefined : order,
     after,
@@ -162,7 +163,7 @@ function Found({ filter, problem, onBatch }: FoundProps) {
   )
   const count = useQuery(
     'count',
-    { ...filter, upTo: isPlain ? undefined : COUNT_MAX },
+    { ...filter, withChildren: filter.retrying, upTo: isPlain ? undefined : COUNT_MAX },
     { keepsPrevious: true, enabled: group === undefined },
   ).data
   const found = query.data ?? []
