@@ -20,12 +20,13 @@ export class EventFeed {
   readonly #address: string
   /** The last entry that was sent, and the journal's position at the last read. */
   #after: number
-  #position = 0
+  #position: number
   readonly #stops: (() => void)[] = []
 
-  constructor({ address, after = 0 }: FeedRequest, deps: EventFeedDeps) {
+  constructor({ address, after = 0, position }: FeedRequest, deps: EventFeedDeps) {
     this.#address = address
     this.#after = after
+    this.#position = position ?? deps.service.journal.position
     this.#deps = deps
   }
 
@@ -33,7 +34,8 @@ export class EventFeed {
   run(): Promise<void> {
     const { service, clock, limits } = this.#deps
     return new Promise((resolve, reject) => {
-      if (this.#after > (service.journal.stateOf(this.#address)?.seq ?? 0)) this.#restart()
+      const lastSeq = service.journal.stateOf(this.#address)?.seq ?? 0
+      if (this.#after > lastSeq || this.#isReplaced()) this.#restart()
       this.#sendPage()
       if (service.journal.events(this.#address, this.#after, 1).length > 0) return resolve()
       const fail = (error: unknown) => {
@@ -61,9 +63,13 @@ export class EventFeed {
   }
 
   #sendUpTo(seq: number): void {
-    const [first] = seq === 1 ? this.#deps.service.journal.entries(this.#address, 0, 1) : []
-    if (first !== undefined && first.position > this.#position) this.#restart()
+    if (seq === 1 && this.#isReplaced()) this.#restart()
     while (this.#after < seq) if (this.#sendPage() === 0) return
+  }
+
+  #isReplaced(): boolean {
+    const [first] = this.#deps.service.journal.entries(this.#address, 0, 1)
+    return first !== undefined && first.seq <= Math.max(1, this.#after) && first.position > this.#position
   }
 
   /** The next actor at an address counts its entries from the beginning. */
@@ -85,7 +91,7 @@ export class EventFeed {
     this.#position = journal.position
     for (const { seq, published } of page) {
       const events = published.map(one => one.event)
-      send(eventsMessage(this.#address, seq, events))
+      send(eventsMessage(this.#address, seq, events, this.#position))
       this.#after = seq
     }
     return page.length

@@ -50,6 +50,7 @@ export class ShardEvents {
     return {
       isExported: bindings.isExported(typeOf(address), CURRENT_FORMAT),
       seq: journal.stateOf(address)?.seq ?? 0,
+      position: journal.position,
     }
   }
 

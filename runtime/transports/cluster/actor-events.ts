@@ -62,6 +62,8 @@ class EventFollower {
   /** The last entry whose events were all passed on, and how many of the next. */
   #after = 0
   #passed = 0
+  /** As in `FeedRequest`; unknown after an event from the stream. */
+  #position: number | undefined
   #closeFeed = () => {}
   /** Set while an owner that exported nothing may have come and gone unnoticed: it wrote no entry after `seq`. */
   #unchecked: { seq: number } | undefined
@@ -81,13 +83,14 @@ class EventFollower {
   /** No event is missed after this resolves. */
   async open(onlyNew: boolean): Promise<void> {
     const { client, exportOf } = this.#deps
-    const { isExported, seq } = await exportOf(this.#address)
+    const { isExported, seq, position } = await exportOf(this.#address)
     if (this.#signal.aborted) return
     onAbort(this.#signal, () => {
       this.#leavingStream.abort()
       this.#closeFeed()
     })
     this.#after = seq
+    this.#position = position
     client.liveEvents.subscribe(this.#address, this.#queue.push, this.#signal)
     if (!isExported) return this.#readFeed()
     this.#watchOwners()
@@ -129,6 +132,7 @@ class EventFollower {
     if (this.#leavingStream.signal.aborted) return
     this.#passed = seq === this.#after + 1 ? this.#passed + 1 : 1
     this.#after = seq - 1
+    this.#position = undefined
     this.#enqueue(event, seq)
   }
 
@@ -176,7 +180,13 @@ class EventFollower {
 
   #readFeed(): void {
     if (this.#signal.aborted) return
-    const request = { address: this.#address, after: this.#after, isCompact: true, isForEvents: true }
+    const request = {
+      address: this.#address,
+      after: this.#after,
+      position: this.#position,
+      isCompact: true,
+      isForEvents: true,
+    }
     const listener: FeedListener = {
       answered() {},
       next: view => this.#fromFeed(view ?? { seq: 0, events: [] }),
@@ -190,11 +200,12 @@ class EventFollower {
     }
   }
 
-  #fromFeed({ seq, events }: EventsView): void {
+  #fromFeed({ seq, events, position }: EventsView): void {
     if (events === undefined)
       throw new UnavailableError('the shard has moved to an earlier version of Perdure')
     for (const event of events.slice(seq === this.#after + 1 ? this.#passed : 0)) this.#enqueue(event, seq)
     this.#after = seq
     this.#passed = 0
+    this.#position = position
   }
 }

@@ -36,6 +36,8 @@ export interface ShardOffset {
 export interface EventExport {
   readonly isExported: boolean
   readonly seq: number
+  /** Of the journal. An owner before format 6 sends none. */
+  readonly position?: number
 }
 
 export class ClusterEvents {

@@ -57,10 +57,17 @@ export function stateMessage(address: string, committed: CommittedState, isWhole
 export interface EventsView {
   readonly seq: number
   readonly events?: readonly ActorEvent[]
+  /** Of the journal, when the entry was read. */
+  readonly position?: number
 }
 
-export function eventsMessage(address: string, seq: number, events: readonly ActorEvent[]): Uint8Array {
-  return packFrame([STATE, address, seq, null, null, null, null, [], { events }])
+export function eventsMessage(
+  address: string,
+  seq: number,
+  events: readonly ActorEvent[],
+  position: number,
+): Uint8Array {
+  return packFrame([STATE, address, seq, null, null, null, null, [], { events, position }])
 }
 
 export function errorMessage(error: PerdureError | SetupError): Uint8Array {

@@ -38,6 +38,8 @@ export interface FeedRequest {
   readonly isForEnd?: boolean
   /** In a cluster: whether the events of each entry are sent instead of its state. */
   readonly isForEvents?: boolean
+  /** With `isForEvents`: a position at which the journal had the entry `after`. An actor that began later is another one. */
+  readonly position?: number | undefined
 }
 
 export interface FeedListener {

@@ -160,6 +160,21 @@ test('a connected listener gets the events of actors that are removed before it 
   assert.deepEqual(heard, numbers)
 })
 
+test('a listener gets all events of an actor that replaced another between two feeds', async t => {
+  const { url, deploy } = await open(t)
+  const member = await deploy(false, 'perdure', { changesWaitMs: 5 })
+  const { link, client } = await linkedClient(t, url)
+  const heard: number[] = []
+  client.actor(newsroom, 'a').on('story', ({ n }) => heard.push(n))
+  await publish(client, 'a', 0)
+  await has(heard, 1)
+  await link.slow(500)
+  await member.actor(newsroom, 'a').erase()
+  for (const n of [1, 2, 3]) await publish(member, 'a', n)
+  await until(() => heard.includes(3) || undefined)
+  assert.deepEqual(heard, [0, 1, 2, 3])
+})
+
 test('only notices reach the subjects, and older clients and consumers are refused', async t => {
   const { nc, deploy } = await open(t)
   const member = await deploy(false)
