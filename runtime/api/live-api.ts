@@ -22,6 +22,7 @@ import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './
 import { journalVerbs } from './journal-verbs.js'
 import { withProblemsOfFormat } from './legacy-problems.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
+import { withQueryWarnings } from './query-warnings.js'
 import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
 import { queueProblems, withQueues } from './waits/queue-waits.js'
@@ -63,6 +64,7 @@ export function liveApi(deps: LiveDeps): Api {
   const fromJournal = withProblemsOfFormat(journalVerbs(service), () => deps.shard().host.format)
   const api: Api = {
     ...fromJournal,
+    ...withQueryWarnings(fromJournal, service, deps.startedAt),
     ...statusVerbs(deps, () => api),
     ...readingVerbs(service),
     ...sendingVerbs(deps),

@@ -332,3 +332,23 @@ test('a query for a state or tag that no version has gets one warning', async ()
     ),
   )
 })
+
+test('a query through the API for an unknown state or attribute gets one warning', async () => {
+  const gate = defineActor({
+    machine: createMachine({ id: 'gate', initial: 'shut', states: { shut: {} } }),
+    version: '1',
+    attributes: () => ({ width: 1 }),
+  })
+  await using gates = await createRuntime({ actors: [gate], path: directory(), logger, control: false })
+  const before = warnings.length
+  await gates.api.count({ type: 'gate', where: { width: 1 } })
+  await gates.actor(gate, 'a').start(undefined)
+  await gates.api.count({ type: 'gate', state: 'shut', where: { width: 2 } })
+  await gates.api.list({ type: 'gate', state: 'missing' })
+  await gates.api.list({ type: 'gate', where: { wid: 1 } })
+  await gates.api.count({ type: 'gate', where: { wid: 1 } })
+  assert.deepEqual(
+    warnings.slice(before).flatMap(one => one.match(/^a query .*('\w+')/)?.[1] ?? []),
+    ["'missing'", "'wid'"],
+  )
+})

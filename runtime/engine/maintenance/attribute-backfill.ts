@@ -52,7 +52,6 @@ export class AttributeBackfill implements Extension {
     for (const { type, version, attributes } of bindings.all) {
       if (attributes === undefined) continue
       let progress = journal.attributeIndexProgress(type, version)
-      if (progress?.by === attributes.fingerprint && progress.to === undefined) continue
       this.#failed = 0
       let waitMs = limits.settleAfterMs
       yield waitMs
@@ -61,6 +60,8 @@ export class AttributeBackfill implements Extension {
           waitMs = Math.min(WAIT_MS_MAX, 2 * waitMs)
           yield waitMs
         }
+        const isComplete = progress?.by === attributes.fingerprint && progress.to === undefined
+        if (isComplete && !this.#isOutdated(type, version, attributes)) break
         progress = this.#indexPage(type, version, attributes, progress)
         if (progress.to === undefined) break
         yield PAUSE_MS
@@ -72,6 +73,16 @@ export class AttributeBackfill implements Extension {
     const { journal, format = () => CURRENT_FORMAT } = this.#deps
     const { since = Number.POSITIVE_INFINITY } = journal.backlog()
     return format() >= FORMAT_OF.attributes && since > startedAt
+  }
+
+  /** The fingerprint does not cover the helpers of the function, so a sample is computed again. */
+  #isOutdated(type: string, version: string, definition: Definition): boolean {
+    return this.#deps.journal
+      .list({ roots: true, type, version, limit: ACTORS })
+      .some(({ address, attributes }) => {
+        const computed = this.#attributesOf(address, definition)
+        return computed !== undefined && JSON.stringify(computed) !== JSON.stringify(attributes ?? {})
+      })
   }
 
   #indexPage(

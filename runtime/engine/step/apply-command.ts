@@ -264,6 +264,9 @@ function complete(before: ActorInstance | undefined, draft: Draft, command: Comm
     throw new OverloadedError(`${queue} (bytes)`, deps.limits.pendingBytesMax, record.address)
 }
 
+/** Stored attributes may be those of earlier code, and would replace what a backfill has put into the index. */
+const computedHere = new WeakSet<object>()
+
 /** The definition may have changed since an entry was written, so an error fails a live step, but not a replay. */
 function computeAttributes(draft: Draft): void {
   const { record, binding, deps } = draft
@@ -271,14 +274,16 @@ function computeAttributes(draft: Draft): void {
   if (binding.hasNoCode) return
   if (attributes === undefined && record.attributes !== undefined) delete record.attributes
   if (attributes === undefined || record.child !== undefined) return
-  const isKnown = record.attributes !== undefined && record.state === draft.before.record.state
+  const kept = record.state === draft.before.record.state ? record.attributes : undefined
+  const isKnown = kept !== undefined && computedHere.has(kept)
   if (isKnown || !draft.mayUse(FORMAT_OF.attributes)) return
   try {
     const snapshot = copiedSnapshot(binding.logic, record.state)
     const computed = runDeterministically(draft.context, () => attributes.of(snapshot))
     record.attributes = storedAttributes(computed, deps.limits)
+    computedHere.add(record.attributes)
   } catch (error) {
-    if (!deps.isReplay) throw error
+    if (!deps.isReplay && kept === undefined) throw error
   }
 }
 

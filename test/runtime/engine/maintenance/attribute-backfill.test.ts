@@ -75,6 +75,39 @@ test('attributes follow the state, and an attributes function that throws fails 
   await runtime.stop()
 })
 
+test('a search warns while idle actors are not indexed', async () => {
+  const before = await start(plain)
+  await before.actor(plain, 'a').start({ from: 1 })
+  await before.stop()
+  const stoppedAt = Date.now()
+  await until(() => Date.now() > stoppedAt + 2 || undefined)
+  const warnings: string[] = []
+  const logger = { warn: (_: object, message: string) => void warnings.push(message), error() {} }
+  const limits = { settleAfterMs: 3_600_000 }
+  await using runtime = await createRuntime({ actors: [searched], path, control: false, logger, limits })
+  assert.equal(await runtime.count(searched, { where: { n: 1 } }), 0)
+  assert.match(warnings.join(), /still being indexed/)
+})
+
+test('idle actors are backfilled when only a helper of the function has changed', async () => {
+  for (const factor of [1, 2, 3]) {
+    const scaled = defineActor({
+      machine: counterMachine,
+      version: '1',
+      attributes: ({ context: { n } }) => ({ n: n * factor }),
+    })
+    await using runtime = await start(scaled)
+    if (factor === 1) await runtime.actor(scaled, 'a').start({ from: 1 })
+    await until(async () => (await runtime.count(scaled, { where: { n: factor } })) === 1 || undefined)
+    await runtime.actor(scaled, 'a').send({ type: 'UNHANDLED' } as never)
+    assert.equal(
+      await runtime.count(scaled, { where: { n: factor } }),
+      1,
+      'a step without a change keeps the index',
+    )
+  }
+})
+
 async function listed<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
   const found: Row[] = []
   for await (const row of rows) found.push(row)
