@@ -13,6 +13,8 @@ export interface GeneratorWatcher {
   markOwn(generator: Generator): void
   /** Called when a generator has yielded data, which it may do between steps. */
   unmark(generator: Generator): void
+  /** Called when a generator has returned a value. */
+  markReturned(generator: Generator): void
 }
 
 /** Each watched generator adds a frame to the stack, which must not end a deep recursion earlier. */
@@ -50,6 +52,8 @@ function watchedNext(this: Generator, value: unknown): IteratorResult<unknown> {
   try {
     const result = next.call(this, value)
     if (result.done !== true && this.next === watchedNext && by?.stepsBegun === before) unwatch(this)
+    if (result.done === true && result.value !== undefined && by?.stepsBegun === before)
+      by?.markReturned(this)
     return result
   } finally {
     running.pop()

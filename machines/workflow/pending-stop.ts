@@ -124,6 +124,7 @@ export class PendingStop {
 
   /** An error does not show where it was thrown. If the clean-up may have thrown it, it is kept, so that no failed refund is hidden. */
   isOfCleanUp(error: unknown): boolean {
+    if ((error as Error | undefined)?.name === 'AssertionError') return true
     const cause = (error as Error | undefined)?.cause
     if (this.#caught.some(one => one === error || one === cause)) return true
     return this.#mayFail && (this.thrown === undefined || cause !== this.thrown)

@@ -98,6 +98,8 @@ const STARTED = Symbol('started')
 type Marked = Step<unknown> & { [STARTED]?: Made }
 /** In place of a name, for the call of a generator function of the workflow's own. */
 const OWN = ''
+const RETURNED_BEFORE =
+  'a call of a generator function has returned already, and gives undefined this time: call the function again, or keep its result'
 
 /** The steps that are not started yet, oldest first. Most are started before the next is made, and need no map. */
 class UntakenSteps {
@@ -167,6 +169,15 @@ export class StepMaker implements GeneratorWatcher {
     if (step[STARTED] !== undefined || !Object.isExtensible(step)) return
     step[STARTED] = { what: OWN, step, maker: this }
     step[Symbol.iterator] = iteratorOfStep
+  }
+
+  /** One that took no step may be a generator of data, so its repetition is no mistake that fails the command. */
+  markReturned(generator: Generator): void {
+    if ((generator as Marked)[STARTED] !== undefined) return
+    generator.next = () => {
+      this.recorder.log({ level: 'warn', fields: {}, message: RETURNED_BEFORE, isOnce: true })
+      return { done: true, value: undefined }
+    }
   }
 
   unmark(generator: Generator): void {

@@ -382,3 +382,23 @@ test('a stopped all that lacks a result passes on none, with a warning', () => {
   assert.equal(seen, 'nothing')
   assert.match(logs.join(), /^the result of a shield was dropped/)
 })
+
+test('a stop does not replace a failed assertion of a clean-up', () => {
+  const flow = workflow({
+    type: 'flow',
+    actors,
+    *run({ release, shield }) {
+      try {
+        yield* release('first')
+      } finally {
+        yield* shield(release('second'))
+        assert.equal('kept', 'released')
+      }
+    },
+  })
+  const run = new SteppedWorkflow(flow)
+  run.finish('release')
+  run.cancel()
+  run.finish('release.2')
+  assert.equal(run.snapshot.status, 'error')
+})

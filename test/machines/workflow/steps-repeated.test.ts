@@ -190,3 +190,24 @@ test('a run of format 5 that has not repeated its step yet is stopped when it do
   const error = { name: 'Error', message: 'declined' }
   assert.throws(() => run.step({ type: 'error', id: 'charge', error }), AGAIN)
 })
+
+test('a call that returned before its first step warns when it is yielded again', () => {
+  const flow = workflow({
+    type: 'flow',
+    types: { events: {} as { type: 'BID' } },
+    *run({ receive, sleep }) {
+      function* price(isKnown: boolean) {
+        if (!isKnown) yield* sleep('1h')
+        return 5
+      }
+      const call = price(true)
+      for (;;) {
+        yield* receive('BID')
+        yield* call
+      }
+    },
+  })
+  const run = new SteppedWorkflow(flow)
+  assert.doesNotMatch(JSON.stringify(run.send('BID').logs ?? []), /returned already/)
+  assert.match(JSON.stringify(run.send('BID').logs), /returned already/)
+})
