@@ -23,6 +23,8 @@ import type { HostLogger } from '../util/default-logger.js'
 const RESEND_MS = 50
 const POLL_MS = 200
 const COMMANDS_AT_ONCE_MAX = 32
+const UNHEARD =
+  'after the takeover, what activities emit in this process reaches no listener; their results are still stored'
 const STOPPING = 'the runtime is stopping'
 
 export interface DetachedDeps {
@@ -61,6 +63,10 @@ export class DetachedAttempts implements Successor {
     this.#deps = deps
     this.#runner = runner
     this.#unlock = lockSession(path, this.at.life)
+    runner.onEmit = actor => {
+      runner.onEmit = undefined
+      deps.logger.warn({ actor }, UNHEARD)
+    }
   }
 
   submit(command: Command): void {

@@ -4,7 +4,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import type { NatsRole } from '../../../cluster/index.js'
 import { clusterNameOption } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
-import { printJson, printLine } from '../output/output.js'
+import { printError, printJson, printLine } from '../output/output.js'
 
 interface Flags {
   readonly clusterName: string
@@ -39,6 +39,10 @@ async function permissions(role: NatsRole, flags: Flags): Promise<void> {
     throw new SetupError('InvalidDefinition', `--type applies only to a client, not to a ${role}`)
   const { permissionsOf } = await import('../../../cluster/index.js')
   const permitted = permissionsOf(role, { name, types, domain, inbox, largeValues })
+  if (types !== undefined && largeValues)
+    printError(
+      'warning: with --large-values, this client can read and overwrite the large values of every type',
+    )
   if (flags.json) return printJson(permitted)
   printLine('permissions: {')
   for (const [operation, subjects] of Object.entries(permitted)) {

@@ -118,6 +118,8 @@ export class ActivityRunner {
   readonly #options: RunnerOptions
   readonly #host: RunnerHost
   readonly #lostAttempts: LostAttempts
+  /** Called for each live event of an attempt. */
+  onEmit: ((actor: Address) => void) | undefined
   readonly #attemptDeps: AttemptDeps
   /** Attempts that run, and those that have ended but are still in the committed record. */
   readonly #attempts = new Map<Address, Attempts>()
@@ -159,7 +161,10 @@ export class ActivityRunner {
       logger,
       hooks,
       blobs: options.blobs ?? journal.blobs,
-      emit: (attempt, event) => followers.notifyLive(attempt.request.token.actor, event),
+      emit: ({ request: { token } }, event) => {
+        this.onEmit?.(token.actor)
+        followers.notifyLive(token.actor, event)
+      },
       storedState: address => {
         const state = host.read(address)?.record.state
         return state && joined(state)

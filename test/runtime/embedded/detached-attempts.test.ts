@@ -24,6 +24,7 @@ function directory(t: TestContext) {
   const runtimes: Runtime[] = []
   /** Each attempt, as `<runtime> <input> <number>`. */
   const attempts: string[] = []
+  const warnings: string[] = []
   t.after(async () => {
     for (const runtime of runtimes) await runtime.stop()
     rmSync(path, { recursive: true, force: true, maxRetries: 20 })
@@ -38,7 +39,7 @@ function directory(t: TestContext) {
       return run(call)
     })
     const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS, ...more }
-    const logger = { warn() {}, error() {} }
+    const logger = { warn: (_: object, message: string) => void warnings.push(message), error() {} }
     const runtime = await createRuntime({ actors: [noting], path, ifHeld: 'take', limits, logger })
     runtimes.push(runtime)
     return runtime
@@ -49,7 +50,7 @@ function directory(t: TestContext) {
     await until(() => attempts.length >= goal || undefined)
   }
   const locks = () => readdirSync(path).filter(name => name.startsWith('detached-'))
-  return { path, attempts, start, begin, locks }
+  return { path, attempts, warnings, start, begin, locks }
 }
 
 /** The output, or the code of the error. */
@@ -173,4 +174,19 @@ test('attempts count as lost when the old process is killed, and not before', as
   assert.deepEqual([await endOf(next, 'once'), await endOf(next, 'plain')], ['OutcomeUnknown', 'next'])
   assert.deepEqual(attempts.slice(1), ['next plain 2'])
   assert.deepEqual(locks(), [])
+})
+
+test('the old process warns once that its live events reach no listener', async t => {
+  const { warnings, start, begin } = directory(t)
+  const finish = gate()
+  const old = await start('old', async ({ emit }) => {
+    await finish.opened
+    for (const type of ['one', 'two']) emit({ type } as never)
+    return 'old'
+  })
+  await begin(old, ['plain'])
+  const next = await start('next')
+  finish.open()
+  assert.equal(await endOf(next, 'plain'), 'old')
+  assert.equal(warnings.filter(one => one.includes('reaches no listener')).length, 1)
 })
