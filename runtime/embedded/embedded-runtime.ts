@@ -28,7 +28,7 @@ import { ShardHost } from '../engine/shard-host.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { Bindings } from '../engine/step/bindings.js'
-import { admitDefinitions, assertVersioned } from '../engine/verify/versions.js'
+import { admitDefinitions, assertVersioned, warnOfMissingVersions } from '../engine/verify/versions.js'
 import type { OwnClient } from '../features/batches/client.js'
 import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../features/built-in.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
@@ -205,6 +205,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     let { storeId } = this.#options
     try {
       admitDefinitions(this.bindings, journal, logger)
+      warnOfMissingVersions(this.bindings, journal, logger)
       this.#loadPause()
       storeId ??= ensureStoreId(journal, () => this.#options.mintId())
     } catch (error) {

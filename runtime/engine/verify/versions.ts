@@ -37,6 +37,16 @@ export function admitDefinitions(
     )
 }
 
+/** Otherwise a rollback that drops a version shows only when one of its actors gets a command or a timer, maybe weeks later. */
+export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logger: HostLogger): void {
+  for (const { type, version, status, count } of journal.counts())
+    if (status === 'active' && bindings.has(type) && !bindings.hasVersion(type, version))
+      logger.warn(
+        { type, version, actors: count },
+        "active actors wait for a version that is missing: list it under 'previous' in the definition",
+      )
+}
+
 /**
  * Compares the definitions with the journal's histories of their versions, and prepares `bindings` for that journal. Adds them to
  * the histories if all are accepted, unless the journal is opened for reading.
