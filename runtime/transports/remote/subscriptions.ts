@@ -104,10 +104,14 @@ export class Subscriptions implements StateSource {
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
     const { transport, reconnecting, logger } = this.#deps
     const ending = new AbortController()
-    let opened = nothing
+    let release: (() => void) | undefined
     const opening = () => {
-      opened()
-      this.barrier.closeUntil(address, new Promise<void>(resolve => (opened = resolve)))
+      if (release === undefined)
+        this.barrier.closeUntil(address, new Promise<void>(resolve => (release = resolve)))
+    }
+    const opened = () => {
+      release?.()
+      release = undefined
     }
     const { answered, waitOut } = this.#endless(address)
     const outage: Outage = {
@@ -116,8 +120,11 @@ export class Subscriptions implements StateSource {
         opened()
       },
       waitOut: error => {
+        const isOverloaded = error instanceof PerdureError && error.code === 'Overloaded'
+        // A runtime that has no room for a stream still takes commands.
+        if (isOverloaded) opened()
         opening()
-        if (!(error instanceof PerdureError) || error.code !== 'Overloaded') return waitOut(error)
+        if (!isOverloaded) return waitOut(error)
         const message = 'events of an actor were dropped: they arrived faster than the listener read them'
         logger?.warn({ error: toErrorValue(error) }, message)
         return waitOut(streamEnded())

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Api } from '../../../../actors/contract/contract.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
 import { defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { RemoteService } from '../../../../runtime/transports/remote/remote-service.js'
@@ -56,4 +57,31 @@ test('a wait after a command fails if its actor is erased before the subscriptio
   })
   const request = { address: 'counter/c', event: { type: 'ADD', n: 1 }, until: 'done' } as const
   await assert.rejects(remote.served.ask(request), { code: 'NotFound' })
+})
+
+test("a request waits for its client's listener, also if the first attempt to add that fails", async () => {
+  await using rt = await engineFixture([counter])
+  const { api } = rt.engine
+  await rt.actor(counter, 'c').send({ type: 'ADD', n: 1 })
+  const requests: string[] = []
+  const outage = gate()
+  const remote = remoteOf(rt, {
+    async *events(request) {
+      if (requests.push('events') > 1) return yield* api.events(request)
+      await outage.opened
+      throw new UnavailableError('not connected')
+    },
+    history: request => {
+      requests.push('history')
+      return api.history(request)
+    },
+  })
+  const stop = remote.followEvents('counter/c', () => {})
+  const read = remote.entries('counter/c', 0).next()
+  outage.open()
+  await new Promise(setImmediate)
+  await rt.advance(1_000)
+  await read
+  stop()
+  assert.deepEqual(requests, ['events', 'events', 'history'])
 })
