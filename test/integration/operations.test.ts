@@ -111,7 +111,7 @@ for (const open of [embedded, cluster])
           await isAt(attempt, 'waiting')
           assert.equal((await http('/actors/order/a/retry?commandId=r', {})).begun, begun)
         }
-        for await (const { key, retrying } of runtime.list(order)) assert.ok(!retrying, key)
+        for (const { key, retrying } of (await http('/actors?type=order')).actors) assert.ok(!retrying, key)
         assert.equal(await runtime.count(order, { retrying: true }), 0)
         assert.equal(await runtime.count(order, { retrying: false }), 2)
         for (const name of ['cancel', 'terminate']) assert.equal(await batch(name, { [name]: 'own' }), 0)

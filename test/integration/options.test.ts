@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createMachine } from 'xstate'
 import * as agents from '../../machines/agent/index.js'
+import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import * as perdure from '../../runtime/index.js'
 import * as testing from '../../runtime/testing/index.js'
 
@@ -341,12 +342,13 @@ test('a query through the API for an unknown state or attribute gets one warning
   })
   await using gates = await createRuntime({ actors: [gate], path: directory(), logger, control: false })
   const before = warnings.length
-  await gates.api.count({ type: 'gate', where: { width: 1 } })
+  const { api } = gates as EmbeddedRuntime
+  await api.count({ type: 'gate', where: { width: 1 } })
   await gates.actor(gate, 'a').start(undefined)
-  await gates.api.count({ type: 'gate', state: 'shut', where: { width: 2 } })
-  await gates.api.list({ type: 'gate', state: 'missing' })
-  await gates.api.list({ type: 'gate', where: { wid: 1 } })
-  await gates.api.count({ type: 'gate', where: { wid: 1 } })
+  await api.count({ type: 'gate', state: 'shut', where: { width: 2 } })
+  await api.list({ type: 'gate', state: 'missing' })
+  await api.list({ type: 'gate', where: { wid: 1 } })
+  await api.count({ type: 'gate', where: { wid: 1 } })
   assert.deepEqual(
     warnings.slice(before).flatMap(one => one.match(/^a query .*('\w+')/)?.[1] ?? []),
     ["'missing'", "'wid'"],

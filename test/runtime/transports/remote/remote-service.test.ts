@@ -67,9 +67,10 @@ test("a request waits for its client's listener, also if the first attempt to ad
   const outage = gate()
   const remote = remoteOf(rt, {
     async *events(request) {
-      if (requests.push('events') > 1) return yield* api.events(request)
       await outage.opened
-      throw new UnavailableError('not connected')
+      if (requests.push('events') === 1) throw new UnavailableError('not connected')
+      request.onOpen?.()
+      yield* api.events(request)
     },
     history: request => {
       requests.push('history')
