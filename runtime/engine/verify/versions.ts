@@ -21,7 +21,7 @@ import {
 export type SharedHistories = ReadonlyMap<Behavior, VersionHistory>
 
 /**
- * The check at startup, and when a shard is claimed. Also warns about versions whose functions were edited.
+ * The check at startup, and when a shard is claimed. Also warns once of each edit of a version's functions.
  * @throws SetupError as `checkDefinitions` does
  */
 export function admitDefinitions(
@@ -30,11 +30,15 @@ export function admitDefinitions(
   logger: HostLogger,
   shared?: SharedHistories,
 ): void {
-  for (const { type, version } of checkDefinitions(bindings, journal, shared))
+  for (const { type, version, sources } of checkDefinitions(bindings, journal, shared)) {
+    const key = `${version} warned ${sources}`
+    if (journal.findFingerprint(type, key) !== undefined) continue
     logger.warn(
       { type, version },
       'the functions of this version have changed since it was first run, and active actors now run the changed code: give incompatible changes a new version',
     )
+    journal.fingerprint(type, key, sources)
+  }
 }
 
 /** Otherwise a rollback that drops a version shows only when one of its actors gets a command or a timer, maybe weeks later. */

@@ -78,6 +78,8 @@ suite('versions', () => {
     await runtime.stop()
     assert.equal(warnings.length, 1)
     assert.match(warnings[0]!, /functions of this version have changed/)
+    await (await run(changed)).stop()
+    assert.equal(warnings.length, 1, 'a restart with the same code does not warn again')
   })
 
   test('existing actors stay on their version, and new actors use the new version', async () => {
