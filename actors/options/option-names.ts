@@ -116,6 +116,7 @@ export class OptionNames<Options> {
         `${unknownOption}, so it is ignored: ${advice ?? this.#expected()}`,
         { option },
         logger,
+        'options',
       )
     return undefined
   }
@@ -157,7 +158,16 @@ function adviceIn(table: NameRules['refused'], name: string): string | undefined
 const NAME_CHARS_MAX = 100
 const WARNINGS_MAX = 256
 
-const warned = new WeakMap<WarningLogger, Set<string>>()
+/** Each topic has its own bound, so that a flood of one hides no other. */
+const TOPICS = {
+  options: topicWith('further unknown options are ignored without a warning'),
+  queries: topicWith('further warnings about queries are not logged'),
+  usage: topicWith('further warnings of this kind are not logged'),
+}
+
+function topicWith(lastWords: string): { lastWords: string; warned: WeakMap<WarningLogger, Set<string>> } {
+  return { lastWords, warned: new WeakMap() }
+}
 
 const processWarnings: WarningLogger = {
   warn: (_fields, message) =>
@@ -168,16 +178,23 @@ const processWarnings: WarningLogger = {
 }
 
 function hasWarned(key: string, logger = processWarnings): boolean {
-  return warned.get(logger)?.has(key) === true
+  return TOPICS.options.warned.get(logger)?.has(key) === true
 }
 
-/** Warns of an ignored option, once for each key and logger. */
-export function warnOnce(key: string, message: string, fields: object, logger = processWarnings): void {
+/** Warns once for each key and logger. */
+export function warnOnce(
+  key: string,
+  message: string,
+  fields: object,
+  logger = processWarnings,
+  topic: 'options' | 'queries' | 'usage' = 'usage',
+): void {
+  const { warned, lastWords } = TOPICS[topic]
   const keys = warned.get(logger) ?? new Set()
   warned.set(logger, keys)
   if (keys.has(key) || keys.size >= WARNINGS_MAX) return
   keys.add(key)
-  const last = keys.size === WARNINGS_MAX ? '; further unknown options are ignored without a warning' : ''
+  const last = keys.size === WARNINGS_MAX ? `; ${lastWords}` : ''
   logger.warn(fields, `${message}${last}`)
 }
 

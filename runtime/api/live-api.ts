@@ -35,7 +35,7 @@ export interface LiveDeps extends PauseDeps {
   /** In a cluster: serves `doctor` for all of it. */
   readonly checkCluster?: Api['doctor']
   /** In a cluster: reaches the owners of other shards. */
-  readonly owners?: Pick<Api, 'prepareResume' | 'audit'>
+  readonly owners?: Pick<Api, 'prepareResume' | 'audit' | 'suggest'>
   /** Why the runtime accepts no commands, if so. */
   readonly storageProblem?: () => string | undefined
   readonly replication?: () => { readonly problem: string | undefined } | undefined
@@ -64,7 +64,7 @@ export function liveApi(deps: LiveDeps): Api {
   const fromJournal = withProblemsOfFormat(journalVerbs(service), () => deps.shard().host.format)
   const api: Api = {
     ...fromJournal,
-    ...withQueryWarnings(fromJournal, service, deps.startedAt),
+    ...withQueryWarnings(fromJournal, service, deps.startedAt, deps.owners),
     ...statusVerbs(deps, () => api),
     ...readingVerbs(service),
     ...sendingVerbs(deps),

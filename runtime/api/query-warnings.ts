@@ -7,19 +7,29 @@ import type { ShardService } from '../shard/shard-service.js'
 import type { ListingDeps } from './listing.js'
 
 type Queries = Pick<Api, 'list' | 'count'>
+type Cluster = Pick<Api, 'suggest'>
 type Query = Pick<Input<'list'>, 'type' | 'state' | 'tag' | 'where' | 'orderBy'>
 
 /** The names in a message come from clients. */
 const MESSAGE_LENGTH_MAX = 300
+const ASKED_MAX = 256
+
+/** A question goes to all shards, so a member asks about each attribute only once. */
+const askedOf = new WeakMap<Cluster, Set<string>>()
 
 /** @param startedAt of the runtime */
-export function withQueryWarnings(verbs: Queries, service: ShardService, startedAt: number): Queries {
+export function withQueryWarnings(
+  verbs: Queries,
+  service: ShardService,
+  startedAt: number,
+  cluster?: Cluster,
+): Queries {
   async function check(query: Query, isEmpty: boolean): Promise<void> {
     const { type, where, orderBy } = query
     if (type === undefined || !service.bindings.has(type)) return
     const warn = (text: string) => {
       const message = text.slice(0, MESSAGE_LENGTH_MAX)
-      warnOnce(message, message, { type }, service.logger)
+      warnOnce(message, message, { type }, service.logger, 'queries')
     }
     const names = Object.keys(where ?? {})
     if ((names.length > 0 || orderBy !== undefined) && (await isIndexing(type, startedAt, service)))
@@ -29,11 +39,18 @@ export function withQueryWarnings(verbs: Queries, service: ShardService, started
       const problem = name ? unknownStateProblem(name, service.bindings.current(type)) : undefined
       if (problem !== undefined) warn(`a query may match nothing, because '${type}' ${problem}`)
     }
-    const unknown = names.find(name => isUnknownAttribute(type, name, service))
-    if (unknown !== undefined)
-      warn(
-        `a query may match nothing, because no '${type}' in this directory or shard has the attribute '${unknown}'`,
-      )
+    for (const name of names.filter(one => isUnknownAttribute(type, one, service))) {
+      const message = `a query may match nothing, because no '${type}' has the attribute '${name}'`
+      if (cluster === undefined) return warn(message)
+      if (!isFirstQuestion(cluster, message.slice(0, MESSAGE_LENGTH_MAX))) continue
+      // The query neither waits for the other shards nor fails with them.
+      void cluster
+        .suggest({ type, prefix: name, limit: 1 })
+        .then(({ attributes }) => {
+          if (attributes[0] !== name) warn(message)
+        })
+        .catch(() => {})
+    }
   }
   return {
     async list(request = {}) {
@@ -47,6 +64,13 @@ export function withQueryWarnings(verbs: Queries, service: ShardService, started
       return count
     },
   }
+}
+
+function isFirstQuestion(cluster: Cluster, key: string): boolean {
+  const asked = askedOf.get(cluster) ?? new Set<string>()
+  if (asked.has(key) || asked.size >= ASKED_MAX) return false
+  askedOf.set(cluster, asked.add(key))
+  return true
 }
 
 async function isIndexing(type: string, startedAt: number, deps: ListingDeps): Promise<boolean> {

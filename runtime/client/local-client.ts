@@ -218,7 +218,7 @@ export class LocalClient {
       const problem = unknownStateProblem(name, definition[behavior])
       if (problem === undefined) continue
       const message = `a query may match nothing, because '${type}' ${problem}`
-      warnOnce(message, message, { type }, this.#service.logger)
+      warnOnce(message, message, { type }, this.#service.logger, 'queries')
     }
   }
 

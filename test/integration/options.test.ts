@@ -354,3 +354,19 @@ test('a query through the API for an unknown state or attribute gets one warning
     ["'missing'", "'wid'"],
   )
 })
+
+test('a flood of warnings about queries hides none about an option', async () => {
+  const hatch = defineActor({
+    machine: createMachine({ id: 'hatch', initial: 'shut', states: { shut: {} } }),
+    version: '1',
+  })
+  const lines: string[] = []
+  const logger = { warn: (_: object, message: string) => void lines.push(message), error() {} }
+  await using hatches = await createRuntime({ actors: [hatch], path: directory(), logger, control: false })
+  for (let n = 0; n < 300; n++) await hatches.count(hatch, { state: `missing${n}` })
+  const ofQueries = lines.filter(line => line.startsWith('a query '))
+  assert.equal(ofQueries.length, 256)
+  assert.match(ofQueries.at(-1) ?? '', /further warnings about queries/)
+  await hatches.actor(hatch, 'a').start(undefined, { colour: 'red' } as never)
+  assert.match(lines.join(), /no option 'colour'/)
+})

@@ -45,7 +45,7 @@ export interface ShardEndpointsDeps extends CommitWatchDeps {
   readonly log: ClusterCommitLog
   readonly client: ClusterClient
   /** Of the whole cluster. */
-  readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume' | 'audit'>
+  readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume' | 'audit' | 'suggest'>
   readonly bindings: Bindings
   readonly about: About
   readonly logger: HostLogger
