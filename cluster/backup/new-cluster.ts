@@ -32,7 +32,7 @@ import { ClusterNotes, openBucket } from '../members/buckets.js'
 import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
 import { writeClusterPause } from '../members/cluster-pause.js'
 import { OperatorSettings } from '../members/operator-settings.js'
-import { isBeingRestored, Reservation } from '../members/reservations.js'
+import { isBeingRestored, Reservation, reservationLost } from '../members/reservations.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterShape, prepareStreams } from '../streams/setup.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -62,7 +62,7 @@ export class NewCluster {
   readonly #log: ClusterCommitLog
   /** Messages that were sent to each stream. */
   readonly #sequences = new Map<string, number>()
-  #window: Promise<unknown>[] = []
+  #window: (() => Promise<void>)[] = []
   #windowBytes = 0
   #events = 0
 
@@ -101,12 +101,25 @@ export class NewCluster {
       const layout = await prepareStreams(connection, name, { ...shape, reserve }, deps.limits)
       return new NewCluster(deps, layout, required(reservation, 'new streams are reserved'))
     } catch (error) {
-      await reservation
-        ?.abandon()
-        .then(() => deleteStreams(connection, names))
-        .catch(onLeftBehind)
+      if (reservation !== undefined) await deleteStreams(connection, names, reservation).catch(onLeftBehind)
       throw error
     }
+  }
+
+  /** Why the reservation has expired at some time, if so. */
+  get warning(): string | undefined {
+    return this.#reservation.warning
+  }
+
+  /** Call it before each write. @throws UnavailableError if another restore has taken over while this one stood still */
+  async assertOwn(): Promise<void> {
+    await this.#assertSameLog()
+    await this.#reservation.confirm()
+  }
+
+  async #assertSameLog(): Promise<void> {
+    const log = await streamInfo(this.#deps.connection, this.layout.names.journalStream)
+    if (log !== 'gone' && log.created !== this.layout.journalCreated) throw reservationLost('restore')
   }
 
   /** For how long the event log keeps events, in ms. */
@@ -159,16 +172,18 @@ export class NewCluster {
     this.#write(names.commandsStream, { ...message, headers: withoutId })
   }
 
-  /** Resolves once everything that was sent is stored. */
+  /** Sends the queued messages, and resolves once they are stored. */
   async flush(): Promise<void> {
     const window = this.#window
     this.#window = []
     this.#windowBytes = 0
-    await Promise.all(window)
+    await this.assertOwn()
+    await Promise.all(window.map(send => send()))
   }
 
   /** Writes the first commit of a shard. It tells a member that the log does not hold the shard from its beginning. */
   async begin(shard: number, commit: Commit): Promise<LogPosition> {
+    await this.assertOwn()
     const log = await this.#log.claim(shard, 0, undefined)
     if (log === undefined) throw this.#otherWriter(this.layout.names.journalStream)
     return log.append(commit)
@@ -182,7 +197,10 @@ export class NewCluster {
   ): Promise<void> {
     const limits = { ...this.#deps.limits, checkpointBytesPerSecond: Number.POSITIVE_INFINITY }
     const store = new CheckpointStore({ ...this.#deps, limits })
-    if (!(await store.store(shard, { metadata, member: WRITER, before: 0 }, read)))
+    const readIfOwn = (offset: number, bytes: number): Promise<Uint8Array> =>
+      read(offset, bytes).finally(() => this.assertOwn())
+    await this.assertOwn()
+    if (!(await store.store(shard, { metadata, member: WRITER, before: 0 }, readIfOwn)))
       throw this.#otherWriter(this.layout.names.checkpointsStream)
     const [stored] = await store.kept(shard)
     await store.read(shard, required(stored, 'a stored checkpoint is kept'), async () => {})
@@ -190,6 +208,7 @@ export class NewCluster {
 
   /** Waits until the event log is complete. Returns how many of the oldest events exceeded its size. */
   async discardedEvents(): Promise<number> {
+    await this.flush()
     await untilEventsCopied(this.#deps, this.#events)
     const { state } = await this.#deps.connection.slow.jsm.streams.info(this.layout.names.eventsStream)
     return Math.max(0, state.first_seq - 1)
@@ -198,19 +217,22 @@ export class NewCluster {
   /** Lets members join. */
   async complete(pause?: Pause): Promise<void> {
     const { names, durability } = this.layout
+    await this.assertOwn()
     if (pause !== undefined) {
       const { connection } = this.#deps
       await openBucket(connection.nc, names.membersBucket, durability.replicas)
       await writeClusterPause(new OperatorSettings({ connection, names }), pause, pause.since)
     }
     await agreeOnIdentity(this.notes, identityFromLog(this.layout))
+    await this.assertOwn()
     await this.#reservation.release()
   }
 
   /** After a failure. */
   async remove(): Promise<void> {
     await this.#reservation.abandon()
-    await deleteStreams(this.#deps.connection, this.layout.names)
+    await this.#assertSameLog()
+    await deleteStreams(this.#deps.connection, this.layout.names, this.#reservation)
   }
 
   #write(stream: string, { subject, headers: fields, body }: LogMessage): void {
@@ -218,12 +240,10 @@ export class NewCluster {
     for (const [name, value] of fields) head.set(name, value)
     const sequence = (this.#sequences.get(stream) ?? 0) + 1
     this.#sequences.set(stream, sequence)
-    const stored = this.#deps.connection.slow.js.publish(subject, body, { headers: head }).then(({ seq }) => {
+    this.#window.push(async () => {
+      const { seq } = await this.#deps.connection.slow.js.publish(subject, body, { headers: head })
       if (seq !== sequence) throw this.#otherWriter(stream)
     })
-    // Reported by `flush`.
-    stored.catch(() => {})
-    this.#window.push(stored)
     this.#windowBytes += body.length
   }
 
@@ -243,8 +263,7 @@ async function removeKilledRestore({ connection, clock }: NewClusterDeps, names:
   const notes = new ClusterNotes(connection, names)
   const wasKilledBeforeNote = existing.length === 1 && bucket.state.last_seq === 0
   if (!wasKilledBeforeNote && !(await isBeingRestored(notes))) throw clusterExists(names, existing)
-  await (await Reservation.take('restore', notes, clock)).abandon()
-  await deleteStreams(connection, names)
+  await deleteStreams(connection, names, await Reservation.take('restore', notes, clock))
 }
 
 /** The bucket of shards comes last: it marks the others as those of an incomplete restore. */
@@ -262,9 +281,16 @@ async function existingStreams(connection: ClusterConnection, names: Names): Pro
   return streams.filter((_, index) => infos[index] !== 'gone')
 }
 
-async function deleteStreams(connection: ClusterConnection, names: Names): Promise<void> {
-  for (const stream of await existingStreams(connection, names))
+async function deleteStreams(
+  connection: ClusterConnection,
+  names: Names,
+  reservation: Reservation,
+): Promise<void> {
+  await reservation.abandon()
+  for (const stream of await existingStreams(connection, names)) {
+    await reservation.confirm()
     await connection.slow.jsm.streams.delete(stream)
+  }
 }
 
 function clusterExists({ name }: Names, streams: readonly string[]): SetupError {

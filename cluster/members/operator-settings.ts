@@ -86,7 +86,15 @@ export class OperatorSettings {
   async restore(replicas: number): Promise<void> {
     const { connection, names } = this.#deps
     const kv = await openBucket(connection.nc, names.membersBucket, replicas)
-    for (const key of SETTING_KEYS) this.observe(key, await this.#notes.get(key))
+    for (const key of SETTING_KEYS) {
+      const note = await this.#notes.get<Setting>(key)
+      this.observe(key, note)
+      if (note === undefined && this.get(key) !== undefined && (await kv.get(key))?.operation !== 'PUT')
+        this.#deps.onWarning?.(
+          `NATS has lost the setting of the ${key === PAUSE_KEY ? 'pause' : 'format hold'}, so it is restored from this member's directory ` +
+            "and may be outdated: check it with 'perdure doctor'",
+        )
+    }
     await this.#updateCopies(kv)
   }
 

@@ -10,6 +10,7 @@ import type { ClusterNotes } from './buckets.js'
 
 const EXPIRY_MS = 30_000
 const RENEWAL_MS = 5_000
+const STALLED = 'its process or NATS stood still'
 
 type Work = 'backup' | 'restore'
 
@@ -28,7 +29,7 @@ export class Reservation {
   readonly #clock: Clock
   readonly #id = nuid.next()
   #needsMessages = false
-  #renewedAt = 0
+  #expiresAt: number | undefined
   #warning: string | undefined
   #renewal: Promise<unknown> = Promise.resolve()
   #cancel = () => {}
@@ -52,7 +53,7 @@ export class Reservation {
     return reservation
   }
 
-  /** Why it has expired at some time, if renewals failed for that long. */
+  /** Why it has expired at some time, if it was not renewed for that long. */
   get warning(): string | undefined {
     return this.#warning
   }
@@ -63,10 +64,19 @@ export class Reservation {
     return this.#renew()
   }
 
+  /** Call it before each change that needs it: it then lasts at least half its time. @throws UnavailableError if it is lost */
+  async confirm(): Promise<void> {
+    const note = await this.#notes.get<Note>(this.#work)
+    if (note?.id !== this.#id) throw reservationLost(this.#work)
+    if (note.expiresAt - this.#clock.now() >= EXPIRY_MS / 2) return
+    await this.#renew()
+  }
+
   /** Stops renewing it, and leaves the note to expire. */
   async abandon(): Promise<void> {
     this.#cancel()
     await this.#renewal
+    this.#warnIfExpired(STALLED)
   }
 
   async release(): Promise<void> {
@@ -78,15 +88,20 @@ export class Reservation {
     this.#cancel = this.#clock.after(RENEWAL_MS, () => {
       this.#schedule()
       // What is purged after it has expired is noticed when it is read.
-      this.#renewal = this.#renew().catch((error: unknown) => {
-        if (this.#clock.now() - this.#renewedAt >= EXPIRY_MS)
-          this.#warning ??= `the ${this.#work} could not renew its reservation for ${EXPIRY_MS / 1000} s: ${messageOf(error)}`
-      })
+      this.#renewal = this.#renew().catch((error: unknown) => this.#warnIfExpired(messageOf(error)))
     })
   }
 
+  #warnIfExpired(reason: string): void {
+    if (this.#expiresAt !== undefined && this.#expiresAt <= this.#clock.now())
+      this.#warning ??= `the ${this.#work} could not renew its reservation for ${EXPIRY_MS / 1000} s: ${reason}`
+  }
+
   async #renew(): Promise<void> {
-    await this.#notes.update<Note>(this.#work, known => {
+    const note = await this.#notes.update<Note>(this.#work, known => {
+      // A backup may take it again, but the streams of a restore have been replaced.
+      if (this.#work === 'restore' && this.#expiresAt !== undefined && known?.id !== this.#id)
+        throw reservationLost(this.#work)
       const now = this.#clock.now()
       if (known !== undefined && known.id !== this.#id && known.expiresAt > now)
         throw new UnavailableError(
@@ -94,8 +109,15 @@ export class Reservation {
         )
       return { id: this.#id, expiresAt: now + EXPIRY_MS, holdsMessages: this.#needsMessages }
     })
-    this.#renewedAt = this.#clock.now()
+    this.#warnIfExpired(STALLED)
+    this.#expiresAt = note?.expiresAt
   }
+}
+
+export function reservationLost(work: Work): UnavailableError {
+  return new UnavailableError(
+    `this ${work} has lost its reservation: another one may have taken over the cluster`,
+  )
 }
 
 /** Whether a backup needs the commits in the log, the blobs, or the commands and messages that shards have read. Members ask before each purge. */

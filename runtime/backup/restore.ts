@@ -65,7 +65,7 @@ export async function restoreToCluster(
   try {
     const shape = { shards: shards ?? readClusterManifest(backup)?.shards.length, replicas }
     const onLeftBehind = (error: unknown): void =>
-      warn('could not delete the new streams, which the next restore replaces', error)
+      warn('did not delete the streams; the next restore replaces them if they are incomplete', error)
     const cluster = await NewCluster.create(
       { ...deps, connection, form: commitForm },
       name,
@@ -75,7 +75,7 @@ export async function restoreToCluster(
     try {
       const report = await withContents(backup, work, deps, contents => fill(cluster, contents, work, deps))
       await cluster.complete(deps.pause)
-      return report
+      return { ...report, warnings: report.warnings.concat(cluster.warning ?? []) }
     } catch (error) {
       await cluster.remove().catch(onLeftBehind)
       throw error
@@ -114,6 +114,7 @@ async function fill(
     async storeBlob(hash, chunks) {
       const file = join(work, 'blob')
       await writeFile(file, chunks)
+      await cluster.assertOwn()
       await cluster.blobs.write(hash, await openAsBlob(file))
     },
     backpressure: () => (cluster.isFull ? cluster.flush() : undefined),

@@ -1,9 +1,13 @@
-/** The note by which a backup holds back purging. */
+/** The notes by which a backup or a restore reserves a cluster, and lost notes of settings. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { limits } from '../../../actors/limits/limits.js'
 import { namesOf } from '../../../cluster/connection/names.js'
+import { NewCluster } from '../../../cluster/index.js'
 import { ClusterNotes, openBucket } from '../../../cluster/members/buckets.js'
-import { Reservation } from '../../../cluster/members/reservations.js'
+import { OperatorSettings, PAUSE_KEY } from '../../../cluster/members/operator-settings.js'
+import { isBeingRestored, Reservation } from '../../../cluster/members/reservations.js'
+import { commitForm } from '../../../journal/index.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
@@ -30,4 +34,51 @@ test('a reservation says why it could not be renewed, once it has expired', asyn
   await connection.jsm.streams.update(`KV_${names.shardsBucket}`, { max_msg_size: 1 })
   assert.equal(await warningAfter(5_000), undefined)
   assert.match(String(await warningAfter(25_000)), /backup could not renew.*exceeds maximum/)
+})
+
+test('a restore that stood still leaves the cluster to the one that took over, and a backup warns', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  const clock = new SystemClock()
+  let now = 1_000_000
+  const timers: (() => void)[] = []
+  t.mock.method(clock, 'now', () => now)
+  t.mock.method(clock, 'after', (_: number, callback: () => void) => {
+    timers.push(callback)
+    return () => {}
+  })
+  const create = () =>
+    NewCluster.create({ connection, clock, limits, form: commitForm }, undefined, { shards: 1 }, () => {})
+  const first = await create()
+  now += 31_000
+  const second = await create()
+  const lost = /has lost its reservation/
+  await assert.rejects(first.flush(), lost)
+  await assert.rejects(first.complete(), lost)
+  await second.complete()
+  timers[0]?.()
+  await assert.rejects(first.remove(), lost)
+  assert.match(String(first.warning), lost)
+  assert.equal(await isBeingRestored(second.notes), false)
+  assert.equal(
+    (await connection.jsm.streams.info(namesOf().journalStream)).created,
+    second.layout.journalCreated,
+  )
+
+  const backup = await Reservation.take('backup', second.notes, clock)
+  now += 31_000
+  await backup.needMessages(true)
+  assert.match(String(backup.warning), /stood still/)
+})
+
+test('a member warns when it restores a setting from its directory', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  const names = namesOf()
+  await openBucket(connection.nc, names.shardsBucket, 1)
+  const warnings: string[] = []
+  const localSettings = { settings: { [PAUSE_KEY]: { changedAt: 1 } }, saveSettings() {} }
+  const onWarning = (message: string): void => void warnings.push(message)
+  for (let starts = 0; starts < 2; starts++)
+    await new OperatorSettings({ connection, names, localSettings, onWarning }).restore(1)
+  assert.equal(warnings.length, 1)
+  assert.match(warnings.join(), /pause.*may be outdated/)
 })
