@@ -9,7 +9,7 @@
  * idempotency keys, whatever happened since. Running it beside the original duplicates every actor.
  */
 
-import { mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
@@ -105,7 +105,13 @@ export async function atomicDirectory<Filled>(
     return filled
   } catch (error) {
     discard(unfinished)
-    throw translated(error, journalFiles(target).journal)
+    const failure = translated(error, journalFiles(target).journal)
+    // Defined, since the message of a signal's reason cannot be assigned.
+    if (failure instanceof Error && existsSync(unfinished))
+      Reflect.defineProperty(failure, 'message', {
+        value: `${failure.message}; the incomplete copy ${unfinished} could not be removed`,
+      })
+    throw failure
   }
 }
 
@@ -119,7 +125,7 @@ function discard(unfinished: string): void {
     try {
       remove()
     } catch {
-      // The next copy to this target names what is left.
+      // The caller names what is left.
     }
 }
 

@@ -148,6 +148,8 @@ export class Litestream {
       this.#firstSync = closed
       const [cell, end] = [new Int32Array(new SharedArrayBuffer(4)), performance.now() + msMax]
       while (!existsSync(folder) && performance.now() < end) Atomics.wait(cell, 0, 0, 1)
+      if (!existsSync(folder))
+        this.#deps.onError(`it has not opened the journal within ${msMax} ms; commits go on`)
     }
   }
 

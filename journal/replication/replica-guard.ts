@@ -27,6 +27,7 @@ export class ReplicaGuard {
   readonly #files: JournalFiles
   readonly #db: () => Connection
   readonly #note: string
+  #hasNoteFailed = false
   #checked: Promise<void> | undefined
 
   constructor(litestream: Litestream, replicaId: string, directory: string, db: () => Connection) {
@@ -59,9 +60,17 @@ export class ReplicaGuard {
   }
 
   /** A note that is lost or out of date costs only a download. */
-  async noteWrite(): Promise<void> {
+  async noteWrite(onError: (reason: string) => void): Promise<void> {
     const flag = constants.O_WRONLY | constants.O_CREAT
-    if (this.isPassed) await writeFile(this.#note, String(Date.now()), { flag }).catch(() => {})
+    if (!this.isPassed) return
+    try {
+      await writeFile(this.#note, String(Date.now()), { flag })
+      this.#hasNoteFailed = false
+    } catch (error) {
+      if (!this.#hasNoteFailed)
+        onError(`could not note the upload, so the next start downloads the replica: ${String(error)}`)
+      this.#hasNoteFailed = true
+    }
   }
 
   async #compare(): Promise<void> {

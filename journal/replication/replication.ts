@@ -47,6 +47,7 @@ export interface ReplicationDeps {
 export class Replication {
   readonly #deps: ReplicationDeps
   readonly #litestream: Litestream
+  readonly #newLitestream: () => Litestream
   readonly #guard: ReplicaGuard
   readonly #walPages: number
   #pin: Connection | undefined
@@ -69,7 +70,8 @@ export class Replication {
     const onError = (reason: string) => this.#report(reason)
     this.#deps = deps
     this.#walPages = Math.ceil(limits.walBytesMax / Number(deps.db().value('PRAGMA page_size')))
-    this.#litestream = new Litestream({ ...options, journal, walPages: this.#walPages, onError })
+    this.#newLitestream = () => new Litestream({ ...options, journal, walPages: this.#walPages, onError })
+    this.#litestream = this.#newLitestream()
     this.#guard = new ReplicaGuard(this.#litestream, replicaId(options.replica), deps.directory, () =>
       deps.db(),
     )
@@ -148,6 +150,22 @@ export class Replication {
         )
       this.#litestream.close()
     })
+  }
+
+  /** Reports files that were deleted since the last check. Call it once the journal is closed, so that no successor waits for it. */
+  async checkAfterEnd(): Promise<void> {
+    if (this.#uploadedAt === undefined) return
+    let litestream: Litestream | undefined
+    const timeout = setTimeout(() => litestream?.close(), GUARD_MS_MAX)
+    try {
+      litestream = this.#newLitestream()
+      if ((await litestream.replica()).state !== 'complete') this.#report(INCOMPLETE)
+    } catch (error) {
+      this.#report(`could not check the replica at the stop: ${(error as Error).message}`)
+    } finally {
+      clearTimeout(timeout)
+      litestream?.close()
+    }
   }
 
   /** For a Litestream that has failed. */
@@ -236,7 +254,7 @@ export class Replication {
     } finally {
       await (this.#deps.hasFiles() ? this.#litestream.stop(onFailed) : this.#litestream.kill())
       this.#unpin()
-      if (this.#deps.hasFiles()) await this.#guard.noteWrite()
+      if (this.#deps.hasFiles()) await this.#guard.noteWrite(this.#deps.onError)
     }
   }
 
@@ -298,7 +316,7 @@ export class Replication {
     await litestream.sync()
     this.#uploadedAt = (await litestream.uploadedAt()) ?? this.#uploadedAt
     this.#failures = 0
-    if (isCurrent()) await this.#guard.noteWrite()
+    if (isCurrent()) await this.#guard.noteWrite(this.#deps.onError)
     if (!isCurrent() || !this.#isLogLong()) return
     const gate = new WriterGate()
     this.#gate = gate

@@ -35,7 +35,7 @@ import { NEVER_MS, TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
-const LIMITS = { replicaSyncMs: 100, walBytesMax: 256 * 1024 }
+const LIMITS = { replicaSyncMs: 100, walBytesMax: 256 * 1024, replicaOpenMsMax: 10_000 }
 const run = promisify(execFile)
 
 async function setUp(t: TestContext) {
@@ -442,4 +442,25 @@ test('a replica that is deleted is noticed and written again', async t => {
   await fixture.stopAll()
   await report('restore', await download(), fixture.path('restored'))
   assert.equal(await (await fixture.start('restored')).count(person), 2)
+})
+
+test('a note that cannot be written is reported once, and a deleted replica at the stop', async t => {
+  const { fixture, options } = await setUp(t)
+  const { replica, program } = options.litestream
+  await fixture.start('data', options)
+  await fixture.stopAll()
+  const file = fixture.path(`data/replicated-${replicaId(replica).slice(0, 16)}`)
+  rmSync(file)
+  symlinkSync(fixture.path('missing/note'), file)
+  const runtime = await fixture.start('data', options)
+  await until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+  // The reset follows the last upload, which could otherwise write the files again.
+  const deleting = `[ "$1" = reset ] && rm -rf '${fixture.path('replica')}'\nexec `
+  writeFileSync(
+    program,
+    readFileSync(program, 'utf8').replace('exec ', () => deleting),
+  )
+  await fixture.stopAll()
+  assert.match(fixture.errors.join(), /files of the replica are missing/)
+  assert.equal(fixture.errors.filter(error => error.includes('could not note the upload')).length, 1)
 })

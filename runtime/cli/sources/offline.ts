@@ -28,6 +28,7 @@ import { runningHolder } from '../../transports/control/socket-path.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { packageVersion } from '../../util/package-version.js'
 import { definitionsOf } from '../input/definitions.js'
+import { printError } from '../output/output.js'
 
 /** Returns the result of `use` for a journal. `module` may name the actors' definitions. */
 export async function withJournal<Result>(
@@ -119,7 +120,9 @@ async function withLockedJournal<Result>(
 /** Opens a journal for reading, whether a runtime is running or not. @throws SetupError */
 export function openReadOnly(path: string, clock?: Clock) {
   try {
-    return openJournal({ path, readOnly: true, clock })
+    const onBackupNotNoted = ({ message }: Error): void =>
+      printError(`warning: the backup is complete, but the metrics do not show it: ${message}`)
+    return openJournal({ path, readOnly: true, clock, onBackupNotNoted })
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'JournalMissing') throw error
     const shard = existsSync(path) ? readdirSync(path).find(name => /^shard-\d+$/.test(name)) : undefined

@@ -129,6 +129,9 @@ test('a backup whose time cannot be stored succeeds with a warning', async t => 
   mkdirSync(fixture.path('data/last-backup'))
   await runtime.backup(fixture.path('backup'))
   assert.match(lines.join(), /the metrics do not show it/)
+  await fixture.stopAll()
+  const { stderr } = await perdure(fixture.path('data'), 'backup', fixture.path('of stopped'))
+  assert.match(stderr, /the metrics do not show it/)
 })
 
 test('a backup keeps the hidden fields after NATS has lost them', async t => {
