@@ -238,8 +238,12 @@ export type PublishedView = Described<typeof PublishedView>
 
 export const PublishedPage = object(
   { events: array(PublishedView) },
-  /** Pass it as `after` to get the next page, even if this one has no events; absent at the end. */
-  { next: integer },
+  {
+    /** Pass it as `after` to get the next page, even if this one has no events; absent at the end. */
+    next: integer,
+    /** Where the history begins, if entries after `after` were pruned. */
+    firstSeq: integer,
+  },
 )
 export type PublishedPage = Described<typeof PublishedPage>
 

@@ -367,7 +367,7 @@ export class ClusterClient {
    */
   async events(
     address: Address,
-    listener: (event: ActorEvent, seq: number) => void,
+    listener: (event: ActorEvent, seq: number, position: number) => void,
     signal: AbortSignal,
     onlyNew: boolean,
     onLost: (error: Error) => void = () => {},
@@ -388,7 +388,7 @@ export class ClusterClient {
 
   async #consumeEvents(
     address: Address,
-    listener: (event: ActorEvent, seq: number) => void,
+    listener: (event: ActorEvent, seq: number, position: number) => void,
     onlyNew: boolean,
   ): Promise<ConsumerMessages> {
     const { connection, layout } = this.#deps
@@ -406,7 +406,12 @@ export class ClusterClient {
       callback: message => {
         if (message.headers?.get(HEADER.address) !== address) return
         const event = published.read(message.data, message.headers)
-        if (event !== undefined) listener(event, Number(message.headers.get(HEADER.seq)))
+        if (event !== undefined)
+          listener(
+            event,
+            Number(message.headers.get(HEADER.seq)),
+            Number(message.headers.get(HEADER.position)),
+          )
       },
     })
   }

@@ -6,6 +6,7 @@
 import { ownCopy } from '../../actors/codec/codec.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import {
+  HistoryPrunedError,
   InvalidEventError,
   LaterEntryError,
   OverloadedError,
@@ -15,6 +16,7 @@ import { type Address, parentOf } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { Queue } from '../util/queue.js'
+import { assertSameActor, ifReadable } from './same-actor.js'
 import type { ActorService } from './service.js'
 
 interface EmittedEvent {
@@ -96,7 +98,8 @@ export async function* resumedEvents(
   const { address, after, signal, onId } = request
   const start = parseEventId(address, after ?? '0')
   const firstSeq = Number.isFinite(start.index) ? start.seq : start.seq + 1
-  const all = after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), live, api)
+  const all =
+    after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), start.seq > 0, live, api)
   let last = { seq: 0, index: 0 }
   for await (const { event, seq } of all) {
     if (signal?.aborted === true) return
@@ -109,22 +112,34 @@ export async function* resumedEvents(
   }
 }
 
+/** @param hasBegun false for a reader that asks for whatever is kept */
 async function* withHistory(
   address: string,
   afterSeq: number,
+  hasBegun: boolean,
   live: AsyncIterable<EmittedEvent>,
   api: Pick<Api, 'published' | 'get'>,
 ): AsyncGenerator<EmittedEvent> {
+  let seen = await ifReadable(api.get({ address }))
   let readSeq = afterSeq
   for (let after: number | undefined = afterSeq; after !== undefined; ) {
     const page: Awaited<ReturnType<Api['published']>> = await api.published({ address, after })
+    if (page.firstSeq !== undefined && (hasBegun || after > 0))
+      throw new HistoryPrunedError(address, after + 1, page.firstSeq)
+    seen ??= page.events.at(-1)
     yield* page.events
     readSeq = page.events.at(-1)?.seq ?? readSeq
     after = page.next
   }
+  const assertNotReplaced = async () =>
+    seen && assertSameActor(address, seen, atSeq => api.get({ address, atSeq }))
   let liveSeq = Number.POSITIVE_INFINITY
+  let hasSkipped = false
   for await (const emitted of live) {
     const { seq } = emitted
+    // One check covers all the events that were skipped since the last.
+    if (seq !== undefined && seq > readSeq && hasSkipped) await assertNotReplaced()
+    if (seq !== undefined) hasSkipped = seq <= readSeq && seq >= liveSeq
     if (seq === undefined || seq > readSeq) yield emitted
     else if (seq < liveSeq) {
       // Either the history has shown it, or it is from the next actor at this address, which counts its entries from the beginning.
@@ -132,6 +147,7 @@ async function* withHistory(
       // In a cluster, an event may arrive before its owner shows the new actor. A missing child may only have ended.
       const lastSeq = now?.seq ?? (parentOf(address) === undefined ? 0 : readSeq)
       if (lastSeq < readSeq) throw new LaterEntryError(address, readSeq, lastSeq)
+      await assertNotReplaced()
     }
     liveSeq = seq ?? liveSeq
   }

@@ -32,18 +32,22 @@ export async function publishedPage(
   const eventsMax = Math.min(limit ?? pageRowsMax, pageRowsMax)
   assertHistoryAfter(address, after, journal())
   const events: PublishedView[] = []
+  const firstSeq = journal().events(address, after, 1)[0]?.seq ?? 0
+  const page = firstSeq > after + 1 ? { events, firstSeq } : { events }
   let bytes = 0
   for (let last = after; ; ) {
     const entries = journal().events(address, last, readShareEntriesMax, readAheadBytesMax)
-    if (entries.length === 0) return { events }
+    if (entries.length === 0) return page
     for (const { seq, published } of entries) {
+      // The next page reports what was pruned in between.
+      if (last > after && seq > last + 1) return { ...page, next: last }
       last = seq
       for (const { at, event } of published) {
         events.push({ seq, at, event })
         bytes += encodedLength(event)
       }
       if (events.length >= eventsMax || bytes >= pageBytesMax || seq - after >= pageRowsMax)
-        return { events, next: seq }
+        return { ...page, next: seq }
     }
     await new Promise<void>(resolve => clock.soon(resolve))
   }

@@ -5,10 +5,12 @@
  * Invariant: once it has caught up, it sends each entry when that is dispatched, before retention can remove it.
  */
 
+import { HistoryPrunedError } from '../../../actors/errors/errors.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { StateSource } from '../../handle/service.js'
 import { eventsMessage, NO_ACTOR_MESSAGE } from '../../transports/cluster/feeds.js'
 import type { FeedRequest } from '../../transports/remote/transport.js'
+import { assertHistoryAfter } from '../../views/views.js'
 import type { FeedDeps } from './feed.js'
 
 interface EventFeedDeps extends Omit<FeedDeps, 'service'> {
@@ -30,7 +32,7 @@ export class EventFeed {
     this.#deps = deps
   }
 
-  /** Resolves when the feed has ended. @throws PerdureError when the runtime has ended */
+  /** Resolves when the feed has ended. @throws PerdureError when the runtime has ended, or the journal lacks entries to send */
   run(): Promise<void> {
     const { service, clock, limits } = this.#deps
     return new Promise((resolve, reject) => {
@@ -82,6 +84,7 @@ export class EventFeed {
   #sendPage(): number {
     const { service, limits, send } = this.#deps
     const { journal } = service
+    assertHistoryAfter(this.#address, this.#after, journal)
     const page = journal.events(
       this.#address,
       this.#after,
@@ -90,6 +93,7 @@ export class EventFeed {
     )
     this.#position = journal.position
     for (const { seq, published } of page) {
+      if (seq > this.#after + 1) throw new HistoryPrunedError(this.#address, this.#after + 1, seq)
       const events = published.map(one => one.event)
       send(eventsMessage(this.#address, seq, events, this.#position))
       this.#after = seq

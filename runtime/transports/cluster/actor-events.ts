@@ -62,13 +62,13 @@ class EventFollower {
   /** The last entry whose events were all passed on, and how many of the next. */
   #after = 0
   #passed = 0
-  /** As in `FeedRequest`; unknown after an event from the stream. */
+  /** As in `FeedRequest`. */
   #position: number | undefined
   #closeFeed = () => {}
   /** Set while an owner that exported nothing may have come and gone unnoticed: it wrote no entry after `seq`. */
   #unchecked: { seq: number } | undefined
   /** Events from the stream that wait for the check that it lacks none before them. */
-  readonly #held: { readonly event: ActorEvent; readonly seq: number }[] = []
+  readonly #held: { readonly event: ActorEvent; readonly seq: number; readonly position: number }[] = []
   /** Resolves when all events that were passed on are in the queue. */
   #queued = Promise.resolve()
   #queuedCount = 0
@@ -97,9 +97,9 @@ class EventFollower {
     await client.events(this.#address, this.#fromStream, this.#leavingStream.signal, onlyNew, this.#fail)
   }
 
-  readonly #fromStream = (event: ActorEvent, seq: number): void => {
-    if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(event, seq)
-    else if (this.#held.push({ event, seq }) === 1) void this.#passHeld()
+  readonly #fromStream = (event: ActorEvent, seq: number, position: number): void => {
+    if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(event, seq, position)
+    else if (this.#held.push({ event, seq, position }) === 1) void this.#passHeld()
     if (this.#unchecked !== undefined && seq > this.#unchecked.seq) this.#unchecked = undefined
   }
 
@@ -108,7 +108,7 @@ class EventFollower {
     while (this.#held.length > 0 && !this.#leavingStream.signal.aborted) {
       const count = this.#held.length
       await this.#leaveIfOmitted()
-      for (const { event, seq } of this.#held.splice(0, count)) this.#pass(event, seq)
+      for (const { event, seq, position } of this.#held.splice(0, count)) this.#pass(event, seq, position)
     }
   }
 
@@ -128,11 +128,11 @@ class EventFollower {
     this.#readFeed()
   }
 
-  #pass(event: ActorEvent, seq: number): void {
+  #pass(event: ActorEvent, seq: number, position: number): void {
     if (this.#leavingStream.signal.aborted) return
     this.#passed = seq === this.#after + 1 ? this.#passed + 1 : 1
     this.#after = seq - 1
-    this.#position = undefined
+    this.#position = position
     this.#enqueue(event, seq)
   }
 

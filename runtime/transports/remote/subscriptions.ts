@@ -100,7 +100,7 @@ export class Subscriptions implements StateSource {
     }
   }
 
-  /** Events that are emitted while the stream is opened again are missed, but not those of this client's commands, which wait for it. */
+  /** Events that are emitted while the stream is opened again are missed, with a warning, but not those of this client's commands, which wait for it. */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
     const { transport, reconnecting, logger } = this.#deps
     const ending = new AbortController()
@@ -114,8 +114,17 @@ export class Subscriptions implements StateSource {
       release = undefined
     }
     const { answered, waitOut } = this.#endless(address)
+    let isOpen = false
+    let interruption: unknown
     const outage: Outage = {
       answered: () => {
+        if (interruption !== undefined)
+          logger?.warn(
+            { actor: address, error: toErrorValue(interruption) },
+            'a listener may have missed events of an actor: its subscription was interrupted',
+          )
+        interruption = undefined
+        isOpen = true
         answered()
         opened()
       },
@@ -124,7 +133,11 @@ export class Subscriptions implements StateSource {
         // A runtime that has no room for a stream still takes commands.
         if (isOverloaded) opened()
         opening()
-        if (!isOverloaded) return waitOut(error)
+        const lacksEntries =
+          isOpen && error instanceof PerdureError && error.code === 'NotFound' && error.actorId === address
+        if (isOpen && !isOverloaded) interruption = error
+        isOpen = false
+        if (!isOverloaded) return waitOut(lacksEntries ? streamEnded() : error)
         const message = 'events of an actor were dropped: they arrived faster than the listener read them'
         logger?.warn({ error: toErrorValue(error) }, message)
         return waitOut(streamEnded())

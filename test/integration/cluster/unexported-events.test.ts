@@ -38,13 +38,14 @@ async function open(t: TestContext) {
   const fixture = await BackupFixture.open(t, [])
   const { url } = await serverFor(t)
   const nc = await connectionTo(t, url)
-  const deploy = async (exportEvents: boolean, name = 'perdure', limits = {}) => {
+  const deploy = async (exportEvents: boolean, name = 'perdure', limits = {}, options = {}) => {
     await fixture.stopAll()
     const type = defineActor({
       machine: newsroom.machine,
       version: '1',
       create: () => undefined,
       exportEvents,
+      ...options,
     })
     return fixture.start(name, { actors: [type, whole], limits, cluster: { servers: url, name, shards: 2 } })
   }
@@ -120,9 +121,16 @@ test('groups, on and events get every event once while deploys turn the export o
 async function linkedClient(t: TestContext, url: string) {
   const link = await Link.to(Number(new URL(url).port))
   const limits = { ...testLimits, changesWaitMs: NEVER_MS }
-  const client = await connect({ actors: [newsroom], servers: link.url, limits })
+  const logged: string[] = []
+  const log = (fields: object, message: string) => void logged.push(`${message} ${JSON.stringify(fields)}`)
+  const client = await connect({
+    actors: [newsroom],
+    servers: link.url,
+    limits,
+    logger: { warn: log, error: log },
+  })
   t.after(() => client.close().finally(() => link.close()))
-  return { link, client }
+  return { link, client, logged }
 }
 
 test('events has no gap when the export was off only while its client was disconnected', async t => {
@@ -174,6 +182,52 @@ test('a listener gets all events of an actor that replaced another between two f
   await until(() => heard.includes(3) || undefined)
   assert.deepEqual(heard, [0, 1, 2, 3])
 })
+
+test('so does one that has read the stream until then', async t => {
+  const { url, deploy } = await open(t)
+  await deploy(true)
+  const { link, client } = await linkedClient(t, url)
+  const heard: number[] = []
+  client.actor(newsroom, 'a').on('story', ({ n }) => heard.push(n))
+  await publish(client, 'a', 0)
+  await has(heard, 1)
+  await link.slow(500)
+  const member = await deploy(false)
+  await member.actor(newsroom, 'a').erase()
+  for (const n of [1, 2, 3]) await publish(member, 'a', n)
+  await until(() => heard.includes(3) || undefined)
+  assert.deepEqual(heard, [0, 1, 2, 3])
+})
+
+for (const [fault, cause] of [
+  ['cut', (link: Link) => link.refuse()],
+  ['slow', (link: Link) => link.slow(500)],
+] as const)
+  test(`a listener warns and goes on if it misses events that are pruned while its link is ${fault}`, async t => {
+    const { url, deploy } = await open(t)
+    const limits = { changesWaitMs: 5, retentionSweepMs: 10 }
+    const member = await deploy(false, 'perdure', limits, { keep: { entries: 2 } })
+    const { link, client, logged } = await linkedClient(t, url)
+    const heard: number[] = []
+    client.actor(newsroom, 'a').on('story', ({ n }) => heard.push(n))
+    await publish(client, 'a', 0)
+    await has(heard, 1)
+    await cause(link)
+    for (let n = 1; n < 20; n++) await publish(member, 'a', n)
+    await until(() =>
+      member
+        .actor(newsroom, 'a')
+        .getSnapshot({ atSeq: 10 })
+        .then(
+          () => undefined,
+          () => true,
+        ),
+    )
+    await link.heal()
+    await until(() => heard.length === 20 || logged.find(line => line.includes('may have missed events')))
+    await publish(member, 'a', 20)
+    await until(() => heard.includes(20) || undefined)
+  })
 
 test('only notices reach the subjects, and older clients and consumers are refused', async t => {
   const { nc, deploy } = await open(t)
