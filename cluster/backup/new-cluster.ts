@@ -32,7 +32,7 @@ import { ClusterNotes, openBucket } from '../members/buckets.js'
 import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
 import { writeClusterPause } from '../members/cluster-pause.js'
 import { OperatorSettings } from '../members/operator-settings.js'
-import { isBeingRestored, Reservation, reservationLost } from '../members/reservations.js'
+import { Reservation, reservationLost } from '../members/reservations.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterShape, prepareStreams } from '../streams/setup.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -84,18 +84,11 @@ export class NewCluster {
   ): Promise<NewCluster> {
     const { connection, clock } = deps
     const names = namesOf(name)
-    const notes = new ClusterNotes(connection, names)
     await removeKilledRestore(deps, names)
     let reservation: Reservation | undefined
     // Before the other streams exist, or a kill would leave what looks like a new cluster.
     const reserve = async () => {
-      const taken = await Reservation.take('restore', notes, clock)
-      // A member stores the identity before it looks for a restore, and joins after that.
-      if ((await agreeOnIdentity(notes, undefined)) !== undefined) {
-        await taken.release()
-        throw clusterExists(names, await existingStreams(connection, names))
-      }
-      reservation = taken
+      reservation = await reserveUnused(connection, names, clock)
     }
     try {
       const layout = await prepareStreams(connection, name, { ...shape, reserve }, deps.limits)
@@ -262,8 +255,24 @@ async function removeKilledRestore({ connection, clock }: NewClusterDeps, names:
   if (bucket === 'gone') throw clusterExists(names, existing)
   const notes = new ClusterNotes(connection, names)
   const wasKilledBeforeNote = existing.length === 1 && bucket.state.last_seq === 0
-  if (!wasKilledBeforeNote && !(await isBeingRestored(notes))) throw clusterExists(names, existing)
-  await deleteStreams(connection, names, await Reservation.take('restore', notes, clock))
+  const reservation = wasKilledBeforeNote
+    ? await reserveUnused(connection, names, clock)
+    : await Reservation.takeOverRestore(notes, clock, clusterExists(names, existing))
+  await deleteStreams(connection, names, reservation)
+}
+
+/** @throws SetupError if a member or another restore has used the cluster meanwhile */
+async function reserveUnused(
+  connection: ClusterConnection,
+  names: Names,
+  clock: Clock,
+): Promise<Reservation> {
+  const notes = new ClusterNotes(connection, names)
+  const reservation = await Reservation.take('restore', notes, clock)
+  // A member stores the identity before it looks for a restore, and joins after that.
+  if ((await agreeOnIdentity(notes, undefined)) === undefined) return reservation
+  await reservation.release()
+  throw clusterExists(names, await existingStreams(connection, names))
 }
 
 /** The bucket of shards comes last: it marks the others as those of an incomplete restore. */

@@ -53,6 +53,14 @@ export class Reservation {
     return reservation
   }
 
+  /** Takes that of a killed restore. @throws `ifComplete` when there is none; as `take` */
+  static async takeOverRestore(notes: ClusterNotes, clock: Clock, ifComplete: Error): Promise<Reservation> {
+    const reservation = new Reservation('restore', notes, clock)
+    await reservation.#renew(ifComplete)
+    reservation.#schedule()
+    return reservation
+  }
+
   /** Why it has expired at some time, if it was not renewed for that long. */
   get warning(): string | undefined {
     return this.#warning
@@ -97,8 +105,9 @@ export class Reservation {
       this.#warning ??= `the ${this.#work} could not renew its reservation for ${EXPIRY_MS / 1000} s: ${reason}`
   }
 
-  async #renew(): Promise<void> {
+  async #renew(ifAbsent?: Error): Promise<void> {
     const note = await this.#notes.update<Note>(this.#work, known => {
+      if (known === undefined && ifAbsent !== undefined) throw ifAbsent
       // A backup may take it again, but the streams of a restore have been replaced.
       if (this.#work === 'restore' && this.#expiresAt !== undefined && known?.id !== this.#id)
         throw reservationLost(this.#work)

@@ -70,6 +70,26 @@ test('a restore that stood still leaves the cluster to the one that took over, a
   assert.match(String(backup.warning), /stood still/)
 })
 
+test('a restore that completes just after another has read its note is not deleted', async t => {
+  const { url } = await serverFor(t)
+  const [one, other] = [await connectionFor(t, url), await connectionFor(t, url)]
+  const deps = { clock: new SystemClock(), limits, form: commitForm }
+  const create = (connection: typeof one) =>
+    NewCluster.create({ ...deps, connection }, undefined, { shards: 1 }, () => {})
+  const first = await create(one)
+  const request = other.nc.request.bind(other.nc)
+  let completed: Promise<void> | undefined
+  t.mock.method(other.nc, 'request', async (...args: Parameters<typeof request>) => {
+    const reply = await request(...args)
+    if (`${args[0]} ${Buffer.from(args[1] ?? '')}`.includes('shards.restore')) completed ??= first.complete()
+    await completed
+    return reply
+  })
+  await assert.rejects(create(other), /another restore|already exists/)
+  assert.ok(completed)
+  assert.equal((await one.jsm.streams.info(namesOf().journalStream)).created, first.layout.journalCreated)
+})
+
 test('a member warns when it restores a setting from its directory', async t => {
   const connection = await connectionFor(t, (await serverFor(t)).url)
   const names = namesOf()
