@@ -226,7 +226,7 @@ function readingVerbs(service: ShardService) {
       assertFollowable(request.address)
       const live = new EventQueue(request, limits.eventsWaitingMax)
       live.onClose(service.followEvents(request.address, live.push), service.onEnd(live.fail))
-      return resumedEvents(request, live, { published, get })
+      return resumedEvents(request, live, { published, get }, service.logger)
     },
     shardOffsets: async () => ({ shards: [], incarnation: 0 }),
     eventLog(request) {

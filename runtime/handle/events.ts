@@ -6,7 +6,6 @@
 import { ownCopy } from '../../actors/codec/codec.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import {
-  HistoryPrunedError,
   InvalidEventError,
   LaterEntryError,
   OverloadedError,
@@ -14,10 +13,13 @@ import {
 } from '../../actors/errors/errors.js'
 import { type Address, parentOf } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import type { WarningLogger } from '../../actors/options/option-names.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { Queue } from '../util/queue.js'
 import { assertSameActor, ifReadable } from './same-actor.js'
 import type { ActorService } from './service.js'
+
+const PRUNED = 'a reader may have missed events of an actor: `keep` has pruned entries that it had not read'
 
 interface EmittedEvent {
   readonly event: ActorEvent
@@ -94,12 +96,17 @@ export async function* resumedEvents(
   request: Input<'events'>,
   live: AsyncIterable<EmittedEvent>,
   api: Pick<Api, 'published' | 'get'>,
+  logger: WarningLogger | undefined,
 ): AsyncGenerator<ActorEvent> {
   const { address, after, signal, onId } = request
   const start = parseEventId(address, after ?? '0')
   const firstSeq = Number.isFinite(start.index) ? start.seq : start.seq + 1
+  // No error: the pruned entries may have had no events. A reader at 0 asks for whatever is kept.
+  const onPruned = (afterSeq: number) => {
+    if (start.seq > 0 || afterSeq > 0) logger?.warn({ actor: address, afterSeq }, PRUNED)
+  }
   const all =
-    after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), start.seq > 0, live, api)
+    after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), onPruned, live, api)
   let last = { seq: 0, index: 0 }
   for await (const { event, seq } of all) {
     if (signal?.aborted === true) return
@@ -112,11 +119,10 @@ export async function* resumedEvents(
   }
 }
 
-/** @param hasBegun false for a reader that asks for whatever is kept */
 async function* withHistory(
   address: string,
   afterSeq: number,
-  hasBegun: boolean,
+  onPruned: (afterSeq: number) => void,
   live: AsyncIterable<EmittedEvent>,
   api: Pick<Api, 'published' | 'get'>,
 ): AsyncGenerator<EmittedEvent> {
@@ -124,8 +130,7 @@ async function* withHistory(
   let readSeq = afterSeq
   for (let after: number | undefined = afterSeq; after !== undefined; ) {
     const page: Awaited<ReturnType<Api['published']>> = await api.published({ address, after })
-    if (page.firstSeq !== undefined && (hasBegun || after > 0))
-      throw new HistoryPrunedError(address, after + 1, page.firstSeq)
+    if (page.firstSeq !== undefined) onPruned(after)
     seen ??= page.events.at(-1)
     yield* page.events
     readSeq = page.events.at(-1)?.seq ?? readSeq

@@ -10,6 +10,7 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
 import { sleep } from '../../../actors/ports/timers.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import type { ClusterClient } from '../../../cluster/index.js'
@@ -26,6 +27,7 @@ const EVENTS_PER_TURN = 100
 interface Deps {
   readonly client: ClusterClient
   readonly limits: Limits
+  readonly logger: WarningLogger | undefined
   readonly api: Pick<Api, 'published' | 'get'>
   exportOf(address: Address): Promise<EventExport>
 }
@@ -40,14 +42,15 @@ export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncG
     await new EventFollower(address, queue, ending.signal, deps).open(request.after === undefined)
     // A stream that begins in the history is established once the owner has responded.
     if (request.after === undefined) onOpen?.()
-    yield* resumedEvents(request, queue, {
+    const api: Deps['api'] = {
       get: deps.api.get,
       async published(input) {
         const page = await deps.api.published(input)
         onOpen?.()
         return page
       },
-    })
+    }
+    yield* resumedEvents(request, queue, api, deps.logger)
   } finally {
     ending.abort()
   }

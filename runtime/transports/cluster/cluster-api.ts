@@ -22,6 +22,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import { orderOf } from '../../../actors/model/list.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -51,6 +52,7 @@ export interface ClusterApi extends Transport {
 
 interface ClusterApiDeps {
   readonly limits: Limits
+  readonly logger?: WarningLogger | undefined
   mintId(): string
   readonly bindings?: Bindings
   readonly tracing?: Tracing | undefined
@@ -81,7 +83,7 @@ export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): Cluster
     history: historyByPages(ofOwner, limits),
     audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
     changes: request => changesFromFeeds(request, watch),
-    events: request => actorEvents(request, { client, limits, api: ofOwner, exportOf }),
+    events: request => actorEvents(request, { client, limits, logger: deps.logger, api: ofOwner, exportOf }),
     eventLog,
     shardOffsets,
     describeShards: () => requests.ofAll('describe', DESCRIBE),

@@ -8,15 +8,18 @@ import { noteTakerWith } from '../../support/note-taker.js'
 const person = noteTakerWith({ keep: { entries: 2 } })
 const note = { type: 'NOTE', text: 'hello' } as const
 
-test('events fails after an id whose successors were pruned, and begins with what is kept after 0', async t => {
-  await using rt = await engineFixture([person])
+test('events begins with what is kept, and warns if entries after its id were pruned', async t => {
+  const logged: string[] = []
+  const log = (_: object, message: string) => void logged.push(message)
+  await using rt = await engineFixture([person], {}, { warn: log, error: log })
   const ann = rt.actor(person, 'ann')
   for (let seq = 2; seq <= 9; seq++) await ann.send(note)
   await rt.advance(2 * limits.retentionSweepMs)
   const firstAfter = (after: string) => ann.events({ after, signal: t.signal })[Symbol.asyncIterator]().next()
-  for (const after of ['1.1', '2.1', '6'])
-    await assert.rejects(firstAfter(after), { code: 'NotFound', message: /pruned: .* begins at entry 8/ })
-  for (const after of ['0', '7']) assert.equal((await firstAfter(after)).value.id, '8.1')
+  for (const after of ['0', '1.1', '2.1', '6', '7']) {
+    assert.equal((await firstAfter(after)).value.id, '8.1')
+    assert.equal(/may have missed/.test(logged.splice(0).join()), !['0', '7'].includes(after), after)
+  }
 })
 
 test('events fails when the next actor at the address has passed a slow reader', async t => {
