@@ -87,9 +87,12 @@ export class Reservation {
     this.#warnIfExpired(STALLED)
   }
 
+  /** @throws UnavailableError if a restore has lost it */
   async release(): Promise<void> {
     await this.abandon()
-    if ((await this.#notes.get<Note>(this.#work))?.id === this.#id) await this.#notes.delete(this.#work)
+    if (this.#work === 'restore') await this.confirm()
+    else if ((await this.#notes.get<Note>(this.#work))?.id !== this.#id) return
+    await this.#notes.delete(this.#work)
   }
 
   #schedule(): void {

@@ -68,6 +68,15 @@ test('a restore that stood still leaves the cluster to the one that took over, a
   now += 31_000
   await backup.needMessages(true)
   assert.match(String(backup.warning), /stood still/)
+
+  const ending = await Reservation.take('restore', second.notes, clock)
+  const note = await second.notes.get('restore')
+  now += 31_000
+  await Reservation.take('restore', second.notes, clock)
+  // Its release had read the note before it stood still.
+  t.mock.method(second.notes, 'get', async () => note, { times: 1 })
+  await assert.rejects(ending.release(), lost)
+  assert.equal(await isBeingRestored(second.notes), true)
 })
 
 test('a restore that completes just after another has read its note is not deleted', async t => {
