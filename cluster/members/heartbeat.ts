@@ -56,7 +56,9 @@ export class Heartbeat {
       cell: this.#cell.buffer,
       about: this.#about,
     }
-    const worker = new Worker(program, { workerData: job, eval: typeof program === 'string' })
+    // The thread cannot start with `--input-type`. Otherwise it inherits the flags, since some affect its connection.
+    const flags = process.execArgv.some(flag => flag.startsWith('--input-type')) ? { execArgv: [] } : {}
+    const worker = new Worker(program, { workerData: job, eval: typeof program === 'string', ...flags })
     this.#worker = worker
     worker.on('message', (event: HeartbeatEvent) => this.#receive(event))
     worker.on('error', error => this.#deps.onWarning(`the heartbeat thread failed: ${error.message}`))

@@ -5,6 +5,8 @@ import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { BackupFixture } from '../support/bank.js'
+import { serverFor } from '../support/nats/nats-fixture.js'
+import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 
 const IMPORTS = `
   import { createRuntime } from '${new URL('../../runtime/index.js', import.meta.url)}'
@@ -37,4 +39,15 @@ test('a runtime is refused where the prototype of errors is frozen', async t => 
     )`
   const { stdout } = await run(fixture.path('.'), program)
   assert.match(stdout, /^SetupError Unsupported .*frozen Error\.prototype/)
+})
+
+test('a member starts in a process with --input-type', async t => {
+  const fixture = await BackupFixture.open(t, [])
+  const { url } = await serverFor(t)
+  const options = { cluster: { servers: url, shards: 1 }, limits: { ...testLimits, leaseMs: TIMEOUT_MS } }
+  const program = `
+    const runtime = await createRuntime({ actors: [person], ...${JSON.stringify(options)} })
+    console.log('joined')
+    await runtime.stop()`
+  assert.match((await run(fixture.path('.'), program)).stdout, /joined/)
 })
