@@ -16,7 +16,7 @@ import type { ActorEvent } from '../../actors/model/command.js'
 import type { WarningLogger } from '../../actors/options/option-names.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
 import { Queue } from '../util/queue.js'
-import { assertSameActor, ifReadable } from './same-actor.js'
+import { assertSameActor, ifReadable, type SeenState } from './same-actor.js'
 import type { ActorService } from './service.js'
 
 const PRUNED = 'a reader may have missed events of an actor: `keep` has pruned entries that it had not read'
@@ -174,7 +174,9 @@ export function eventsOf(
   const start = service.getState(address).then(committed => {
     const lastSeq = committed?.seq ?? 0
     if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
-    return after ?? `${lastSeq}`
+    const isFromOldest = after !== undefined && seq === 0
+    const seen = committed === undefined || isFromOldest ? undefined : { seq: lastSeq, at: committed.at }
+    return { after: after ?? `${lastSeq}`, seen }
   })
   start.catch(() => {})
   return readFrom(address, service, start, signal)
@@ -183,19 +185,28 @@ export function eventsOf(
 async function* readFrom(
   address: Address,
   service: ActorService,
-  start: Promise<string>,
+  start: Promise<{ after: string; seen: SeenState | undefined }>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Published> {
-  for (let after = await start; signal?.aborted !== true; ) {
+  const read = (atSeq?: number) => service.api.get({ address, atSeq })
+  for (let { after, seen } = await start; signal?.aborted !== true; ) {
     const closing = new AbortController()
     const removeAbortListener = signal && onAbort(signal, () => closing.abort())
     let id = after
+    let isChecked = false
     const onId = (next: string) => {
       id = next
     }
     try {
       for await (const event of service.api.events({ address, after, onId, signal: closing.signal })) {
         if (id === after) continue
+        // Another actor may have got the address while no stream was open.
+        if (!isChecked) {
+          if (seen === undefined) seen = await read().catch(() => undefined)
+          else await assertSameActor(address, seen, read)
+          if (closing.signal.aborted) return
+          isChecked = true
+        }
         after = id
         yield { id, event: ownCopy(event) }
       }
