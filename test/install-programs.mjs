@@ -30,8 +30,7 @@ function installPostgres() {
 
 function installChromium() {
   console.log('installing Chromium')
-  for (const name of ['chromium-headless-shell', 'chromium'])
-    if (hasApt && isRoot && apt(['install', '--yes', '--no-install-recommends', name])) return
+  if (hasApt && isRoot && apt(['install', '--yes', '--no-install-recommends', 'chromium'])) return
   if (!succeeds('playwright-core', ['install', 'chromium']))
     console.error('could not install Chromium: install it, or set CHROMIUM to the path of a browser')
 }

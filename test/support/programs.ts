@@ -4,14 +4,10 @@ import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 
-/** Prefers the headless shell: the full browser spends a second of CPU time on the user interface of each window. */
 export function findChromium(): string | undefined {
   // Loaded only here: it would add its time and memory to every bench.
   const { chromium }: typeof import('playwright-core') = createRequire(import.meta.url)('playwright-core')
-  return (
-    process.env.CHROMIUM ??
-    [...onPath('chromium-headless-shell'), ...onPath('chromium'), chromium.executablePath()].find(existsSync)
-  )
+  return process.env.CHROMIUM ?? [...onPath('chromium'), chromium.executablePath()].find(existsSync)
 }
 
 export function findPromtool(): string | undefined {
