@@ -349,16 +349,14 @@ async function journalFindings(
 const monitorMsMax = 3_000
 const ADVICE = "set 'sync_interval: always' in jetstream { } of every server"
 
-interface Varz {
-  readonly server_name?: string
-  readonly jetstream?: {
-    readonly config?: {
-      readonly sync_interval?: number
-      readonly sync_always?: boolean
-      readonly max_storage?: number
-    }
-    readonly stats?: { readonly storage?: number }
+/** The page `/jsz`. `/varz` lacks these settings for good if it was first read before JetStream had started. */
+interface Jsz {
+  readonly config?: {
+    readonly sync_interval?: number
+    readonly sync_always?: boolean
+    readonly max_storage?: number
   }
+  readonly storage?: number
 }
 
 /** Checks whether the servers sync before they acknowledge, and how full they are, which only their monitoring ports (`urls`) report. */
@@ -382,9 +380,11 @@ async function monitorFindings(url: string, clock: Clock): Promise<Finding[]> {
     timeout.abort(new Error(`no response in ${monitorMsMax} ms`)),
   )
   try {
-    const varz = (await (await fetch(new URL('/varz', url), { signal })).json()) as Varz
+    const read = async (page: string): Promise<unknown> =>
+      (await fetch(new URL(page, url), { signal })).json()
+    const [varz, jsz] = (await Promise.all(['/varz', '/jsz'].map(read))) as [{ server_name?: string }, Jsz]
     const server = varz.server_name ?? url
-    return [syncFinding(server, varz), ...storeFindings(server, varz)]
+    return [syncFinding(server, jsz), ...storeFindings(server, jsz)]
   } catch (error) {
     const found = `its monitoring port cannot be read: ${toErrorValue(error).message}`
     return [{ about: `writes to the disk of ${url}`, verdict: 'note', found }]
@@ -393,17 +393,15 @@ async function monitorFindings(url: string, clock: Clock): Promise<Finding[]> {
   }
 }
 
-function storeFindings(server: string, { jetstream }: Varz): Finding[] {
-  const bytesMax = jetstream?.config?.max_storage ?? 0
+function storeFindings(server: string, { config, storage = 0 }: Jsz): Finding[] {
+  const bytesMax = config?.max_storage ?? 0
   const advice = 'when it is full, all commits stop: raise its max_file_store, or delete actors with blobs'
-  return bytesMax > 0
-    ? [spaceFinding(`space of ${server}`, jetstream?.stats?.storage ?? 0, bytesMax, advice)]
-    : []
+  return bytesMax > 0 ? [spaceFinding(`space of ${server}`, storage, bytesMax, advice)] : []
 }
 
-function syncFinding(server: string, { jetstream }: Varz): Finding {
+function syncFinding(server: string, { config }: Jsz): Finding {
   const about = `writes to the disk of ${server}`
-  const { sync_always: always, sync_interval: intervalNs } = jetstream?.config ?? {}
+  const { sync_always: always, sync_interval: intervalNs } = config ?? {}
   if (always === true) return { about, verdict: 'good', found: 'synced before they are acknowledged' }
   if (intervalNs === undefined)
     return { about, verdict: 'note', found: 'its monitoring port does not report sync_interval' }
