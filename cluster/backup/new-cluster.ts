@@ -32,7 +32,7 @@ import { ClusterNotes, openBucket } from '../members/buckets.js'
 import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
 import { writeClusterPause } from '../members/cluster-pause.js'
 import { OperatorSettings } from '../members/operator-settings.js'
-import { Reservation, reservationLost } from '../members/reservations.js'
+import { isBeingRestored, Reservation, reservationLost, reservationTaken } from '../members/reservations.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterShape, prepareStreams } from '../streams/setup.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -268,10 +268,10 @@ async function reserveUnused(
   clock: Clock,
 ): Promise<Reservation> {
   const notes = new ClusterNotes(connection, names)
-  const reservation = await Reservation.take('restore', notes, clock)
-  // A member stores the identity before it looks for a restore, and joins after that.
-  if ((await agreeOnIdentity(notes, undefined)) === undefined) return reservation
-  await reservation.release()
+  // A member writes to the bucket before it looks for a restore, and joins after that.
+  const reservation = await Reservation.takeUnused(notes, clock)
+  if (reservation !== undefined) return reservation
+  if (await isBeingRestored(notes)) throw reservationTaken('restore')
   throw clusterExists(names, await existingStreams(connection, names))
 }
 
@@ -297,6 +297,7 @@ async function deleteStreams(
 ): Promise<void> {
   await reservation.abandon()
   for (const stream of await existingStreams(connection, names)) {
+    // NATS cannot delete a stream on a condition, so nothing may come between these two.
     await reservation.confirm()
     await connection.slow.jsm.streams.delete(stream)
   }

@@ -98,6 +98,32 @@ export class ClusterNotes {
     return (await updateKey(await this.#bucket(), key, change)).value
   }
 
+  /** Writes a note only if nothing was ever written to the bucket. Returns whether it did. */
+  async putFirst(key: string, note: object): Promise<boolean> {
+    const { js, nc } = this.#connection
+    // A bucket's `put` lacks this condition. The subject is the one that it would use.
+    const { apiPrefix } = domainOf(nc)
+    const subject = `${apiPrefix === '$JS.API' ? '' : `${apiPrefix}.`}$KV.${this.#names.shardsBucket}.${key}`
+    return js.publish(subject, JSON.stringify(note), { expect: { lastSequence: 0 } }).then(
+      () => true,
+      (error: unknown) => (isRevisionConflict(error) ? false : Promise.reject(error)),
+    )
+  }
+
+  /** Deletes a note if it passes the test, which is repeated when another process wrote in between. Returns whether it did. */
+  async deleteIf<Note>(key: string, test: (known: Note) => boolean): Promise<boolean> {
+    for (const kv = await this.#bucket(); ; ) {
+      const { value, revision } = await readKey<Note>(kv, key)
+      if (value === undefined || !test(value)) return false
+      try {
+        await kv.delete(key, { previousSeq: revision })
+        return true
+      } catch (error) {
+        if (!isRevisionConflict(error)) throw error
+      }
+    }
+  }
+
   async delete(key: string): Promise<void> {
     await (await this.#bucket()).delete(key)
   }

@@ -53,6 +53,16 @@ export class Reservation {
     return reservation
   }
 
+  /** Takes it for a restore; undefined if a member or another restore has written to the bucket. */
+  static async takeUnused(notes: ClusterNotes, clock: Clock): Promise<Reservation | undefined> {
+    const reservation = new Reservation('restore', notes, clock)
+    const note: Note = { id: reservation.#id, expiresAt: clock.now() + EXPIRY_MS }
+    if (!(await notes.putFirst('restore', note))) return undefined
+    reservation.#expiresAt = note.expiresAt
+    reservation.#schedule()
+    return reservation
+  }
+
   /** Takes that of a killed restore. @throws `ifComplete` when there is none; as `take` */
   static async takeOverRestore(notes: ClusterNotes, clock: Clock, ifComplete: Error): Promise<Reservation> {
     const reservation = new Reservation('restore', notes, clock)
@@ -91,8 +101,8 @@ export class Reservation {
   async release(): Promise<void> {
     await this.abandon()
     if (this.#work === 'restore') await this.confirm()
-    else if ((await this.#notes.get<Note>(this.#work))?.id !== this.#id) return
-    await this.#notes.delete(this.#work)
+    const wasOwn = await this.#notes.deleteIf<Note>(this.#work, note => note.id === this.#id)
+    if (!wasOwn && this.#work === 'restore') throw reservationLost(this.#work)
   }
 
   #schedule(): void {
@@ -116,14 +126,18 @@ export class Reservation {
         throw reservationLost(this.#work)
       const now = this.#clock.now()
       if (known !== undefined && known.id !== this.#id && known.expiresAt > now)
-        throw new UnavailableError(
-          `another ${this.#work} of this cluster is running: wait until it ends, or ${EXPIRY_MS / 1000} s if it was killed`,
-        )
+        throw reservationTaken(this.#work)
       return { id: this.#id, expiresAt: now + EXPIRY_MS, holdsMessages: this.#needsMessages }
     })
     this.#warnIfExpired(STALLED)
     this.#expiresAt = note?.expiresAt
   }
+}
+
+export function reservationTaken(work: Work): UnavailableError {
+  return new UnavailableError(
+    `another ${work} of this cluster is running: wait until it ends, or ${EXPIRY_MS / 1000} s if it was killed`,
+  )
 }
 
 export function reservationLost(work: Work): UnavailableError {

@@ -111,3 +111,38 @@ test('a member warns when it restores a setting from its directory', async t => 
   assert.equal(warnings.length, 1)
   assert.match(warnings.join(), /pause.*may be outdated/)
 })
+
+test('a restore that stood still before its reservation writes nothing to a cluster that exists by then', async t => {
+  const { url } = await serverFor(t)
+  const [one, late] = [await connectionFor(t, url), await connectionFor(t, url)]
+  const deps = { clock: new SystemClock(), limits, form: commitForm }
+  const create = (connection: typeof one) =>
+    NewCluster.create({ ...deps, connection }, undefined, { shards: 1 }, () => {})
+  const writes = async () => (await one.jsm.streams.info(`KV_${namesOf().shardsBucket}`)).state.last_seq
+  const request = late.nc.request.bind(late.nc)
+  let before: number | undefined
+  t.mock.method(late.nc, 'request', async (...args: Parameters<typeof request>) => {
+    if (args[0].startsWith('$KV.') && before === undefined) {
+      await (await create(one)).complete()
+      before = await writes()
+    }
+    return request(...args)
+  })
+  await assert.rejects(create(late), /already exists/)
+  assert.equal(await writes(), before)
+})
+
+test('a release that arrives late leaves the reservation of the next restore', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  await openBucket(connection.nc, namesOf().shardsBucket, 1)
+  const notes = new ClusterNotes(connection, namesOf())
+  const reservation = await Reservation.takeUnused(notes, new SystemClock())
+  assert.ok(reservation)
+  const request = connection.nc.request.bind(connection.nc)
+  t.mock.method(connection.nc, 'request', async (...args: Parameters<typeof request>) => {
+    if (args[2]?.headers?.has('KV-Operation')) await notes.update('restore', () => ({ id: 'next' }))
+    return request(...args)
+  })
+  await assert.rejects(reservation.release(), /has lost its reservation/)
+  assert.equal(await isBeingRestored(notes), true)
+})
