@@ -49,7 +49,8 @@ export function withQueryWarnings(
         .then(({ attributes }) => {
           if (attributes[0] !== name) warn(message)
         })
-        .catch(() => {})
+        // The next such query asks again.
+        .catch(() => askedOf.get(cluster)?.delete(message.slice(0, MESSAGE_LENGTH_MAX)))
     }
   }
   return {
