@@ -120,10 +120,11 @@ export class HistoryBeforeCheckpointError extends PerdureError {
 
 /** The requested state is from before the part of the history that is kept. */
 export class HistoryPrunedError extends PerdureError {
-  constructor(actorId: string, seq: number, firstSeq: number) {
+  /** @param startedAt of the actor that has the address now */
+  constructor(actorId: string, seq: number, firstSeq: number, startedAt?: number) {
     super('NotFound', `${actorId}: entry ${seq} was pruned: the history begins at entry ${firstSeq}`, {
       actorId,
-      details: { seq, firstSeq },
+      details: { seq, firstSeq, ...(startedAt !== undefined && { startedAt }) },
     })
   }
 }

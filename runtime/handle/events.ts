@@ -106,7 +106,7 @@ export async function* resumedEvents(
     if (start.seq > 0 || afterSeq > 0) logger?.warn({ actor: address, afterSeq }, PRUNED)
   }
   const all =
-    after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), onPruned, live, api)
+    after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), onPruned, live, api, logger)
   let last = { seq: 0, index: 0 }
   for await (const { event, seq } of all) {
     if (signal?.aborted === true) return
@@ -125,6 +125,7 @@ async function* withHistory(
   onPruned: (afterSeq: number) => void,
   live: AsyncIterable<EmittedEvent>,
   api: Pick<Api, 'published' | 'get'>,
+  logger: WarningLogger | undefined,
 ): AsyncGenerator<EmittedEvent> {
   let seen = await ifReadable(api.get({ address }))
   let readSeq = afterSeq
@@ -137,7 +138,7 @@ async function* withHistory(
     after = page.next
   }
   const assertNotReplaced = async () =>
-    seen && assertSameActor(address, seen, atSeq => api.get({ address, atSeq }))
+    seen && assertSameActor(address, seen, atSeq => api.get({ address, atSeq }), logger)
   let liveSeq = Number.POSITIVE_INFINITY
   let hasSkipped = false
   for await (const emitted of live) {
@@ -202,8 +203,8 @@ async function* readFrom(
         if (id === after) continue
         // Another actor may have got the address while no stream was open.
         if (!isChecked) {
-          if (seen === undefined) seen = await read().catch(() => undefined)
-          else await assertSameActor(address, seen, read)
+          if (seen === undefined) seen = await ifReadable(read())
+          else await assertSameActor(address, seen, read, service.logger)
           if (closing.signal.aborted) return
           isChecked = true
         }

@@ -4,6 +4,7 @@
  */
 
 import { PerdureError } from '../../actors/errors/errors.js'
+import { type WarningLogger, warnOnce } from '../../actors/options/option-names.js'
 
 export interface SeenState {
   readonly seq: number
@@ -20,12 +21,22 @@ export async function assertSameActor(
   actorId: string,
   { seq, at }: SeenState,
   read: (atSeq?: number) => Promise<SeenState | undefined>,
+  logger?: WarningLogger,
 ): Promise<void> {
+  // Without that entry, a new actor cannot be told from a restart, which continues the history.
+  const warnIfStartedSince = (error: PerdureError): never => {
+    const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
+    if (Number(error.details?.startedAt) > at) warnOnce(message, message, { actor: actorId }, logger)
+    throw error
+  }
   // The next actor may not have reached that entry yet.
-  const then = (await ifReadable(read(seq))) ?? (await ifReadable(read()))
-  if (then !== undefined && then.seq <= seq && then.at > at)
-    throw new PerdureError('NotFound', `${actorId} was removed, and another actor has its key`, {
-      actorId,
-      details: { atSeq: seq },
-    })
+  const then = (await ifReadable(read(seq).catch(warnIfStartedSince))) ?? (await ifReadable(read()))
+  if (then !== undefined && then.seq <= seq && then.at > at) throw replacedError(actorId, seq)
+}
+
+export function replacedError(actorId: string, atSeq: number): PerdureError {
+  return new PerdureError('NotFound', `${actorId} was removed, and another actor has its key`, {
+    actorId,
+    details: { atSeq },
+  })
 }

@@ -9,6 +9,7 @@
 import { LaterEntryError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { onAbort, Wakeup } from '../../actors/util/listeners.js'
+import { assertSameActor, type SeenState } from './same-actor.js'
 import type { ActorService, CommittedState, StateSource } from './service.js'
 
 interface Reader {
@@ -31,6 +32,7 @@ export class StateFollower {
   #delivered = 0
   /** Whether a first entry can only be that of another actor. */
   #isPastFirst = false
+  #seenAt: number | undefined
   /** The state after the cursor, if the subscription brought it. */
   #buffered: CommittedState | undefined
   #isIdle = false
@@ -50,8 +52,12 @@ export class StateFollower {
     this.#stops = [watch.stop, service.onEnd(listener.failed)]
   }
 
-  /** @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new. */
-  start(afterSeq: number, lastSeq?: number): void {
+  /**
+   * @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new.
+   * @param seenAt the time of any entry of the actor
+   */
+  start(afterSeq: number, lastSeq?: number, seenAt?: number): void {
+    this.#seenAt = seenAt
     this.#cursor = afterSeq
     this.#delivered = afterSeq
     this.#newest = Math.max(this.#newest, lastSeq ?? 0)
@@ -66,7 +72,7 @@ export class StateFollower {
 
   #receive(committed: CommittedState): void {
     if (committed.seq === 1 && this.#delivered > 0) {
-      if (this.#isPastFirst) return this.#replaced()
+      if (this.#isPastFirst || committed.at > (this.#seenAt ?? committed.at)) return this.#replaced()
       this.#checkReplaced().catch(error => this.#listener.failed(error))
     }
     this.#isPastFirst = true
@@ -119,6 +125,7 @@ export class StateFollower {
   #next(committed: CommittedState): Promise<void> | undefined {
     this.#cursor = committed.seq
     this.#delivered = committed.seq
+    this.#seenAt ??= committed.at
     return this.#listener.next(committed)
   }
 }
@@ -140,26 +147,17 @@ export function changesOf<Item>(
   convert: (committed: CommittedState) => Item,
 ): AsyncGenerator<Item> {
   // The starting point is the state at the call, even if the first item is requested later.
-  const after =
-    afterSeq === 0
-      ? 0
-      : service.getState(address).then(committed => reached(address, afterSeq, committed?.seq ?? 0))
+  const seen = afterSeq === 0 ? undefined : service.getState(address)
   // A caller that never requests an item must not cause an unhandled rejection.
-  if (typeof after !== 'number') after.catch(() => {})
-  return read(address, service, after, signal, convert)
-}
-
-/** @throws LaterEntryError */
-function reached(address: Address, afterSeq: number | undefined, lastSeq: number): number {
-  if (afterSeq !== undefined && afterSeq > lastSeq) throw new LaterEntryError(address, afterSeq, lastSeq)
-  return afterSeq ?? lastSeq
+  seen?.catch(() => {})
+  return read(address, service, seen, { afterSeq, signal }, convert)
 }
 
 async function* read<Item>(
   address: Address,
   service: ActorService,
-  after: number | Promise<number>,
-  signal: AbortSignal | undefined,
+  atCall: Promise<SeenState | undefined> | undefined,
+  { afterSeq, signal }: ChangesOptions,
   convert: (committed: CommittedState) => Item,
 ): AsyncGenerator<Item> {
   const arrived = new Wakeup()
@@ -179,7 +177,13 @@ async function* read<Item>(
   })
   const removeAbortListener = signal && onAbort(signal, arrived.notify)
   try {
-    follower.start(await after)
+    const seen = await atCall
+    const lastSeq = seen?.seq ?? 0
+    if (afterSeq !== undefined && afterSeq > lastSeq) throw new LaterEntryError(address, afterSeq, lastSeq)
+    follower.start(afterSeq ?? lastSeq, undefined, seen?.at)
+    // Another actor may have got the address between the call and the subscription.
+    if (seen !== undefined && signal?.aborted !== true)
+      await assertSameActor(address, seen, atSeq => service.getState(address, atSeq), service.logger)
     while (signal?.aborted !== true) {
       if (next !== undefined) {
         yield convert(next)

@@ -1,12 +1,16 @@
 /** What operations look up about one actor and its children in the journal's lists. */
 
 import { type Address, idOf } from '../../actors/model/address.js'
-import type { ListedActor } from '../../actors/ports/journal.js'
-import type { ShardService } from './shard-service.js'
+import type { Journal, ListedActor, TimeSliced } from '../../actors/ports/journal.js'
+
+interface Scanner {
+  readonly journal: Journal
+  scan<Result>(slices: TimeSliced<Result>): Promise<Result>
+}
 
 const PAGE_CHILDREN = 100
 
-export async function listedRoot(address: Address, service: ShardService): Promise<ListedActor | undefined> {
+export async function listedRoot(address: Address, service: Scanner): Promise<ListedActor | undefined> {
   const { type, key: prefix } = idOf(address)
   const [first] = await service.scan(
     service.journal.listing({ type, prefix, roots: true, withChildren: true, withTimes: true, limit: 1 }),
@@ -15,7 +19,7 @@ export async function listedRoot(address: Address, service: ShardService): Promi
 }
 
 /** Children at any depth with an attempt that waits after a failure. */
-export async function retryingChildren(address: Address, service: ShardService): Promise<Address[]> {
+export async function retryingChildren(address: Address, service: Scanner): Promise<Address[]> {
   const { type, key: prefix } = idOf(address)
   const below = `${address}/`
   const found: Address[] = []

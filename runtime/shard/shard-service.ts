@@ -37,6 +37,7 @@ import {
   waitingView,
 } from '../views/views.js'
 import { journalEvents } from './journal-events.js'
+import { listedRoot } from './listed-actors.js'
 import type { History } from './replayed-steps.js'
 import { OwnerRevisions } from './revisions.js'
 
@@ -251,7 +252,8 @@ export class ShardService implements ActorService {
     }
     if (fold.seq < seq) {
       assertHistoryAfter(address, Math.max(0, seq - 1), this.journal)
-      assertNotPruned(address, seq, this.journal)
+      const listed = await listedRoot(address, this)
+      assertNotPruned(address, seq, this.journal, listed?.startedAt)
     }
     return fold.instance
   }

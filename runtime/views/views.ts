@@ -204,7 +204,12 @@ export function assertHistoryAfter(address: Address, after: number, journal: Jou
 }
 
 /** To be called when the state after an entry could not be folded. @throws HistoryPrunedError when the history begins later. */
-export function assertNotPruned(address: Address, seq: number, journal: Pick<Journal, 'entries'>): void {
+export function assertNotPruned(
+  address: Address,
+  seq: number,
+  journal: Pick<Journal, 'entries'>,
+  startedAt?: number,
+): void {
   const firstSeq = journal.entries(address, 0, 1)[0]?.seq ?? 0
-  if (seq > 0 && firstSeq > seq) throw new HistoryPrunedError(address, seq, firstSeq)
+  if (seq > 0 && firstSeq > seq) throw new HistoryPrunedError(address, seq, firstSeq, startedAt)
 }

@@ -6,26 +6,20 @@
  */
 
 import { HistoryPrunedError } from '../../../actors/errors/errors.js'
-import type { Journal } from '../../../actors/ports/journal.js'
-import type { StateSource } from '../../handle/service.js'
 import { eventsMessage, NO_ACTOR_MESSAGE } from '../../transports/cluster/feeds.js'
 import type { FeedRequest } from '../../transports/remote/transport.js'
 import { assertHistoryAfter } from '../../views/views.js'
 import type { FeedDeps } from './feed.js'
 
-interface EventFeedDeps extends Omit<FeedDeps, 'service'> {
-  readonly service: StateSource & { readonly journal: Journal }
-}
-
 export class EventFeed {
-  readonly #deps: EventFeedDeps
+  readonly #deps: FeedDeps
   readonly #address: string
   /** The last entry that was sent, and the journal's position at the last read. */
   #after: number
   #position: number
   readonly #stops: (() => void)[] = []
 
-  constructor({ address, after = 0, position }: FeedRequest, deps: EventFeedDeps) {
+  constructor({ address, after = 0, position }: FeedRequest, deps: FeedDeps) {
     this.#address = address
     this.#after = after
     this.#position = position ?? deps.service.journal.position
@@ -36,25 +30,28 @@ export class EventFeed {
   run(): Promise<void> {
     const { service, clock, limits } = this.#deps
     return new Promise((resolve, reject) => {
-      const lastSeq = service.journal.stateOf(this.#address)?.seq ?? 0
-      if (this.#after > lastSeq || this.#isReplaced()) this.#restart()
+      if (this.#isRemoved() || this.#isReplaced()) {
+        // It may have had further entries since the last feed.
+        this.#after = 0
+        this.#deps.send(NO_ACTOR_MESSAGE)
+      }
       this.#sendPage()
       if (service.journal.events(this.#address, this.#after, 1).length > 0) return resolve()
       const fail = (error: unknown) => {
         reject(error)
         this.end()
       }
-      const next = ({ seq }: { readonly seq: number }) => {
+      const guarded = (work: () => void): void => {
         try {
-          this.#sendUpTo(seq)
+          work()
         } catch (error) {
           fail(error)
         }
       }
       this.#stops.push(
-        service.watch(this.#address, { next }).stop,
+        service.watch(this.#address, { next: ({ seq }) => guarded(() => this.#sendUpTo(seq)) }).stop,
         service.onEnd(fail),
-        clock.after(limits.changesWaitMs, () => this.end()),
+        clock.after(limits.changesWaitMs, () => guarded(() => this.#expire())),
         resolve,
       )
     })
@@ -62,6 +59,15 @@ export class EventFeed {
 
   end(): void {
     for (const stop of this.#stops.splice(0)) stop()
+  }
+
+  #expire(): void {
+    if (this.#isRemoved()) this.#restart()
+    this.end()
+  }
+
+  #isRemoved(): boolean {
+    return this.#after > (this.#deps.service.journal.stateOf(this.#address)?.seq ?? 0)
   }
 
   #sendUpTo(seq: number): void {
@@ -77,7 +83,7 @@ export class EventFeed {
   /** The next actor at an address counts its entries from the beginning. */
   #restart(): void {
     this.#after = 0
-    this.#deps.send(NO_ACTOR_MESSAGE)
+    this.#deps.send(eventsMessage(this.#address, 0, [], this.#position))
   }
 
   /** Returns the number of entries. */

@@ -9,13 +9,18 @@ import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { replacedError } from '../../handle/same-actor.js'
 import type { CommittedState, StateSource } from '../../handle/service.js'
 import { StateFollower } from '../../handle/states.js'
 import { NO_ACTOR_MESSAGE, stateMessage } from '../../transports/cluster/feeds.js'
 import type { FeedRequest } from '../../transports/remote/transport.js'
 
 export interface FeedDeps {
-  readonly service: StateSource & { readSync(address: Address): CommittedState | undefined }
+  readonly service: StateSource & {
+    readonly journal: Journal
+    readSync(address: Address): CommittedState | undefined
+  }
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
@@ -75,9 +80,10 @@ export class Feed {
     const lastSeq = now?.seq ?? 0
     let afterSeq = lastSeq
     if (after === undefined) this.#sendState(now)
-    else if (after > lastSeq) {
+    else if (after > lastSeq || this.#isReplaced(now)) {
       // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
-      if (this.#request.isCompact !== true) throw new LaterEntryError(address, after, lastSeq)
+      if (this.#request.isCompact !== true)
+        throw after > lastSeq ? new LaterEntryError(address, after, lastSeq) : replacedError(address, after)
       this.#sendState(undefined)
       afterSeq = 0
     }
@@ -85,7 +91,14 @@ export class Feed {
     else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
       this.#push(now)
     else afterSeq = after
-    follower.start(afterSeq, lastSeq)
+    follower.start(afterSeq, lastSeq, now?.at)
+  }
+
+  #isReplaced(now: CommittedState | undefined): boolean {
+    const { address, after = 0, at } = this.#request
+    if (typeof at !== 'number' || after === 0 || now === undefined || now.at <= at) return false
+    const [first] = this.#deps.service.journal.entries(address, 0, 1)
+    return first !== undefined && first.seq <= after && first.at > at
   }
 
   #push(state: CommittedState): undefined {

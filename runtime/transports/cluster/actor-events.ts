@@ -23,6 +23,8 @@ import { type EventsView, openFeed } from './feeds.js'
 const CHECK_EVERY_MS = 30_000
 /** A feed may bring more events at once than the reader's queue holds. */
 const EVENTS_PER_TURN = 100
+const REMOVED =
+  'a reader may have missed the last events of an actor: it was removed while the reader was behind'
 
 interface Deps {
   readonly client: ClusterClient
@@ -192,7 +194,11 @@ class EventFollower {
     }
     const listener: FeedListener = {
       answered() {},
-      next: view => this.#fromFeed(view ?? { seq: 0, events: [] }),
+      next: view => {
+        if (view === undefined)
+          this.#deps.logger?.warn({ actor: this.#address, afterSeq: this.#after }, REMOVED)
+        this.#fromFeed(view ?? { seq: 0, events: [] })
+      },
       ended: () => void this.#queued.then(() => this.#readFeed()),
       lost: this.#fail,
     }

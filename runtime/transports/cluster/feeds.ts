@@ -143,6 +143,7 @@ export async function* changesFromFeeds(
   const changed = new Wakeup()
   const views: ActorView[] = []
   let cursor = after
+  let at: number | undefined
   let failure: { readonly error: unknown } | undefined
   let closeFeed: (() => void) | undefined
   const listener: FeedListener = {
@@ -151,6 +152,7 @@ export async function* changesFromFeeds(
       // Without a cursor the feed begins with the current state, which is not a change.
       if (cursor !== undefined) views.push(view as ActorView)
       cursor = view?.seq ?? 0
+      at = view?.at
       changed.notify()
     },
     ended: () => {
@@ -168,7 +170,7 @@ export async function* changesFromFeeds(
       if (views.length > 0) yield views.shift()!
       else if (failure !== undefined) throw failure.error
       else if (closeFeed !== undefined) await changed.wait()
-      else closeFeed = watch(cursor === undefined ? { address } : { address, after: cursor }, listener)
+      else closeFeed = watch(cursor === undefined ? { address } : { address, after: cursor, at }, listener)
     }
   } finally {
     removeAbortListener?.()

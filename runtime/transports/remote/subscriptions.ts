@@ -253,8 +253,11 @@ class SharedFeed {
     const follow = async () => {
       const { address } = this.#request
       if (wasLost && this.#after && !this.#isClosed)
-        await assertSameActor(address, { seq: this.#after, at: this.#at }, atSeq =>
-          this.#deps.transport.get({ address, atSeq }),
+        await assertSameActor(
+          address,
+          { seq: this.#after, at: this.#at },
+          atSeq => this.#deps.transport.get({ address, atSeq }),
+          this.#deps.logger,
         )
       return this.#follow(outage)
     }
@@ -268,7 +271,7 @@ class SharedFeed {
       if (this.#isClosed) return resolve()
       const { address, isForEnd, isCompact } = this.#request
       this.#closeFeed = this.#deps.transport.watch(
-        { address, after: this.#after, isForEnd, isCompact },
+        { address, after: this.#after, at: this.#at, isForEnd, isCompact },
         { answered, next: view => this.#receive(view), ended: () => lost(FEED_ENDED), lost },
       )
     })

@@ -32,6 +32,8 @@ export interface FeedRequest {
   readonly address: Address
   /** The last state that the subscriber has. Absent: the current state is sent first, or that there is no actor. */
   readonly after?: number
+  /** The time of that state. An actor that began later is another one. */
+  readonly at?: number | undefined
   /** Whether value, tags and status are enough besides the encoded state. Such a feed also continues after its actor was removed. */
   readonly isCompact?: boolean
   /** Whether the subscriber only waits for the actor's end, so that states before it may be left out. */

@@ -49,3 +49,44 @@ for (const when of ['before its first read', 'after its queue has overflowed'])
     for (let seq = 2; seq <= 5; seq++) await ann.send(note)
     await assert.rejects(events.next(), { code: 'NotFound', message: /another actor has its key/ })
   })
+
+test('events warns if pruning hides whether the actor was replaced, and not if it is the same', async t => {
+  const logged: string[] = []
+  const log = (_: object, message: string) => void logged.push(message)
+  await using rt = await engineFixture([person], {}, { warn: log, error: log })
+  for (const key of ['same', 'replaced']) {
+    const actor = rt.actor(person, key)
+    await actor.send(note)
+    const events = actor.events({ signal: t.signal })[Symbol.asyncIterator]()
+    if (key === 'replaced') await actor.erase()
+    await rt.advance(1)
+    for (let sent = 0; sent < 8; sent++) await actor.send(note)
+    await rt.advance(2 * limits.retentionSweepMs)
+    await events.next()
+    assert.equal(/was started again/.test(logged.splice(0).join()), key === 'replaced')
+  }
+})
+
+test('changes fails when the next actor has passed a reader before its first read', async t => {
+  await using rt = await engineFixture([person])
+  const ann = rt.actor(person, 'ann')
+  await ann.send(note)
+  const changes = ann.changes({ signal: t.signal })[Symbol.asyncIterator]()
+  await ann.erase()
+  await rt.advance(1)
+  for (let seq = 2; seq <= 4; seq++) await ann.send(note)
+  await assert.rejects(changes.next(), { code: 'NotFound', message: /another actor has its key/ })
+})
+
+test('changes fails when an actor that has had no step since the call is replaced', async t => {
+  await using rt = await engineFixture([person])
+  const ann = rt.actor(person, 'ann')
+  await ann.start()
+  await ann.terminate('a test')
+  const next = ann.changes({ signal: t.signal })[Symbol.asyncIterator]().next()
+  const failed = assert.rejects(next, { code: 'NotFound' })
+  await ann.erase()
+  await rt.advance(1)
+  for (let seq = 2; seq <= 3; seq++) await ann.send(note)
+  await failed
+})

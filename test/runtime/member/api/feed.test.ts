@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { encode } from '../../../../actors/codec/codec.js'
 import { defineActor } from '../../../../runtime/index.js'
+import { EventFeed } from '../../../../runtime/member/api/event-feed.js'
 import { Feed } from '../../../../runtime/member/api/feed.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { readFeedMessage, readFeedRequest } from '../../../../runtime/transports/cluster/feeds.js'
@@ -60,6 +61,39 @@ suite('a feed of an actor', () => {
     assert.deepEqual(fromNow.told, [6, 7, 8, 9])
     assert.deepEqual(fromThree.told, [4, 5, 6, 7, 8, 9])
     assert.deepEqual(fromLast.told, [7, 8, 9])
+  })
+
+  test('notices that the next actor at the address has passed its subscriber', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    await c.send({ type: 'ADD', n: 1 })
+    const seen = { after: 2, at: rt.engine.service.readSync(ADDRESS)?.at }
+    await rt.advance(1)
+    await c.send({ type: 'ADD', n: 1 })
+    assert.deepEqual(feedOf(rt, seen).told, [3])
+    await c.erase()
+    for (let n = 0; n < 2; n++) await c.send({ type: 'ADD', n: 1 })
+    assert.equal(feedOf(rt, { ...seen, isCompact: true }).told[0], 'nobody')
+    await assert.rejects(feedOf(rt, seen).ended, /another actor has its key/)
+  })
+
+  test('of events tells a removal after which entries may be missing from one that it has seen', async () => {
+    await using rt = await engineFixture([counter])
+    const { service } = rt.engine
+    const told: (number | string)[] = []
+    const send = (bytes: Uint8Array) => {
+      const message = readFeedMessage(bytes)
+      told.push(message.kind === 'state' ? message.view.seq : message.kind)
+    }
+    const { clock, limits } = service
+    const run = () => new EventFeed({ address: ADDRESS, after: 1 }, { service, clock, limits, send }).run()
+    await rt.actor(counter, 'c').send({ type: 'ADD', n: 1 })
+    const open = run()
+    await rt.actor(counter, 'c').erase()
+    await Promise.all([open, rt.advance(limits.changesWaitMs)])
+    assert.equal(told.splice(0).at(-1), 0)
+    await Promise.all([run(), rt.advance(limits.changesWaitMs)])
+    assert.deepEqual(told, ['nobody'])
   })
 
   test('ends after readAheadEntriesMax states or after changesWaitMs', async () => {
