@@ -183,7 +183,12 @@ async function* read<Item>(
     follower.start(afterSeq ?? lastSeq, undefined, seen?.at)
     // Another actor may have got the address between the call and the subscription.
     if (seen !== undefined && signal?.aborted !== true)
-      await assertSameActor(address, seen, atSeq => service.getState(address, atSeq), service.logger)
+      await new Promise<void>((resolve, reject) => {
+        const stopListening = signal && onAbort(signal, () => resolve())
+        void assertSameActor(address, seen, atSeq => service.getState(address, atSeq), service.logger)
+          .then(resolve, reject)
+          .finally(stopListening)
+      })
     while (signal?.aborted !== true) {
       if (next !== undefined) {
         yield convert(next)

@@ -4,7 +4,7 @@ import { encodedLength } from '../../actors/codec/codec.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import { DeadLetterNotFoundError, LaterEntryError, PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, rootOf } from '../../actors/model/address.js'
 import type { Caller } from '../../actors/model/caller.js'
 import type { ActorEvent, Command, DeadLetterOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
@@ -252,7 +252,7 @@ export class ShardService implements ActorService {
     }
     if (fold.seq < seq) {
       assertHistoryAfter(address, Math.max(0, seq - 1), this.journal)
-      const listed = await listedRoot(address, this)
+      const listed = await listedRoot(rootOf(address), this)
       assertNotPruned(address, seq, this.journal, listed?.startedAt)
     }
     return fold.instance

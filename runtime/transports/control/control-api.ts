@@ -179,10 +179,10 @@ function waitMs({ isCommand, isLong, waits }: Verb, { timeoutMs }: Input, limits
   return isCommand || waits ? ((timeoutMs as number | undefined) ?? limits.askTimeoutMs) : 0
 }
 
-/** Whether the error only says that the actor does not exist. An unknown type, or an entry that is not there yet, remains an error. */
+/** Whether the error only says that the actor does not exist. An unknown type, or an entry that is pruned or not there yet, remains an error. */
 function isMissing(error: unknown, { address }: Input): boolean {
   if (!(error instanceof PerdureError) || error.code !== 'NotFound') return false
-  return error.actorId === address && error.details?.lastSeq === undefined
+  return error.actorId === address && (error.details?.lastSeq ?? error.details?.firstSeq) === undefined
 }
 
 async function* stream(

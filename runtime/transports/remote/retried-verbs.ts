@@ -7,6 +7,7 @@
 import { type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { assertMayResend } from '../../../actors/model/command-id.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
 import { assertSameActor, ifReadable, type SeenState } from '../../handle/same-actor.js'
 import { callByName } from '../../views/forwarding-api.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
@@ -15,6 +16,7 @@ import type { Transport } from './transport.js'
 interface RetryingDeps {
   readonly transport: Transport
   readonly reconnecting: Reconnecting
+  readonly logger?: WarningLogger
   mintId(): string
 }
 
@@ -86,7 +88,7 @@ function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncI
     }
     async function* open(opening: object): AsyncGenerator<object> {
       if (address !== undefined && seen !== undefined && openings > 0)
-        await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }))
+        await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }), deps.logger)
       if (address !== undefined && Number(cursor) !== 0) seen ??= await ifReadable(transport.get({ address }))
       openings++
       const request = { ...input, ...opening, after: cursor, onId }

@@ -90,3 +90,20 @@ test('changes fails when an actor that has had no step since the call is replace
   for (let seq = 2; seq <= 3; seq++) await ann.send(note)
   await failed
 })
+
+test('a reader of a pruned child warns if the parent was replaced, and not if it is the same', async t => {
+  const logged: string[] = []
+  const log = (_: object, message: string) => void logged.push(message)
+  await using rt = await engineFixture([person], {}, { warn: log, error: log })
+  for (const key of ['same', 'replaced']) {
+    const parent = rt.actor(person, key)
+    await parent.send(note)
+    await rt.advance(1)
+    const changes = rt.engine.service.api.changes({ address: `person/${key}/diary`, signal: t.signal })
+    if (key === 'replaced') await parent.erase()
+    for (let sent = 0; sent < 8; sent++) await parent.send(note)
+    await rt.advance(2 * limits.retentionSweepMs)
+    await changes[Symbol.asyncIterator]().next()
+    assert.equal(/was started again/.test(logged.splice(0).join()), key === 'replaced')
+  }
+})

@@ -7,6 +7,7 @@ import { connect, type Runtime } from '../../../runtime/index.js'
 import { createClient } from '../../../runtime/web/index.js'
 import { add, counter } from '../../contracts/client.contract.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { noteTakerWith } from '../../support/note-taker.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -78,4 +79,62 @@ test('so does one that began at an id, and has had no item', async t => {
   server.closeAllConnections()
   outage = inside.erase().then(() => note(3))
   await Promise.all(failures)
+})
+
+test('over the control socket a pruned entry is an error, so that readers of a replaced actor warn', async t => {
+  const { path, remove } = temporaryDirectory()
+  const person = noteTakerWith({ keep: { entries: 2 } })
+  const limits = { ...testLimits, controlCloseMsMax: 50, retentionSweepMs: 10 }
+  const options = { actors: [person], path, limits, logger: { warn() {}, error() {} } }
+  let runtime = await createRuntime(options)
+  const logged: string[] = []
+  const log = (_: object, message: string) => void logged.push(message)
+  const remote = await connect({ ...options, logger: { warn: log, error: log } })
+  t.after(async () => {
+    await remote.close()
+    await runtime.stop().finally(remove)
+  })
+  const note = () => runtime.actor(person, 'ann').send({ type: 'NOTE', text: 'hello' })
+  const ann = remote.actor(person, 'ann')
+  const events = ann.events({ after: '0', signal: t.signal })[Symbol.asyncIterator]()
+  await note()
+  await events.next()
+
+  await runtime.stop()
+  runtime = await createRuntime({ ...options, control: false })
+  await runtime.actor(person, 'ann').erase()
+  for (let sent = 0; sent < 8; sent++) await note()
+  const stateAtTwo = () => runtime.actor(person, 'ann').getSnapshot({ atSeq: 2 })
+  await until(() =>
+    stateAtTwo().then(
+      () => undefined,
+      () => true as const,
+    ),
+  )
+  await runtime.stop()
+  runtime = await createRuntime(options)
+  await assert.rejects(ann.getSnapshot({ atSeq: 2 }), { code: 'NotFound', message: /was pruned/ })
+  await events.next()
+  assert.match(logged.join(), /was started again/)
+})
+
+test('an abort ends changes while its check waits for the runtime', async t => {
+  const { path, remove } = temporaryDirectory()
+  const options = { actors: [counter], path, limits: { ...testLimits, controlCloseMsMax: 50 } }
+  const runtime = await createRuntime(options)
+  const remote = await connect(options)
+  t.after(async () => {
+    await remote.close()
+    await runtime.stop().finally(remove)
+  })
+  const handle = remote.actor(counter, 'c')
+  await handle.send(add(1))
+  const ending = new AbortController()
+  const changes = handle.changes({ signal: ending.signal })[Symbol.asyncIterator]()
+  // A command waits for the read of the starting point.
+  await handle.send(add(1))
+  await runtime.stop()
+  const next = changes.next()
+  setImmediate(() => ending.abort())
+  assert.equal((await next).done, true)
 })
