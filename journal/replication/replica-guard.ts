@@ -22,6 +22,8 @@ const MARK = '$replica'
 export class ReplicaGuard {
   /** Whether the journal may be replicated. */
   isPassed = false
+  /** Whether files of the replica were missing at the check. */
+  hasFoundGaps = false
   readonly #litestream: Litestream
   readonly #replicaId: string
   readonly #files: JournalFiles
@@ -75,6 +77,7 @@ export class ReplicaGuard {
 
   async #compare(): Promise<void> {
     const { state, writtenAt } = await this.#litestream.replica()
+    this.hasFoundGaps = state === 'incomplete'
     const isRestored = !existsSync(this.#note)
     if (state !== 'complete' || (!isRestored && writtenAt <= Number(readFileSync(this.#note, 'utf8')))) return
     // Erasures and Litestream's start remove what a killed process has left there.

@@ -27,6 +27,8 @@ const RETRY_MS_MAX = 60_000
 const LAG_MS_MAX = 60_000
 /** Longest time for which the start or the stop of a runtime waits for the check of its replica. */
 const GUARD_MS_MAX = 5_000
+/** Syncs after which a replica that was incomplete at the start is checked again. */
+const RECHECK_SYNCS = 10
 const BUSY = 'it cannot start during a backup, a compaction or another long read of the journal'
 const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
 
@@ -59,7 +61,8 @@ export class Replication {
   readonly #begunAt = Date.now()
   #uploadedAt: number | undefined
   #lastError: { readonly at: number; readonly reason: string } | undefined
-  #isIncomplete = false
+  /** The result of the last periodic check. */
+  #hasFoundGaps: boolean | undefined
   #checkTimer: NodeJS.Timeout | undefined
   #isEnded = false
   /** Starts and stops follow each other. */
@@ -75,6 +78,10 @@ export class Replication {
     this.#guard = new ReplicaGuard(this.#litestream, replicaId(options.replica), deps.directory, () =>
       deps.db(),
     )
+  }
+
+  get #isIncomplete(): boolean {
+    return this.#hasFoundGaps ?? this.#guard.hasFoundGaps
   }
 
   /** When the replica was last up to date, in ms since 1970; undefined while it is not known to be restorable. */
@@ -265,22 +272,25 @@ export class Replication {
 
   #checkLater(): void {
     if (this.#isEnded) return
+    const { replicaSyncMs, replicaCheckMs } = this.#deps.limits
+    const isRecheck = this.#guard.hasFoundGaps && this.#hasFoundGaps === undefined
+    const ms = isRecheck ? RECHECK_SYNCS * replicaSyncMs : replicaCheckMs
     this.#checkTimer = setTimeout(async () => {
       await this.#check().catch(({ message }: Error) => this.#isEnded || this.#report(message))
       this.#checkLater()
-    }, this.#deps.limits.replicaCheckMs)
+    }, ms)
   }
 
   /** Litestream reports neither that it hangs, nor that files of its replica were deleted. At a start it replaces a missing snapshot. */
   async #check(): Promise<void> {
-    const wasIncomplete = this.#isIncomplete
+    const hadFoundGaps = this.#hasFoundGaps
     if (this.#uploadedAt !== undefined)
-      this.#isIncomplete = (await this.#litestream.replica()).state !== 'complete'
+      this.#hasFoundGaps = (await this.#litestream.replica()).state !== 'complete'
     const { problem } = this
     if (this.#isEnded || problem === undefined) return
     this.#deps.onError(problem)
     // Only once, since the snapshot may take longer than the time between two checks.
-    if (this.#isIncomplete && !wasIncomplete) await this.#restart()
+    if (this.#hasFoundGaps && !hadFoundGaps) await this.#restart()
   }
 
   #retryLater({ message }: Error): void {

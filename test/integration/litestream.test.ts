@@ -444,6 +444,25 @@ test('a replica that is deleted is noticed and written again', async t => {
   assert.equal(await (await fixture.start('restored')).count(person), 2)
 })
 
+test('a replica that lacks files at the start has no age, and is reported', async t => {
+  const { fixture, options } = await setUp(t)
+  await fixture.start('data', options)
+  await fixture.stopAll()
+  // A gap that no snapshot closes.
+  const late = 'f'.repeat(8).padStart(16, '0')
+  mkdirSync(fixture.path('replica/ltx/8'), { recursive: true })
+  writeFileSync(fixture.path(`replica/ltx/8/${late}-${late}.ltx`), '')
+  const limits = { ...LIMITS, replicaCheckMs: 2_000 }
+  const runtime = await fixture.start('data', { ...options, limits })
+  const ages = new Set<string | undefined>()
+  await until(async () => {
+    ages.add(/{kind="litestream"} (.*)/.exec(await runtime.metrics())?.[1])
+    return fixture.errors.find(error => error.includes('files of the replica are missing'))
+  })
+  assert.deepEqual([...ages], ['+Inf'])
+  await fixture.stopAll()
+})
+
 test('a note that cannot be written is reported once, and a deleted replica at the stop', async t => {
   const { fixture, options } = await setUp(t)
   const { replica, program } = options.litestream
