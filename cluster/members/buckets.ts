@@ -104,7 +104,9 @@ export class ClusterNotes {
     // A bucket's `put` lacks this condition. The subject is the one that it would use.
     const { apiPrefix } = domainOf(nc)
     const subject = `${apiPrefix === '$JS.API' ? '' : `${apiPrefix}.`}$KV.${this.#names.shardsBucket}.${key}`
-    return js.publish(subject, JSON.stringify(note), { expect: { lastSequence: 0 } }).then(
+    // A bucket that another process has just created may have no leader yet.
+    const options = { expect: { lastSequence: 0 }, retries: 5 }
+    return js.publish(subject, JSON.stringify(note), options).then(
       () => true,
       (error: unknown) => (isRevisionConflict(error) ? false : Promise.reject(error)),
     )

@@ -146,3 +146,13 @@ test('a release that arrives late leaves the reservation of the next restore', a
   await assert.rejects(reservation.release(), /has lost its reservation/)
   assert.equal(await isBeingRestored(notes), true)
 })
+
+test('a restore waits for a bucket that does not respond yet', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  await openBucket(connection.nc, namesOf().shardsBucket, 1)
+  const request = connection.nc.request.bind(connection.nc)
+  t.mock.method(connection.nc, 'request', () => request('nobody'), { times: 1 })
+  const reservation = await Reservation.takeUnused(new ClusterNotes(connection, namesOf()), new SystemClock())
+  assert.ok(reservation)
+  await reservation.release()
+})
