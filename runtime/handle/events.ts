@@ -25,6 +25,8 @@ interface EmittedEvent {
   readonly event: ActorEvent
   /** Of the entry that published it. */
   readonly seq?: number | undefined
+  /** Whether it is known to be the first of its entry. The next actor at an address may repeat the last `seq`. */
+  readonly isFirst?: boolean | undefined
 }
 
 /** @throws InvalidEventError */
@@ -57,9 +59,9 @@ export class EventQueue {
     else if (signal !== undefined) this.#stops.push(onAbort(signal, () => this.#close()))
   }
 
-  readonly push = (event: ActorEvent, seq?: number): void => {
+  readonly push = (event: ActorEvent, seq?: number, isFirst?: boolean): void => {
     if (this.#failure !== undefined) return
-    if (this.#waiting.size < this.#waitingMax) this.#waiting.push({ event, seq })
+    if (this.#waiting.size < this.#waitingMax) this.#waiting.push({ event, seq, isFirst })
     else
       this.fail(
         new OverloadedError('the queue of events for a reader', this.#waitingMax, this.#request.address),
@@ -108,10 +110,10 @@ export async function* resumedEvents(
   const all =
     after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), onPruned, live, api, logger)
   let last = { seq: 0, index: 0 }
-  for await (const { event, seq } of all) {
+  for await (const { event, seq, isFirst } of all) {
     if (signal?.aborted === true) return
     if (seq !== undefined) {
-      last = { seq, index: seq === last.seq ? last.index + 1 : 1 }
+      last = { seq, index: seq === last.seq && isFirst !== true ? last.index + 1 : 1 }
       if (seq === start.seq && last.index <= start.index) continue
       onId?.(`${seq}.${last.index}`)
     }
@@ -193,14 +195,16 @@ async function* readFrom(
   for (let { after, seen } = await start; signal?.aborted !== true; ) {
     const closing = new AbortController()
     const removeAbortListener = signal && onAbort(signal, () => closing.abort())
-    let id = after
+    let nextId: string | undefined
     let isChecked = false
     const onId = (next: string) => {
-      id = next
+      nextId = next
     }
     try {
       for await (const event of service.api.events({ address, after, onId, signal: closing.signal })) {
-        if (id === after) continue
+        const id = nextId
+        nextId = undefined
+        if (id === undefined) continue
         // Another actor may have got the address while no stream was open.
         if (!isChecked) {
           if (seen === undefined) seen = await ifReadable(read())

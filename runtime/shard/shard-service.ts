@@ -267,10 +267,18 @@ export class ShardService implements ActorService {
     return { now: () => this.getState(address), stop }
   }
 
-  followEvents(address: Address, listener: (event: ActorEvent, seq?: number) => void): () => void {
+  followEvents(
+    address: Address,
+    listener: (event: ActorEvent, seq?: number, isFirst?: boolean) => void,
+  ): () => void {
     const { followers } = this.#deps.shard().host
+    let lastPosition = 0
     const ends = [
-      followers.onPublished(address, published => listener(published.event, published.seq)),
+      followers.onPublished(address, ({ event, seq, position }) => {
+        const isFirst = position !== lastPosition
+        lastPosition = position
+        return listener(event, seq, isFirst)
+      }),
       followers.onLive(address, listener),
     ]
     return () => {

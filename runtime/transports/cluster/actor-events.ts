@@ -135,15 +135,15 @@ class EventFollower {
 
   #pass(event: ActorEvent, seq: number, position: number): void {
     if (this.#leavingStream.signal.aborted) return
-    this.#passed = seq === this.#after + 1 ? this.#passed + 1 : 1
+    this.#passed = seq === this.#after + 1 && position === this.#position ? this.#passed + 1 : 1
     this.#after = seq - 1
     this.#position = position
-    this.#enqueue(event, seq)
+    this.#enqueue(event, seq, this.#passed === 1)
   }
 
-  #enqueue(event: ActorEvent, seq: number): void {
+  #enqueue(event: ActorEvent, seq: number, isFirst: boolean): void {
     this.#queued = this.#queued.then(async () => {
-      this.#queue.push(event, seq)
+      this.#queue.push(event, seq, isFirst)
       if (++this.#queuedCount % EVENTS_PER_TURN === 0)
         await new Promise<void>(resolve => this.#deps.client.clock.soon(resolve))
     })
@@ -212,7 +212,8 @@ class EventFollower {
   #fromFeed({ seq, events, position }: EventsView): void {
     if (events === undefined)
       throw new UnavailableError('the shard has moved to an earlier version of Perdure')
-    for (const event of events.slice(seq === this.#after + 1 ? this.#passed : 0)) this.#enqueue(event, seq)
+    const passed = seq === this.#after + 1 ? this.#passed : 0
+    for (const [index, event] of events.entries()) if (index >= passed) this.#enqueue(event, seq, index === 0)
     this.#after = seq
     this.#passed = 0
     this.#position = position

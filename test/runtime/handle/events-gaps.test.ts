@@ -107,3 +107,16 @@ test('a reader of a pruned child warns if the parent was replaced, and not if it
     assert.equal(/was started again/.test(logged.splice(0).join()), key === 'replaced')
   }
 })
+
+test('an open stream gives the events of the next actor the ids that they have in its history', async t => {
+  await using rt = await engineFixture([person])
+  const ann = rt.actor(person, 'ann')
+  const events = ann.events({ signal: t.signal })[Symbol.asyncIterator]()
+  for (let actors = 0; actors < 2; actors++) {
+    const next = events.next()
+    await rt.advance(1)
+    await ann.send(note)
+    assert.equal((await next).value.id, '2.1')
+    await ann.erase()
+  }
+})
