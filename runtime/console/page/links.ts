@@ -39,6 +39,8 @@ export const parameters = computed(() => {
 })
 
 export function navigate(link: string, { replace = false } = {}): void {
+  // `hashchange` comes some time after a click. A view that was left meanwhile must not replace the link of the next.
+  if (replace && location.hash !== fragment.peek()) return
   history[replace ? 'replaceState' : 'pushState'](null, '', link)
   fragment.value = location.hash
 }

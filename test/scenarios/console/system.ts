@@ -1,4 +1,5 @@
 /** An operator's tasks in the view System. */
+import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
@@ -38,4 +39,23 @@ export async function systemTasks(t: TestContext, fixture: Fixture): Promise<voi
       await row(tab, 'Consumer groups', /archive.*Up to date/)
     },
   )
+
+  if (isCluster) return
+  await t.test('a click on System is not undone by the redirect of the start page', async t => {
+    const tab = await fixture.open(t, '#/types')
+    await tab.page.locator('nav .badge').waitFor()
+    // A busy browser reports a new location late. Here it does so after the effects of the start page.
+    const hash = await tab.page.evaluate(`(async () => {
+      const visit = link => history.pushState(null, '', link)
+      const report = () => dispatchEvent(new HashChangeEvent('hashchange'))
+      visit('#/')
+      report()
+      visit('#/system')
+      for (const turn of [queueMicrotask, requestAnimationFrame, setTimeout]) await new Promise(done => turn(done))
+      report()
+      return location.hash
+    })()`)
+    assert.equal(hash, '#/system')
+    await row(tab, 'Schedules', /spring/)
+  })
 }
