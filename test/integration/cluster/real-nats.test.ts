@@ -9,9 +9,11 @@ import { connect as connectNats } from '@nats-io/transport-node'
 import { decode, encode } from '../../../actors/codec/codec.js'
 import { permissionsOf } from '../../../cluster/index.js'
 import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import type { ClusterSettings } from '../../../runtime/member/compose-cluster.js'
 import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
 import { Running } from '../../scenarios/cli/terminal.js'
+import { owningAll } from '../../support/deployments.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
@@ -58,7 +60,7 @@ async function memberOn(t: TestContext, cluster: ClusterSettings, errors: unknow
     path,
     control: false,
     queues: 'elsewhere',
-    limits: { ...testLimits, checkpointEntriesMin: 1 },
+    limits: { ...testLimits, leaseMs: 20_000, checkpointEntriesMin: 1 },
     cluster: { shards: 2, ...cluster },
     logger: { warn() {}, error: (_: unknown, message: string) => void errors.push(message) },
   }).catch(error => {
@@ -66,7 +68,7 @@ async function memberOn(t: TestContext, cluster: ClusterSettings, errors: unknow
     throw error
   })
   t.after(() => member.stop().then(remove))
-  return member
+  return member as ClusterMember
 }
 
 /** Commands, waits, reads, events, blobs and a queue. */
@@ -91,7 +93,13 @@ async function assertWorks(of: Record<'client' | 'worker', ClusterSettings>) {
     assert.equal(event.type, 'paid')
     break
   }
-  await one.erase({ wait: true })
+  // A member gives each request to NATS one second.
+  const erase = (repeats: number): Promise<unknown> =>
+    one.erase({ wait: true }).catch((error: Error) => {
+      if (repeats === 0 || !error.message.endsWith('timeout): repeat the erasure')) throw error
+      return erase(repeats - 1)
+    })
+  await erase(3)
   assert.equal(await one.getSnapshot(), undefined)
 }
 
@@ -106,7 +114,8 @@ test('the printed permissions suffice, and limit a client to its types', async t
   const errors: unknown[] = []
   const first = await memberOn(t, as('member'), errors)
   await first.actor(account, 'a-1').start(undefined)
-  await memberOn(t, as('member'), errors)
+  // An erasure fails if its shard moves meanwhile.
+  await owningAll(first, await memberOn(t, as('member'), errors))
   await assertWorks({ client: { ...as('shop'), inbox: 'shop' }, worker: as('worker') })
   assert.deepEqual(errors, [])
 
