@@ -57,7 +57,9 @@ export class Reservation {
   static async takeUnused(notes: ClusterNotes, clock: Clock): Promise<Reservation | undefined> {
     const reservation = new Reservation('restore', notes, clock)
     const note: Note = { id: reservation.#id, expiresAt: clock.now() + EXPIRY_MS }
-    if (!(await notes.putFirst('restore', note))) return undefined
+    // A write that is repeated for a lost reply conflicts with itself.
+    if (!(await notes.putFirst('restore', note)) && (await notes.get<Note>('restore'))?.id !== note.id)
+      return undefined
     reservation.#expiresAt = note.expiresAt
     reservation.#schedule()
     return reservation

@@ -1,6 +1,7 @@
 /** The notes by which a backup or a restore reserves a cluster, and lost notes of settings. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TimeoutError } from '@nats-io/transport-node'
 import { limits } from '../../../actors/limits/limits.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { NewCluster } from '../../../cluster/index.js'
@@ -154,5 +155,21 @@ test('a restore waits for a bucket that does not respond yet', async t => {
   t.mock.method(connection.nc, 'request', () => request('nobody'), { times: 1 })
   const reservation = await Reservation.takeUnused(new ClusterNotes(connection, namesOf()), new SystemClock())
   assert.ok(reservation)
+  await reservation.release()
+})
+
+test('a restore whose first write got no reply does not take its own note for that of another', async t => {
+  const connection = await connectionFor(t, (await serverFor(t)).url)
+  await openBucket(connection.nc, namesOf().shardsBucket, 1)
+  const request = connection.nc.request.bind(connection.nc)
+  const loseReply = async (...args: Parameters<typeof request>) => {
+    await request(...args)
+    throw new TimeoutError()
+  }
+  t.mock.method(connection.nc, 'request', loseReply, { times: 1 })
+  const notes = new ClusterNotes(connection, namesOf())
+  const reservation = await Reservation.takeUnused(notes, new SystemClock())
+  assert.ok(reservation)
+  assert.equal(await Reservation.takeUnused(notes, new SystemClock()), undefined)
   await reservation.release()
 })
