@@ -81,7 +81,7 @@ test('changes fails when the next actor has passed a reader before its first rea
 test('changes fails when an actor that has had no step since the call is replaced', async t => {
   await using rt = await engineFixture([person])
   const ann = rt.actor(person, 'ann')
-  await ann.start()
+  await ann.start(undefined)
   await ann.terminate('a test')
   const next = ann.changes({ signal: t.signal })[Symbol.asyncIterator]().next()
   const failed = assert.rejects(next, { code: 'NotFound' })
