@@ -10,7 +10,7 @@ import {
   verdictActors,
   verdictOf,
 } from '../../examples/orders/harness/verdict-time.js'
-import type * as Perdure from '../../runtime/index.js'
+import { createRuntime } from '../../runtime/index.js'
 import type { Bench } from './bench.js'
 import { Latencies, round } from './statistics.js'
 
@@ -41,10 +41,6 @@ export const decisionBench: Bench = {
 
 async function measure(path: string, perSecond: number, seconds: number) {
   const purchases = generatePurchases(WARM_UP.orders + Math.ceil(seconds * perSecond), SEED)
-  // The bundle, which the example's definitions import too.
-  const { createRuntime }: typeof Perdure = await import(
-    new URL('../../bundle/index.js', import.meta.url).href
-  )
   await using runtime = await createRuntime({ actors: verdictActors, path })
   const decide = verdictOf.bind(undefined, runtime)
   await atRate(purchases.splice(0, WARM_UP.orders), WARM_UP.perSecond, decide)
