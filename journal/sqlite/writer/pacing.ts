@@ -32,6 +32,8 @@ const PACE_TO = 0.85
 const SLICE_PARTS_MAX = 16
 /** Entries in a slice after the disk was full: a slice must fit in the WAL as a whole. */
 const SHORT_SLICE_ENTRIES = 32
+/** While commits keep coming, a part is a short slice plus this many entries for each entry of the last commit. */
+const PART_PER_COMMIT = 4
 
 /** After this long without a commit, none is expected. */
 export const QUIET_MS = 10
@@ -95,13 +97,21 @@ export class Pacing {
   *sliceParts(): Generator<number> {
     if (this.isShortOfSpace) return yield SHORT_SLICE_ENTRIES
     for (let part = 0; part < SLICE_PARTS_MAX; part++) {
-      yield this.#limits.materializeSliceEntriesMax
+      yield this.#partEntries
       if ((this.#isAwaited || this.#demand.pauses?.isEnding === true) && !this.isBehind) return
     }
   }
 
   noteMaterialized(): void {
     this.isShortOfSpace &&= this.#backlog.rowBytes >= this.#limits.walBytesMax
+  }
+
+  /** Small commits come from senders that would notice a long slice. */
+  get #partEntries(): number {
+    const max = this.#limits.materializeSliceEntriesMax
+    const newest = this.#backlog.active.segments.at(-1)
+    if (newest === undefined || this.#demand.pauses?.expectsCommit !== true) return max
+    return Math.min(max, SHORT_SLICE_ENTRIES + PART_PER_COMMIT * (newest.last - newest.first + 1))
   }
 
   get #isAwaited(): boolean {
