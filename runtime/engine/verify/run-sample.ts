@@ -34,7 +34,7 @@ export async function* sampleOf(
   let waiting: readonly StateCount[]
   try {
     // First, since counting by state reads every actor while the journal lacks its indexes.
-    yield* byPeriod(owner, active, size / 2, clock.now())
+    yield* byPeriod(owner, active, size / 2, clock)
     waiting = (await owner.states({ type, version, withTags: true })).filter(point => point.active > 0)
   } catch {
     // Owners before format 5 know neither start times nor states.
@@ -52,23 +52,26 @@ async function* byPeriod(
   owner: RunLister,
   active: Input<'count'>,
   size: number,
-  now: number,
+  clock: Clock,
 ): AsyncGenerator<SampledRun> {
+  const now = clock.now()
   const ageOf = async (order: 'oldest' | 'newest') =>
     Math.max(0, now - ((await owner.list({ ...active, order, limit: 1 }))[0]?.startedAt ?? now))
   const [ageMin, ageMax] = [await ageOf('newest'), await ageOf('oldest')]
   const periods = Math.min(PERIODS_MAX, Math.ceil(size / 2))
-  const boundOf = (index: number) => Math.round(ageMin + ((ageMax - ageMin) * index) / periods)
+  // The runs age while the sample is tried, so the bounds must age with them.
+  const boundOf = (index: number) =>
+    Math.round(ageMin + ((ageMax - ageMin) * index) / periods + Math.max(0, clock.now() - now))
   for (let index = 0; index < periods; index++) {
     // The first and the last period are open, since the owner has a clock of its own.
-    const period = {
+    const period = () => ({
       ...active,
       ...(index > 0 && { olderThanMs: boundOf(index) + 1 }),
       ...(index < periods - 1 && { newerThanMs: boundOf(index + 1) }),
-    }
-    const count = await owner.count(period)
+    })
+    const count = await owner.count(period())
     const order = index % 2 === 0 ? 'oldest' : 'newest'
-    if (count > 0) yield* listed(owner, { ...period, order, limit: Math.ceil(size / periods) }, count)
+    if (count > 0) yield* listed(owner, { ...period(), order, limit: Math.ceil(size / periods) }, count)
   }
 }
 

@@ -49,11 +49,17 @@ function directory(t: TestContext) {
 }
 
 /** Tries the code on a runtime, as a takeover does, and counts the requests. */
-async function tryOn(runtime: Runtime, one: AnyDefinition, lacking: readonly string[] = []): Promise<number> {
+async function tryOn(
+  runtime: Runtime,
+  one: AnyDefinition,
+  lacking: readonly string[] = [],
+  onRun = () => {},
+): Promise<number> {
   let requests = 0
   const owner = new Proxy((runtime as EmbeddedRuntime).api, {
     get: (api, verb: 'list') => (input: object) => {
       requests++
+      if (String(verb) === 'waitingRun') onRun()
       return lacking.includes(verb)
         ? Promise.reject(new PerdureError('NotFound', 'no route'))
         : api[verb](input)
@@ -205,6 +211,10 @@ test('the sample is bounded, and covers a rare waiting point and a rare version'
 test('with more runs than the sample holds, only the code that fits most of them is accepted', async t => {
   const { start } = directory(t)
   const [most, few] = [claimWith('APPEAL'), claimWith('SUE')]
+  // Time passes between the deploys, and with each run that is tried.
+  let now = Date.now()
+  t.mock.method(SystemClock.prototype, 'now', () => now)
+  const tick = () => (now += 20)
   for (const [claim, count] of [
     [most, 1_500],
     [few, 250],
@@ -212,8 +222,9 @@ test('with more runs than the sample holds, only the code that fits most of them
     const runtime = await start(claim)
     const keys = Array.from({ length: count }, (_, n) => `${count}-${n}`)
     await Promise.all(keys.map(key => runtime.actor(claim, key).start(true)))
-    if (claim === few) await tryOn(runtime, most)
+    if (claim === few) await tryOn(runtime, most, [], tick)
     await runtime.stop()
+    now += 100
   }
-  await assert.rejects(tryOn(await start(most), few), /\nclaim\/1500-/)
+  await assert.rejects(tryOn(await start(most), few, [], tick), /\nclaim\/1500-/)
 })
