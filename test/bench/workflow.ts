@@ -54,7 +54,7 @@ export const workflowBench: Bench = {
       log.stop()
       progress('workflow: processor time')
       const [, earlyUs, , lateUs] = await stretches(runtime, 'w', WORKFLOWS, cpuUs)
-      const rerunMs = rerun(runtime.shard.journal.read('stepping/w-0')!.record)
+      const rerunMs = rerun(runtime.shard.journal.read(`stepping/w-${scattered(0)}`)!.record)
       yield {
         bench: 'workflow',
         workflows: WORKFLOWS,
