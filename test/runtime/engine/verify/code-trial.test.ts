@@ -155,7 +155,8 @@ for (const lacking of [[], ['waitingRun'], ['waitingRun', 'states', 'timeline']]
     await runtime.actor(shop, 's').start(undefined as never)
     await startParcels(runtime, long, ['long'])
     const { api } = runtime as EmbeddedRuntime
-    await until(async () => (await api.get({ address: 'shop/s/all/1' }))?.tags[0])
+    for (const address of ['shop/s/all/0', 'shop/s/all/1'])
+      await until(async () => (await api.get({ address }))?.tags[0])
 
     await tryOn(runtime, shopWith(parcelWith(['charge'], ['mail']).parcel), lacking)
     await tryOn(runtime, parcelWith(Array(200).fill('charge')).parcel, lacking)
