@@ -26,7 +26,10 @@ export async function assertSameActor(
   // Without that entry, a new actor cannot be told from a restart, which continues the history.
   const warnIfStartedSince = (error: PerdureError): never => {
     const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
-    if (Number(error.details?.startedAt) > at) warnOnce(message, message, { actor: actorId }, logger)
+    if (Number(error.details?.startedAt) > at) {
+      if (logger !== undefined) logger.warn({ actor: actorId }, message)
+      else warnOnce('started again', message, {})
+    }
     throw error
   }
   // The next actor may not have reached that entry yet.
