@@ -13,6 +13,7 @@ import type { JournalEntry } from '../../actors/model/commit.js'
 import { positionOf } from '../../actors/model/list.js'
 import type { ActorLogic, ActorSnapshot } from '../../actors/model/logic.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type { ListFilter } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { Sender, Target } from './admission.js'
@@ -102,16 +103,32 @@ export type Recipient = Target<ActorService>
 
 /** Up to `limit` root actors, from as many pages of the verb `list` as that takes. */
 export async function* listedActors(
-  { api, limits, sharesLimits }: ActorService,
-  { limit = Number.POSITIVE_INFINITY, after, ...query }: Input<'list'>,
+  { api, clock, limits, sharesLimits }: ActorService,
+  { limit = Number.POSITIVE_INFINITY, ...query }: Input<'list'>,
 ): AsyncGenerator<ListedView> {
+  const requestAfter = pageRequests(query, clock)
+  let last: ListedView | undefined
   for (let left = limit; left > 0; ) {
     const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
-    const page: readonly ListedView[] = await api.list({ ...query, after, limit: rows })
+    const page: readonly ListedView[] = await api.list({ ...requestAfter(last), limit: rows })
     yield* page
-    const last = page.at(-1)
+    last = page.at(-1)
     if (last === undefined || (sharesLimits && page.length < rows)) return
     left -= page.length
-    after = positionOf({ ...last, address: last.id }, query)
+  }
+}
+
+/**
+ * Makes the request for the page after `last`, of a list that begins now. `newerThanMs` grows with the time since then, or actors would
+ * become too old before their page is read. By the other ages, time only adds matches.
+ */
+export function pageRequests(query: Input<'list'>, clock: Clock): (last?: ListedView) => Input<'list'> {
+  const began = clock.now()
+  return last => {
+    if (last === undefined) return query
+    const next = { ...query, after: positionOf({ ...last, address: last.id }, query) }
+    if (query.newerThanMs === undefined) return next
+    const ageMs = query.newerThanMs + Math.ceil(clock.now() - began)
+    return { ...next, newerThanMs: Math.min(ageMs, Number.MAX_SAFE_INTEGER) }
   }
 }

@@ -5,7 +5,8 @@ import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { ListedView } from '../../../actors/contract/views.js'
 import { EXPLAINED_MAX } from '../../../actors/contract/waits.js'
 import type { Attributes } from '../../../actors/model/attributes.js'
-import { positionOf } from '../../../actors/model/list.js'
+import { pageRequests } from '../../handle/service.js'
+import { SystemClock } from '../../util/system-clock.js'
 import { parseInteger } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { unknownFilter } from '../input/known-names.js'
@@ -92,9 +93,9 @@ function listed(
   asked: Input<'list'>,
   { limit, why }: Pick<Flags, 'limit' | 'why'>,
 ): AsyncGenerator<Row> {
-  const after = (last?: ListedView) => last && positionOf({ ...last, address: last.id }, asked)
+  const requestAfter = pageRequests(asked, new SystemClock())
   const page = (request: Input<'list'>) => (why ? explainedPage(api, request) : api.list(request))
-  return pagesOf<Row>(last => page({ ...asked, after: after(last) }), limit)
+  return pagesOf<Row>(last => page(requestAfter(last)), limit)
 }
 
 async function explainedPage(api: Api, request: Input<'list'>): Promise<readonly Row[]> {

@@ -232,6 +232,25 @@ suite('problems', () => {
   })
 })
 
+test('a slow reader gets every actor that was new enough when its list began', async t => {
+  const runtime = new VirtualTimeRuntime({ actors: shopActors, logger: silent, limits: { pageRowsMax: 2 } })
+  t.after(() => runtime.stop())
+  for (const key of 'fedcba') {
+    await runtime.actor(order, key).start({ key, customer: 'ann' })
+    await runtime.advance('1m')
+  }
+  const readSlowly = async (newerThanMs: number) => {
+    let keys = ''
+    for await (const { key } of runtime.list(order, { newerThanMs })) {
+      keys += key
+      await runtime.advance('1m')
+    }
+    return keys
+  }
+  assert.equal(await readSlowly(5 * 60_000), 'abcde')
+  assert.equal(await readSlowly(Number.MAX_SAFE_INTEGER), 'abcdef')
+})
+
 test('actors are found by prefix and age, newest first, and counted by state', async () => {
   await using fixture = open()
   const { runtime, request } = fixture
