@@ -15,8 +15,8 @@ import type { SimulationResult } from './simulation.js'
  * rare events, so it is usually the last. `npm run soak` runs thousands.
  */
 const FIRST_ROUND = {
-  embedded: [1, 2, 7, 9, 25, 30, 49, 51, 70, 72],
-  cluster: [1, 2, 23, 26, 30, 39, 40],
+  embedded: [1, 2, 3, 7, 8, 9, 18, 25, 30, 49, 51, 70],
+  cluster: [1, 2, 23, 26, 30, 39, 40, 49, 56],
 }
 const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20))
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
