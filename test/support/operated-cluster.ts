@@ -117,9 +117,9 @@ export class OperatedCluster {
   }
 
   /** Waits until the doctor has such a finding, as `verdict about: found; advice`. */
-  async finds(pattern: RegExp): Promise<void> {
+  async finds(pattern: RegExp, monitorUrl = this.server.monitorUrl): Promise<void> {
     const cluster = { ...(await this.access()), clock: new SystemClock() }
-    const options = { cluster: { servers: this.server.url }, monitor: [this.server.monitorUrl] }
+    const options = { cluster: { servers: this.server.url }, monitor: [monitorUrl] }
     let lines: string[] = []
     const look = async () => {
       const findings = await clusterFindings(cluster, options)

@@ -380,9 +380,8 @@ async function monitorFindings(url: string, clock: Clock): Promise<Finding[]> {
     timeout.abort(new Error(`no response in ${monitorMsMax} ms`)),
   )
   try {
-    const read = async (page: string): Promise<unknown> =>
-      (await fetch(new URL(page, url), { signal })).json()
-    const [varz, jsz] = (await Promise.all(['/varz', '/jsz'].map(read))) as [{ server_name?: string }, Jsz]
+    const read = (page: string) => monitorPage(url, page, signal)
+    const [varz, jsz] = (await Promise.all(['varz', 'jsz'].map(read))) as [{ server_name?: string }, Jsz]
     const server = varz.server_name ?? url
     return [syncFinding(server, jsz), ...storeFindings(server, jsz)]
   } catch (error) {
@@ -391,6 +390,16 @@ async function monitorFindings(url: string, clock: Clock): Promise<Finding[]> {
   } finally {
     cancel()
   }
+}
+
+/** The path of `url` is the server's `http_base_path`, or else one of the pages in it. */
+async function monitorPage(url: string, page: string, signal: AbortSignal): Promise<unknown> {
+  const below = new URL(url)
+  below.pathname = below.pathname.replace(/\/?$/, `/${page}`)
+  let response = await fetch(below, { signal })
+  if (response.status === 404) response = await fetch(new URL(page, url), { signal })
+  if (!response.ok) throw new Error(`status ${response.status} for ${below.pathname}`)
+  return response.json()
 }
 
 function storeFindings(server: string, { config, storage = 0 }: Jsz): Finding[] {

@@ -83,7 +83,7 @@ export class NatsServer {
   }
 
   get monitorUrl(): string {
-    return `http://127.0.0.1:${this.#setup.monitorPort}`
+    return `http://127.0.0.1:${this.#setup.monitorPort}${this.#options.monitorPath ?? ''}`
   }
 
   /** @throws if the server is not running. */
@@ -197,6 +197,8 @@ export interface ServerOptions {
   readonly name?: string
   /** Client port on 127.0.0.1. Default: a free port. */
   readonly port?: number
+  /** The path under which the monitoring pages are, such as `/nats`. */
+  readonly monitorPath?: string
   /** JetStream's storage directory. Default: a temporary one, removed with the server. */
   readonly storeDir?: string
   /** Whether each append is synced to the disk before it is acknowledged. */
@@ -233,6 +235,7 @@ function configurationOf(options: ServerOptions, setup: ServerSetup): string {
   const lines = [
     `listen: "127.0.0.1:${setup.port}"`,
     `http: "127.0.0.1:${setup.monitorPort}"`,
+    ...(options.monitorPath === undefined ? [] : [`http_base_path: ${quoted(options.monitorPath)}`]),
     ...(name === undefined ? [] : [`server_name: ${quoted(name)}`]),
     ...(maxPayloadBytes === undefined ? [] : [`max_payload: ${maxPayloadBytes}`]),
     'jetstream {',
