@@ -204,7 +204,7 @@ export class ShardService implements ActorService {
         else if (result !== undefined) resolve(result)
         else reject(new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`))
       }
-      inbox.offer({ command, bytes: encodedLength(command), holdIfFailed, settle })
+      inbox.offer(new LocalDelivery(command, holdIfFailed, settle))
       this.#lastCommand = command
     })
     if (this.#lastCommand === command) this.#lastReply = reply
@@ -264,7 +264,7 @@ export class ShardService implements ActorService {
       // A promise from an async listener is passed on, so that its rejection is logged.
       return listener.next(followedState(step))
     })
-    return { now: () => this.getState(address), stop }
+    return new LocalWatch(() => this.getState(address), stop)
   }
 
   followEvents(
@@ -490,4 +490,32 @@ function stateOf(instance: ActorInstance): CommittedState {
     ...quarantineIn(instance.record),
   }
   return withState(committed, instance)
+}
+
+/**
+ * This and `LocalWatch` are classes, since V8 allocates a literal in the old generation once many of them were in use at the same time.
+ * Their functions would then keep each caller's promises and states alive until the next full collection.
+ */
+class LocalDelivery implements Delivery {
+  readonly command: Command
+  readonly bytes: number
+  readonly holdIfFailed: boolean
+  readonly settle: (outcome: CommandOutcome) => void
+
+  constructor(command: Command, holdIfFailed: boolean, settle: LocalDelivery['settle']) {
+    this.command = command
+    this.bytes = encodedLength(command)
+    this.holdIfFailed = holdIfFailed
+    this.settle = settle
+  }
+}
+
+class LocalWatch implements Watch {
+  readonly now: Watch['now']
+  readonly stop: Watch['stop']
+
+  constructor(now: Watch['now'], stop: Watch['stop']) {
+    this.now = now
+    this.stop = stop
+  }
 }

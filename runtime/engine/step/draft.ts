@@ -239,7 +239,7 @@ export class Draft {
   finish(entry: Writable<JournalEntry>, endedIn?: Applied['endedIn'], unreceivedCount = 0): Applied {
     return {
       kind: 'applied',
-      instance: { record: this.record, state: this.state, binding: this.binding, weight: this.#weight },
+      instance: new SteppedActor(this, this.#weight),
       entry: this.decisions.addTo(entry),
       sends: this.sends,
       published: this.published,
@@ -251,6 +251,21 @@ export class Draft {
       failedAttempt: this.failedAttempt,
       unreceivedCount,
     }
+  }
+}
+
+/** A class, since V8 would allocate a literal in the old generation, where it keeps every replaced record and state alive. */
+class SteppedActor implements ActorInstance {
+  readonly record: ActorRecord
+  state: unknown
+  readonly binding: Binding
+  readonly weight: number
+
+  constructor({ record, state, binding }: Draft, weight: number) {
+    this.record = record
+    this.state = state
+    this.binding = binding
+    this.weight = weight
   }
 }
 
