@@ -169,7 +169,7 @@ function topicWith(lastWords: string): { lastWords: string; warned: WeakMap<Warn
   return { lastWords, warned: new WeakMap() }
 }
 
-const processWarnings: WarningLogger = {
+export const processWarnings: WarningLogger = {
   warn: (_fields, message) =>
     typeof process === 'object' && typeof process.emitWarning === 'function'
       ? process.emitWarning(message, { type: 'PerdureWarning', code: 'PERDURE_OPTION' })

@@ -4,12 +4,15 @@
  */
 
 import { PerdureError } from '../../actors/errors/errors.js'
-import { type WarningLogger, warnOnce } from '../../actors/options/option-names.js'
+import { processWarnings, type WarningLogger } from '../../actors/options/option-names.js'
 
 export interface SeenState {
   readonly seq: number
   readonly at: number
 }
+
+/** The last start that a reader was warned of. A reader of events checks the same state each time that it resumes. */
+const warnedStarts = new WeakMap<SeenState, number>()
 
 /** A lasting error gives undefined: the entry may be pruned, or the caller may have access to nothing but the events. */
 export function ifReadable(state: Promise<SeenState | undefined>): Promise<SeenState | undefined> {
@@ -19,16 +22,18 @@ export function ifReadable(state: Promise<SeenState | undefined>): Promise<SeenS
 /** @throws PerdureError `NotFound` if another actor has the address; an error of `read` that may pass */
 export async function assertSameActor(
   actorId: string,
-  { seq, at }: SeenState,
+  seen: SeenState,
   read: (atSeq?: number) => Promise<SeenState | undefined>,
-  logger?: WarningLogger,
+  logger: WarningLogger = processWarnings,
 ): Promise<void> {
+  const { seq, at } = seen
   // Without that entry, a new actor cannot be told from a restart, which continues the history.
   const warnIfStartedSince = (error: PerdureError): never => {
     const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
-    if (Number(error.details?.startedAt) > at) {
-      if (logger !== undefined) logger.warn({ actor: actorId }, message)
-      else warnOnce('started again', message, {})
+    const startedAt = Number(error.details?.startedAt)
+    if (startedAt > (warnedStarts.get(seen) ?? at)) {
+      warnedStarts.set(seen, startedAt)
+      logger.warn({ actor: actorId }, message)
     }
     throw error
   }
