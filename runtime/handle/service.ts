@@ -106,29 +106,45 @@ export async function* listedActors(
   { api, clock, limits, sharesLimits }: ActorService,
   { limit = Number.POSITIVE_INFINITY, ...query }: Input<'list'>,
 ): AsyncGenerator<ListedView> {
-  const requestAfter = pageRequests(query, clock)
+  let left = limit
+  const rows = () => Math.min(Math.ceil(left), limits.pageRowsMax)
+  const pageAfter = pageReader<ListedView>(query, clock, request => api.list({ ...request, limit: rows() }))
   let last: ListedView | undefined
-  for (let left = limit; left > 0; ) {
-    const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
-    const page: readonly ListedView[] = await api.list({ ...requestAfter(last), limit: rows })
+  while (left > 0) {
+    const page: readonly ListedView[] = await pageAfter(last)
     yield* page
     last = page.at(-1)
-    if (last === undefined || (sharesLimits && page.length < rows)) return
+    if (last === undefined || (sharesLimits && page.length < rows())) return
     left -= page.length
   }
 }
 
+/** A request was held up if it took this much more than twice the time of the one before. */
+const HELD_UP_MS = 50
+
 /**
- * Makes the request for the page after `last`, of a list that begins now. `newerThanMs` grows with the time since then, or actors would
- * become too old before their page is read. By the other ages, time only adds matches.
+ * Reads the page after `last`, of a list that begins now. `newerThanMs` grows with the time since then, or actors would become too old
+ * before their page is read. The owner counts it from a request's arrival, so one that was held up, as by a restart, is made again.
+ * By the other ages, time only adds matches.
  */
-export function pageRequests(query: Input<'list'>, clock: Clock): (last?: ListedView) => Input<'list'> {
+export function pageReader<Row>(
+  query: Input<'list'>,
+  clock: Clock,
+  read: (request: Input<'list'>) => Promise<readonly Row[]>,
+): (last?: ListedView) => Promise<readonly Row[]> {
+  const { newerThanMs } = query
   const began = clock.now()
-  return last => {
-    if (last === undefined) return query
-    const next = { ...query, after: positionOf({ ...last, address: last.id }, query) }
-    if (query.newerThanMs === undefined) return next
-    const ageMs = query.newerThanMs + Math.ceil(clock.now() - began)
-    return { ...next, newerThanMs: Math.min(ageMs, Number.MAX_SAFE_INTEGER) }
+  let tookMs = Number.POSITIVE_INFINITY
+  return async last => {
+    const request = last ? { ...query, after: positionOf({ ...last, address: last.id }, query) } : query
+    if (newerThanMs === undefined) return read(request)
+    for (;;) {
+      const sentAt = clock.now()
+      const ageMs = Math.min(newerThanMs + Math.ceil(sentAt - began), Number.MAX_SAFE_INTEGER)
+      const page = await read(last ? { ...request, newerThanMs: ageMs } : request)
+      const expectedMs = 2 * tookMs + HELD_UP_MS
+      tookMs = clock.now() - sentAt
+      if (tookMs <= expectedMs) return page
+    }
   }
 }

@@ -5,7 +5,7 @@ import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { ListedView } from '../../../actors/contract/views.js'
 import { EXPLAINED_MAX } from '../../../actors/contract/waits.js'
 import type { Attributes } from '../../../actors/model/attributes.js'
-import { pageRequests } from '../../handle/service.js'
+import { pageReader } from '../../handle/service.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { parseInteger } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
@@ -93,9 +93,8 @@ function listed(
   asked: Input<'list'>,
   { limit, why }: Pick<Flags, 'limit' | 'why'>,
 ): AsyncGenerator<Row> {
-  const requestAfter = pageRequests(asked, new SystemClock())
   const page = (request: Input<'list'>) => (why ? explainedPage(api, request) : api.list(request))
-  return pagesOf<Row>(last => page(requestAfter(last)), limit)
+  return pagesOf<Row>(pageReader<Row>(asked, new SystemClock(), page), limit)
 }
 
 async function explainedPage(api: Api, request: Input<'list'>): Promise<readonly Row[]> {
