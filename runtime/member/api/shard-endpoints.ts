@@ -213,10 +213,12 @@ class ShardVerbs {
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
       if (verb === 'follow') return await this.#follow(readFeedRequest(body), requester)
       const result = await this.#result(verb, decodeReceived(body))
-      if (isFiltered(verb)) return encode({ ok: true, result, format: CURRENT_FORMAT })
+      const isFull = Array.isArray(result) && result.length >= this.#deps.service.limits.pageRowsMax
+      const response = isFull ? { ok: true, result, isFull } : { ok: true, result }
+      if (isFiltered(verb)) return encode({ ...response, format: CURRENT_FORMAT })
       // An actor whose start is held has been acknowledged, so it is not reported as missing.
       const waits = verb === 'get' && result === undefined ? this.#waitError(body) : undefined
-      return encode(waits === undefined ? { ok: true, result } : errorBody(waits))
+      return encode(waits === undefined ? response : errorBody(waits))
     } catch (error) {
       const mayLackCode =
         error instanceof PerdureError && (error.code === 'NotFound' || error.code === 'Unavailable')

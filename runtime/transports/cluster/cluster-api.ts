@@ -21,7 +21,7 @@ import { InvalidEventError, TooLargeError, UnavailableError } from '../../../act
 import type { Limits } from '../../../actors/limits/limits.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import { orderOf } from '../../../actors/model/list.js'
+import { orderOf, positionOf } from '../../../actors/model/list.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
@@ -166,7 +166,9 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
     /** The page is the first part of all shards' pages, merged. */
     list: async (request = {}) => {
       const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
-      const pages = await requests.ofAll<readonly ListedView[]>('list', { ...request, limit })
+      const pages = await requests.pagesOfAll<ListedView>('list', request, limit, last =>
+        positionOf({ ...last, address: last.id }, request),
+      )
       const order = orderOf(request, request.after)
       if (order !== undefined) {
         const all = pages.flat().map(view => ({ ...view, address: view.id, view }))
@@ -184,11 +186,16 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
       const letters: DeadLetterView[] = []
       const from = after === undefined ? { shard: 0, id: undefined } : parseLetterId(after)
       for (let shard = from.shard; shard < client.shards && letters.length < limit; shard++) {
-        const page = await requests.of<readonly DeadLetterView[]>(shard, 'deadLetters', {
-          limit: limit - letters.length,
-          ...(shard === from.shard && from.id !== undefined && { after: from.id }),
-        })
-        letters.push(...page.map(letter => ({ ...letter, id: letterId(shard, letter.id) })))
+        const request = shard === from.shard && from.id !== undefined ? { after: from.id } : {}
+        const left = limit - letters.length
+        const page = await requests.pageOf<DeadLetterView>(
+          shard,
+          'deadLetters',
+          request,
+          left,
+          ({ id }) => id,
+        )
+        for (const letter of page) letters.push({ ...letter, id: letterId(shard, letter.id) })
       }
       return letters
     },
@@ -219,7 +226,7 @@ async function auditOfAll(
   const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
   const pages = await Promise.all(
     Array.from({ length: shards }, (_, shard) =>
-      requests.of<readonly AuditView[]>(shard, 'audit', { ...request, limit }).catch(noAuditRecords),
+      requests.pageOf<AuditView>(shard, 'audit', request, limit, ({ id }) => id).catch(noAuditRecords),
     ),
   )
   return pages

@@ -9,7 +9,7 @@ import type {
 } from '../../../actors/contract/problems.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { typeOf } from '../../../actors/model/address.js'
-import { byMember, joinedProblems } from '../../../actors/model/problem.js'
+import { byMember, joinedProblems, memberPositionOf } from '../../../actors/model/problem.js'
 import { joinedSuggestions, StateTotals, SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
 import { queueProblemsOf } from './cluster-waits.js'
 import type { ShardRequests } from './shard-requests.js'
@@ -38,8 +38,13 @@ export function summariesOfAllShards(
     problemMembers: async ({ id, type, after, limit: wanted = pageRowsMax }) => {
       const limit = Math.min(wanted, pageRowsMax)
       // All dead letters of an address are in one shard.
-      const request = { id, limit, after: after?.replace(/,\d+\./, ',') }
-      const pages = await requests.ofAll<readonly ProblemMember[]>('problemMembers', request)
+      const request = { id, after: after?.replace(/,\d+\./, ',') }
+      const pages = await requests.pagesOfAll<ProblemMember>(
+        'problemMembers',
+        request,
+        limit,
+        memberPositionOf,
+      )
       const members = pages.flatMap((page, shard) => page.map(member => inShard(shard, member)))
       // Older members do not know `type`.
       return members

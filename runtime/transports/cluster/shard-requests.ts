@@ -35,6 +35,12 @@ export function isFiltered(verb: string): boolean {
   return verb === 'list' || verb === 'count'
 }
 
+interface Reply<Result> {
+  readonly result: Result
+  /** The result has as many rows as the owner's `pageRowsMax` allows. Older owners do not say so. */
+  readonly isFull?: boolean | undefined
+}
+
 export class ShardRequests {
   readonly #client: ClusterClient
   readonly #limits: Limits
@@ -63,15 +69,48 @@ export class ShardRequests {
   }
 
   async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
+    return (await this.#reply<Result>(shard, verb, input)).result
+  }
+
+  /** `pageOf` every shard, in the order of shards. */
+  pagesOfAll<Row>(
+    verb: VerbName,
+    input: object,
+    limit: number,
+    positionOf: (row: Row) => string,
+  ): Promise<Row[][]> {
+    const shards = Array.from({ length: this.#client.shards }, (_, shard) => shard)
+    return Promise.all(shards.map(shard => this.pageOf(shard, verb, input, limit, positionOf)))
+  }
+
+  /** Has fewer than `limit` rows only if the shard has no more, even if its owner's pages are smaller. A merge would skip the rest. */
+  async pageOf<Row>(
+    shard: number,
+    verb: VerbName,
+    input: object,
+    limit: number,
+    positionOf: (row: Row) => string,
+  ): Promise<Row[]> {
+    const rows: Row[] = []
+    for (let request: object = { ...input, limit }; ; ) {
+      const { result, isFull }: Reply<Row[]> = await this.#reply<Row[]>(shard, verb, request)
+      for (const row of result) rows.push(row)
+      const last = rows.at(-1)
+      if (!isFull || last === undefined || rows.length >= limit) return rows
+      request = { ...input, after: positionOf(last), limit: limit - rows.length }
+    }
+  }
+
+  async #reply<Result>(shard: number, verb: VerbName, input: object): Promise<Reply<Result>> {
     const response = decodeReceived(await this.#send(shard, verb, encode(input), subjectTypeOf(verb, input)))
-    const { ok, result, format } = response as { ok: boolean; result: Result; format?: number }
+    const { ok, result, isFull, format } = response as Reply<Result> & { ok: boolean; format?: number }
     if (!ok) {
       const error = errorIn(response)
       assertKnowsVerb(shard, verb, error)
       throw error
     }
     if (isFiltered(verb) && format === undefined) assertKnowsFilters(shard, verb, input)
-    return result
+    return { result, isFull }
   }
 
   /**

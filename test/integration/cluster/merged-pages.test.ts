@@ -1,0 +1,42 @@
+/** Pages that a client merges from those of all shards. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limitsWith } from '../../../actors/limits/limits.js'
+import { clusterApi } from '../../../runtime/transports/cluster/cluster-api.js'
+import { mintCommandId } from '../../../runtime/util/command-id.js'
+import { person } from '../../support/note-taker.js'
+import { OperatedCluster } from '../../support/operated-cluster.js'
+import { testLimits } from '../../support/timeouts.js'
+
+const KEYS = [...'abcdefghi']
+
+test("a page has no gaps although the members' pageRowsMax is lower than the client's", async t => {
+  const cluster = await OperatedCluster.open(t, [person])
+  const member = await cluster.member('a', { shards: 2 }, { pageRowsMax: 2 })
+  for (const key of KEYS) {
+    const actor = member.actor(person, key)
+    await actor.send({ type: 'NOTE', text: key })
+    await assert.rejects(actor.send({ type: 'FAIL', text: 'broken' }))
+  }
+  const { client } = await cluster.accessTo(cluster.server.url, testLimits)
+  const api = clusterApi(client, { limits: limitsWith(testLimits), mintId: mintCommandId })
+  const keysBy = async (orderBy?: string) =>
+    (await api.list({ type: 'person', orderBy, limit: 7 })).map(({ key }) => key).join('')
+  assert.equal(await keysBy(), 'abcdefg')
+  assert.equal(await keysBy('-text'), 'ihgfedc')
+
+  const addresses = KEYS.map(key => `person/${key}`)
+  const letters = await api.deadLetters({})
+  assert.deepEqual(letters.map(({ address }) => address).sort(), addresses)
+  const [problem] = (await api.problems({})).problems
+  assert.ok(problem)
+  const members = await api.problemMembers({ id: problem.id })
+  assert.deepEqual(
+    members.map(({ address }) => address),
+    addresses,
+  )
+
+  for (const key of KEYS) await member.actor(person, key).erase()
+  const ids = (await api.audit({})).map(({ id }) => id)
+  assert.deepEqual([ids.length, new Set(ids).size], [KEYS.length, KEYS.length])
+})
