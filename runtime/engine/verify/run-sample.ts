@@ -7,6 +7,7 @@
  */
 
 import type { Api, Input } from '../../../actors/contract/contract.js'
+import { filledList } from '../../../actors/contract/filled-page.js'
 import type { StateCount } from '../../../actors/contract/problems.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -77,6 +78,6 @@ async function* byPeriod(
 
 /** @param count the number of actors that the page stands for; default: only its own */
 async function* listed(owner: RunLister, query: Input<'list'>, count?: number): AsyncGenerator<SampledRun> {
-  const page = await owner.list(query)
+  const page = await filledList(request => owner.list(request), query)
   for (const { id } of page) yield { address: id, weight: (count ?? page.length) / page.length }
 }

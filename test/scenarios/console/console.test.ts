@@ -14,6 +14,7 @@ import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
 import { selectionTasks } from './selection.js'
 import { servingTasks } from './serving.js'
+import { smallPageTasks } from './small-pages.js'
 import { systemTasks } from './system.js'
 import { typeTasks } from './types.js'
 import { upgradeTasks } from './upgrade.js'
@@ -36,6 +37,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   builtIns: builtInTasks,
   selection: selectionTasks,
   values: valueTasks,
+  smallPages: smallPageTasks,
   connection: connectionTasks,
 }
 

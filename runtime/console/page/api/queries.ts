@@ -4,6 +4,7 @@ import { QueryCache, QueryClient, QueryObserver, type QueryObserverOptions } fro
 import { useEffect, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
 import type { Input } from '../../../../actors/contract/contract.js'
 import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.js'
+import { FILLERS, type Filler } from './pages.js'
 
 const EVERY_MS = 2_000
 /** The changes of a busy actor are shown this often at most. */
@@ -50,7 +51,8 @@ export function useQuery<Name extends Callable>(
   input: Input<Name>,
   options?: QueryOptions<Output<Name>>,
 ): Query<Output<Name>> {
-  return useLoaded([name, input], abort => call(name, input, abort), options)
+  const fill: Filler<Name> = FILLERS[name] ?? (read => read(input))
+  return useLoaded([name, input], abort => fill(request => call(name, request, abort), input), options)
 }
 
 /** A query of several requests. `key` must hold everything that `load` depends on, as JSON. */

@@ -29,12 +29,19 @@ export function useTimeline(address: string, lastSeq: number, selected: number |
   const [state, setState] = useState<{ timeline?: Timeline; error?: Error; isPending?: boolean }>({})
   const seen = useRef({ lastSeq, selected: undefined as number | undefined })
   const { timeline, error, isPending = false } = state
-  const load = (window: Window, join: Join = loaded => loaded) => {
+  const load = (window: Window, join: Join = loaded => loaded, wanted = Number.POSITIVE_INFINITY) => {
     setState({ ...state, isPending: true })
-    call('timeline', { address, ...window }).then(
-      loaded => setState({ timeline: join(loaded) }),
-      failure => setState({ timeline, error: failure }),
-    )
+    call('timeline', { address, ...window })
+      // A low `pageRowsMax` cuts the start of the window.
+      .then(loaded =>
+        loaded.firstSeq <= wanted && wanted <= loaded.after
+          ? call('timeline', { address, before: wanted + 1 })
+          : loaded,
+      )
+      .then(
+        loaded => setState({ timeline: join(loaded) }),
+        failure => setState({ timeline, error: failure }),
+      )
   }
   const hasLater = timeline !== undefined && timeline.to < timeline.lastSeq
   const loadLater = (limit = WINDOW_ENTRIES) =>
@@ -46,7 +53,7 @@ export function useTimeline(address: string, lastSeq: number, selected: number |
     seen.current = { lastSeq, selected }
     const isNear = (seq: number) =>
       !isNew && seq > timeline.after && seq <= (hasLater ? timeline.to : lastSeq)
-    if (wanted !== undefined && !isNear(wanted)) return load({ before: wanted + 50 })
+    if (wanted !== undefined && !isNear(wanted)) return load({ before: wanted + 50 }, undefined, wanted)
     if (isNew) return load({})
     if (hasLater || lastSeq <= timeline.to) return
     if (lastSeq - timeline.to > BEHIND_ENTRIES_MAX / 2 || timeline.rows.length > ROWS_MAX) load({})

@@ -13,12 +13,21 @@ const NAMES_MAX = 100
 export function AttributeHint({ type }: { type: string | undefined }) {
   const all = useTypeNames()
   const types = type === undefined ? all : [type]
+  const text = parameters.value.get('q') ?? ''
+  // The runtime may cut the list of all names, so those in the search are also looked up.
+  const prefixes = [undefined, ...new Set(wordsOf(text).flatMap(({ attribute }) => attribute ?? []))]
   const load = (signal: AbortSignal) =>
-    Promise.all(types.map(one => call('suggest', { type: one, limit: NAMES_MAX }, signal)))
-  const found = useLoaded(['attributes', types], load, { everyMs: 10_000, enabled: types.length > 0 }).data
+    Promise.all(
+      types.flatMap(one =>
+        prefixes.map(prefix => call('suggest', { type: one, prefix, limit: NAMES_MAX }, signal)),
+      ),
+    )
+  const found = useLoaded(['attributes', types, prefixes], load, {
+    everyMs: 10_000,
+    enabled: types.length > 0,
+  }).data
   if (found === undefined || found.some(({ attributes }) => attributes.length >= NAMES_MAX)) return null
   const names = [...new Set(found.flatMap(({ attributes }) => attributes))]
-  const text = parameters.value.get('q') ?? ''
   const unknown = wordsOf(text).find(({ attribute }) => attribute !== undefined && !names.includes(attribute))
   if (unknown?.attribute === undefined) return null
   const { attribute, start } = unknown

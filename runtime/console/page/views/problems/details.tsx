@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
 import { call } from '../../api/client.js'
 import { useCommands } from '../../api/commands.js'
+import { positionOf } from '../../api/pages.js'
 import { useAction, useQuery } from '../../api/queries.js'
 import { href } from '../../links.js'
 import { Button } from '../../ui/controls.js'
@@ -12,7 +13,7 @@ import { Loaded, messageOf } from '../../ui/states.js'
 import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
-import { positionOf, RetryEffect } from './retry-all.js'
+import { RetryEffect } from './retry-all.js'
 
 const PAGE_ROWS = 5
 const PREVIEW_ACTORS = 100

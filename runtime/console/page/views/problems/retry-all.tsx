@@ -1,6 +1,7 @@
 /** "Retry all" of a problem: what it would do, and its button. */
 import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
 import { call, newId } from '../../api/client.js'
+import { positionOf } from '../../api/pages.js'
 import { useOwnTypes } from '../../api/runtime.js'
 import { batchStarter } from '../../batches/batches.js'
 import { Button } from '../../ui/controls.js'
@@ -96,8 +97,4 @@ async function retryEach(
   if (failures.length > 0)
     throw new Error(`${retried} Left ${formatCount(failures.length)}: ${messageOf(failures[0])}`)
   toast(retried)
-}
-
-export function positionOf({ address, letter }: ProblemMember): string {
-  return letter === undefined ? address : `${address},${letter}`
 }

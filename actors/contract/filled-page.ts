@@ -1,0 +1,35 @@
+/** For callers that need one whole page: an owner cuts each response at its own `pageRowsMax`, so only an empty one is the end. */
+import { positionOf } from '../model/list.js'
+import type { Api, Input } from './contract.js'
+import type { ListedView } from './views.js'
+
+/** Has fewer than `limit` rows only if there are no more. A row that moves back in the order between two requests is kept once. */
+export async function filledPage<Request extends Pick<Input<'list'>, 'after' | 'limit'>, Row>(
+  read: (request: Request) => Promise<readonly Row[]>,
+  request: Request,
+  idOf: (row: Row) => string,
+  positionAfter = idOf,
+): Promise<readonly Row[]> {
+  const { limit = 0 } = request
+  const rows = new Map<string, Row>()
+  for (let page = await read(request); ; ) {
+    const known = rows.size
+    for (const row of page) if (!rows.has(idOf(row))) rows.set(idOf(row), row)
+    const last = page.at(-1)
+    if (last === undefined || rows.size === known || rows.size >= limit)
+      return [...rows.values()].slice(0, request.limit)
+    page = await read({ ...request, after: positionAfter(last) })
+  }
+}
+
+export function filledList(
+  list: (query: Input<'list'>) => ReturnType<Api['list']>,
+  query: Input<'list'>,
+): Promise<readonly ListedView[]> {
+  return filledPage<Input<'list'>, ListedView>(
+    list,
+    query,
+    ({ id }) => id,
+    last => positionOf({ ...last, address: last.id }, query),
+  )
+}
