@@ -129,7 +129,7 @@ export function openReadOnly(path: string, clock?: Clock) {
     if (shard !== undefined)
       throw new SetupError(
         'JournalMissing',
-        `${path} is the directory of a cluster's member: name one of its shards, such as ${join(path, shard)}`,
+        `${path} is the directory of a cluster's member or backup: name one of its shards, such as ${join(path, shard)}`,
         error.details,
       )
     throw new SetupError(
