@@ -7,6 +7,7 @@
  */
 import { rmSync } from 'node:fs'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
+import { behavior, type Definition } from '../../actors/model/definition.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
@@ -49,11 +50,19 @@ export async function fill(path: string, from: number, to: number, told: (share:
       position += commit.entries.length
       await journal.append(commit)
     }
+    markIndexed(journal, order)
     journal.materialize()
     return journal.bytes()
   } finally {
     journal.close()
   }
+}
+
+/** For commits that contain their attributes. Without the mark, a runtime would compute them all again while it is measured. */
+export function markIndexed(journal: ReturnType<typeof openJournal>, definition: Definition): void {
+  const { fingerprint: by } = definition[behavior].attributes!
+  const { type, version } = definition
+  journal.indexAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
 }
 
 /** The recording of one order: up to its wait, and up to its end. */

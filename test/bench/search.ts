@@ -6,13 +6,13 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { behavior } from '../../actors/model/definition.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
 import { createRuntime, defineActor, type Query, type Runtime } from '../../runtime/index.js'
 import { CommitMaker } from '../support/journal-commits.js'
 import type { Bench, Line } from './bench.js'
 import { payment, viewTimes } from './console-views.js'
+import { markIndexed } from './fill.js'
 import { scattered } from './scattered.js'
 import { Latencies, median, round } from './statistics.js'
 
@@ -118,10 +118,7 @@ async function fill(path: string, actors: number, told: (share: string) => void)
       ),
     )
   }
-  // Mark the attributes as indexed: the commits above already contain them.
-  const { fingerprint: by } = order[behavior].attributes!
-  const { type, version } = order
-  journal.indexAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
+  markIndexed(journal, order)
   journal.materialize()
   journal.close()
 }

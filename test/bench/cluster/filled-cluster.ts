@@ -25,8 +25,8 @@ import { CheckpointFiles, commitForm, openJournal } from '../../../journal/index
 import { thisProcess } from '../../../runtime/compose.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import type { BenchOptions } from '../bench.js'
-import { commitOf, ORDERS_A_COMMIT, type Recorded, recordOrder, WAITING_EVERY } from '../fill.js'
-import { orderOf } from '../order-machine.js'
+import { commitOf, markIndexed, ORDERS_A_COMMIT, type Recorded, recordOrder, WAITING_EVERY } from '../fill.js'
+import { order, orderOf } from '../order-machine.js'
 import { round } from '../statistics.js'
 
 const TENTHS = 10
@@ -118,6 +118,7 @@ class BatchBuilder {
       if (log === undefined) throw new Error(`shard ${shard} was claimed by another`)
       await journal.append(commit, await log.append(commit))
       log.release()
+      markIndexed(journal, order)
       journal.materialize()
     } finally {
       journal.close()
