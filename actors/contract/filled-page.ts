@@ -1,5 +1,5 @@
 /** For callers that need one whole page: an owner cuts each response at its own `pageRowsMax`, so only an empty one is the end. */
-import { positionOf } from '../model/list.js'
+import { rowPositionOf } from '../model/list.js'
 import type { Api, Input } from './contract.js'
 import type { ListedView } from './views.js'
 
@@ -30,6 +30,6 @@ export function filledList(
     list,
     query,
     ({ id }) => id,
-    last => positionOf({ ...last, address: last.id }, query),
+    last => rowPositionOf(last, query),
   )
 }

@@ -110,6 +110,14 @@ export function positionOf(actor: Sortable, ordering: Ordering): string {
   return order === undefined ? actor.address : `${actor.address},${JSON.stringify(order.keyOf(actor)?.value)}`
 }
 
+/** `positionOf` a row of the verb `list`, whose `id` is its address. */
+export function rowPositionOf(
+  row: Omit<Sortable, 'address'> & { readonly id: string },
+  ordering: Ordering,
+): string {
+  return positionOf({ ...row, address: row.id }, ordering)
+}
+
 /** Conditions on the time since an actor's start. */
 export interface Ages {
   readonly olderThanMs?: number | undefined

@@ -10,7 +10,7 @@ import type { ErrorValue, PerdureError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
-import { positionOf } from '../../actors/model/list.js'
+import { rowPositionOf } from '../../actors/model/list.js'
 import type { ActorLogic, ActorSnapshot } from '../../actors/model/logic.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -136,7 +136,7 @@ export function pageReader<Row>(
   const began = clock.now()
   let tookMs = Number.POSITIVE_INFINITY
   return async last => {
-    const request = last ? { ...query, after: positionOf({ ...last, address: last.id }, query) } : query
+    const request = last ? { ...query, after: rowPositionOf(last, query) } : query
     if (newerThanMs === undefined) return read(request)
     for (;;) {
       const sentAt = clock.now()

@@ -21,7 +21,7 @@ import { InvalidEventError, TooLargeError, UnavailableError } from '../../../act
 import type { Limits } from '../../../actors/limits/limits.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import { orderOf, positionOf } from '../../../actors/model/list.js'
+import { orderOf, rowPositionOf } from '../../../actors/model/list.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import type { Deploy } from '../../engine/ports/shard-options.js'
@@ -167,7 +167,7 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
     list: async (request = {}) => {
       const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
       const pages = await requests.pagesOfAll<ListedView>('list', request, limit, last =>
-        positionOf({ ...last, address: last.id }, request),
+        rowPositionOf(last, request),
       )
       const order = orderOf(request, request.after)
       if (order !== undefined) {

@@ -16,6 +16,7 @@ export const FILLERS: { readonly [Name in Callable]?: Filler<Name> } = {
   problemMembers: (read, input) => filledPage(read, input, positionOf),
 }
 
+/** Must equal `memberPositionOf`, whose module needs `node:crypto`. */
 export function positionOf({ address, letter }: ProblemMember): string {
   return letter === undefined ? address : `${address},${letter}`
 }
