@@ -31,15 +31,16 @@ const LAYERS = {
     'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'blobs',
     'status', 'client', 'service', 'backup', '.',
   ],
-  runtime: [
-    'util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/', 'features/', 'api/', 'transports/', 'worker/', 'web/',
-    'console/', 'inspector/', 'client/', 'embedded/', 'member/', 'backup/', 'outbox/', 'postgres/', '.', 'cli/', 'testing/',
-  ],
-  'runtime/engine': ['step', 'ports', 'inbox', 'commit', 'verify', 'recovery', 'dispatch', 'maintenance', '.'],
+  runtime: ['core/', 'features/', 'api/', 'hosts/', 'addons/', '.', 'tools/'],
+  'runtime/core': ['util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/'],
+  'runtime/core/engine': ['step', 'ports', 'inbox', 'commit', 'verify', 'recovery', 'dispatch', 'maintenance', '.'],
   'runtime/features': ['queues', 'schedules', 'batches', 'consumer-groups', '.'],
-  'runtime/transports': ['http', 'remote', 'control', 'cluster'],
-  'runtime/member': ['shards', 'repair', 'api', 'history', 'doctor', '.'],
-  'runtime/cli': ['output', 'input', 'sources', 'doctor', 'commands', '.'],
+  'runtime/api': ['verbs/', 'http', 'remote', 'control', 'nats', 'client'],
+  'runtime/hosts': ['.', 'embedded', 'member/', 'backup'],
+  'runtime/hosts/member': ['shards', 'repair', 'api', 'history', 'doctor', '.'],
+  'runtime/addons': ['worker', 'web', 'inspector', 'outbox', 'outbox/postgres'],
+  'runtime/tools': ['console/', 'cli/', 'testing/'],
+  'runtime/tools/cli': ['output', 'input', 'sources', 'doctor', 'commands', '.'],
 }
 
 /** A thread's entry file loads the program that the thread is to run, from whichever layer. */
@@ -48,7 +49,7 @@ const THREAD_ENTRY = '^journal/threads/main\\.ts$'
 /** Packages that only some folders may use, so that each can be replaced in one place. */
 const OWNED = [
   { packages: 'xstate|@xstate/store', owners: 'machines|runtime/features', typesAlsoIn: 'actors|runtime' },
-  { packages: 'ai', owners: 'machines', typesAlsoIn: 'runtime/console' },
+  { packages: 'ai', owners: 'machines', typesAlsoIn: 'runtime/tools/console' },
   { packages: 'better-sqlite3', owners: 'journal' },
   { packages: '@nats-io', owners: 'cluster' },
 ]
@@ -108,7 +109,7 @@ const otherRules = [
     from: { path: under('test') },
     to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
   },
-  ...['runtime/cli', 'runtime/console/page', 'runtime/testing', 'machines/agent'].map(part => ({
+  ...['runtime/tools/cli', 'runtime/tools/console', 'runtime/tools/testing', 'machines/agent'].map(part => ({
     name: 'optional-parts',
     comment: `${part}/ is loaded on demand, so the rest of the product may not import it.`,
     from: { path: PRODUCT, pathNot: under(part) },
@@ -129,7 +130,7 @@ const otherRules = [
     name: 'no-dev-dependencies',
     comment:
       'This file is shipped, and an installed perdure has only its dependencies and peer dependencies.',
-    from: { path: [PRODUCT, under('examples/orders')], pathNot: under('runtime/console/page') },
+    from: { path: [PRODUCT, under('examples/orders')], pathNot: under('runtime/tools/console') },
     to: { path: '(^|/)node_modules/', dependencyTypesNot: ['npm', 'npm-peer'] },
   },
   {

@@ -26,18 +26,18 @@ import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
 const OUT = 'dist/bundle'
 const PROGRAMS = {
   index: 'runtime/index.ts',
-  postgres: 'runtime/postgres/index.ts',
-  client: 'runtime/web/index.ts',
-  react: 'runtime/web/react.ts',
-  testing: 'runtime/testing/index.ts',
+  postgres: 'runtime/addons/outbox/postgres/index.ts',
+  client: 'runtime/addons/web/client.ts',
+  react: 'runtime/addons/web/react.ts',
+  testing: 'runtime/tools/testing/index.ts',
   agents: 'machines/agent/index.ts',
-  main: 'runtime/cli/main.ts',
+  main: 'runtime/tools/cli/main.ts',
   demo: 'examples/orders/harness/main.ts',
   'demo-definitions': 'examples/orders/actors/definitions.ts',
   'runtime-process': 'examples/orders/harness/runtime-process.ts',
   'gateway-process': 'examples/orders/harness/gateway/gateway-process.ts',
   'member-process': 'examples/orders/harness/cluster/member-process.ts',
-  'reaper-process': 'runtime/testing/nats-server/reaper-process.ts',
+  'reaper-process': 'runtime/tools/testing/nats-server/reaper-process.ts',
 }
 /** Modules that name a worker thread's entry file, mapped to the name of the thread's source map. */
 const THREADS = {
@@ -74,10 +74,10 @@ if (!isFresh()) await bundle()
 function writeScope() {
   const exports = {
     '.': './runtime/index.js',
-    './postgres': './runtime/postgres/index.js',
-    './client': './runtime/web/index.js',
-    './react': './runtime/web/react.js',
-    './testing': './runtime/testing/index.js',
+    './postgres': './runtime/addons/outbox/postgres/index.js',
+    './client': './runtime/addons/web/client.js',
+    './react': './runtime/addons/web/react.js',
+    './testing': './runtime/tools/testing/index.js',
     './agents': './machines/agent/index.js',
   }
   const imports = { '#dist/*': './*' }
@@ -132,10 +132,10 @@ async function bundleTypes() {
   const types = await rolldown({
     input: {
       index: './dist/runtime/index.d.ts',
-      postgres: './dist/runtime/postgres/index.d.ts',
-      client: './dist/runtime/web/index.d.ts',
-      react: './dist/runtime/web/react.d.ts',
-      testing: './dist/runtime/testing/index.d.ts',
+      postgres: './dist/runtime/addons/outbox/postgres/index.d.ts',
+      client: './dist/runtime/addons/web/client.d.ts',
+      react: './dist/runtime/addons/web/react.d.ts',
+      testing: './dist/runtime/tools/testing/index.d.ts',
       agents: './dist/machines/agent/index.d.ts',
     },
     plugins: [dts({ dtsOnly: true, tsconfig: false, generator: 'oxc' })],

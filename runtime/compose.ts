@@ -12,50 +12,46 @@ import type { Journal } from '../actors/ports/journal.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import { journalFiles, type LitestreamOptions, openJournal, type SqliteJournal } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import type { About } from './api/live-api.js'
-import type { LocalClient } from './client/local-client.js'
-import type { EventTimeRuntime, Runtime } from './client/types.js'
-import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
-import { EventTimeEmbedded } from './embedded/event-time.js'
-import { runsHere, trackDefinitions } from './embedded/running-definitions.js'
-import type { Owner } from './embedded/shared-runtime.js'
-import { standingOf } from './engine/dispatch/activity-runner.js'
-import { HOOK_NAMES, type Hooks, hooksOf } from './engine/ports/hooks.js'
-import type { VerifyOptions } from './engine/ports/shard-options.js'
-import { warnOfIgnoredOptions } from './engine/step/activity-names.js'
-import { Bindings } from './engine/step/bindings.js'
-import { assertRunsReplay, logBrokenRuns } from './engine/verify/code-trial.js'
-import { assertVersioned, checkDefinitions } from './engine/verify/versions.js'
+import type { RunningInspector } from './addons/inspector/inspect-server.js'
+import { type Outbox, outboxStore } from './addons/outbox/store.js'
+import type { LocalClient } from './api/client/local-client.js'
+import type { EventTimeRuntime, Runtime } from './api/client/types.js'
+import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
+import { httpHandler } from './api/http/handler.js'
+import { CONNECTION_NAMES } from './api/nats/connection-options.js'
+import type { About } from './api/verbs/live-api.js'
+import { standingOf } from './core/engine/dispatch/activity-runner.js'
+import { HOOK_NAMES, type Hooks, hooksOf } from './core/engine/ports/hooks.js'
+import type { VerifyOptions } from './core/engine/ports/shard-options.js'
+import { warnOfIgnoredOptions } from './core/engine/step/activity-names.js'
+import { Bindings } from './core/engine/step/bindings.js'
+import { assertRunsReplay, logBrokenRuns } from './core/engine/verify/code-trial.js'
+import { assertVersioned, checkDefinitions } from './core/engine/verify/versions.js'
+import type { EngineMetrics } from './core/observe/engine-metrics.js'
+import { tracingFor } from './core/observe/engine-observer.js'
+import { openDataDirectory } from './core/shard/data-directory.js'
+import { storeRedactedFields } from './core/shard/redacted-fields.js'
+import { inEmptyContext, startInEmptyContext } from './core/util/async-context.js'
+import { mintCommandId, mintLocalCommandId } from './core/util/command-id.js'
+import { type HostLogger, quietLogger } from './core/util/default-logger.js'
+import { hasRuntime, noteStarted, RELOAD_WARNING, reload } from './core/util/hot-reload.js'
+import { packageVersion } from './core/util/package-version.js'
+import { assertSupportedPlatform } from './core/util/platform.js'
+import { SystemClock } from './core/util/system-clock.js'
+import { redactingLogger } from './core/views/redacting-logger.js'
 import { builtInDefinitions } from './features/built-in.js'
-import type { RunningInspector } from './inspector/inspect-server.js'
+import { type EmbeddedOptions, EmbeddedRuntime } from './hosts/embedded/embedded-runtime.js'
+import { EventTimeEmbedded } from './hosts/embedded/event-time.js'
+import { runsHere, trackDefinitions } from './hosts/embedded/running-definitions.js'
+import type { Owner } from './hosts/embedded/shared-runtime.js'
 import {
   type InspectOptions,
   type InspectQuery,
   type InspectSource,
   shardSource,
-} from './inspector/options.js'
-import type { ClusterSettings } from './member/compose-cluster.js'
-import type { EngineMetrics } from './observe/engine-metrics.js'
-import { tracingFor } from './observe/engine-observer.js'
-import { type Outbox, outboxStore } from './outbox/store.js'
-import { openDataDirectory } from './shard/data-directory.js'
-import { storeRedactedFields } from './shard/redacted-fields.js'
-import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
-import {
-  type ControlOptions,
-  type ControlSocket,
-  openControlSocket,
-} from './transports/control/control-socket.js'
-import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
-import { httpHandler } from './transports/http/handler.js'
-import { inEmptyContext, startInEmptyContext } from './util/async-context.js'
-import { mintCommandId, mintLocalCommandId } from './util/command-id.js'
-import { type HostLogger, quietLogger } from './util/default-logger.js'
-import { hasRuntime, noteStarted, RELOAD_WARNING, reload } from './util/hot-reload.js'
-import { packageVersion } from './util/package-version.js'
-import { assertSupportedPlatform } from './util/platform.js'
-import { SystemClock } from './util/system-clock.js'
-import { redactingLogger } from './views/redacting-logger.js'
+} from './hosts/inspector-options.js'
+import type { ClusterSettings } from './hosts/member/compose-cluster.js'
 
 const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
   ...CONNECTION_NAMES,
@@ -318,12 +314,12 @@ async function createSharedRuntime(
     logger,
     mintId: mintCommandId,
     ...(await tracingFor(options, logger)),
-    activeTrace: options.tracing ? (await import('./observe/tracing.js')).activeTrace : undefined,
+    activeTrace: options.tracing ? (await import('./core/observe/tracing.js')).activeTrace : undefined,
   }
   // For the checks against the journal, which register the earlier versions that a definition continues.
   const checked = new Bindings(actors, { builtIn: builtInDefinitions() })
   const { acceptBrokenRuns } = given
-  const { startSharedRuntime } = await import('./embedded/shared-runtime.js')
+  const { startSharedRuntime } = await import('./hosts/embedded/shared-runtime.js')
   const runtime = await startSharedRuntime({
     ...deps,
     ifHeld,
@@ -341,7 +337,7 @@ async function createSharedRuntime(
     },
     ...(cluster && {
       connectToCluster: async () =>
-        (await import('./transports/cluster/connect-cluster.js')).clusterTransport({ ...deps, cluster }),
+        (await import('./api/nats/connect-cluster.js')).clusterTransport({ ...deps, cluster }),
     }),
   })
   if (cluster !== undefined) runtime.backupCluster = clusterBackup(cluster, deps)
@@ -438,9 +434,9 @@ export async function createEmbeddedRuntime(
 async function continueRestore(path: string, runtime: EmbeddedRuntime, logger: HostLogger): Promise<void> {
   const { restoredGroups, commands } = journalFiles(path)
   if (existsSync(restoredGroups))
-    await (await import('./backup/restored-groups.js')).markGroupsAtStart(path, runtime, logger)
+    await (await import('./hosts/backup/restored-groups.js')).markGroupsAtStart(path, runtime, logger)
   if (existsSync(commands))
-    await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
+    await (await import('./hosts/backup/restored-commands.js')).applyRestoredCommands(path, runtime)
 }
 
 /** Imports the cluster code lazily, so that embedded programs do not load NATS. */
@@ -451,7 +447,7 @@ async function createMemberRuntime(
   isTried = false,
 ): Promise<Owner> {
   const { path = DEFAULT_PATH, inspect, acceptBrokenRuns } = options
-  const { createMember } = await import('./member/compose-cluster.js')
+  const { createMember } = await import('./hosts/member/compose-cluster.js')
   const engine = await engineOptions(options)
   const relay = await relayFor(options, engine)
   const member = await createMember({
@@ -481,7 +477,7 @@ async function relayFor(
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
 ) {
   if (outbox === undefined) return undefined
-  const { OutboxRelay } = await import('./outbox/relay.js')
+  const { OutboxRelay } = await import('./addons/outbox/relay.js')
   return new OutboxRelay({ store: outbox[outboxStore], clock, limits, logger, isTracing: Boolean(tracing) })
 }
 
@@ -490,7 +486,7 @@ export function clusterBackup(
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
 ): LocalClient['backupCluster'] {
   return async (to, signal) => {
-    const { backupFromClient } = await import('./backup/client-backup.js')
+    const { backupFromClient } = await import('./hosts/backup/client-backup.js')
     return backupFromClient(to, { cluster, clock, limits, logger, holder: thisProcess(), signal })
   }
 }
@@ -514,7 +510,7 @@ async function beginInspection(
   source: InspectSource,
   { clock, limits, logger, about }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger' | 'about'>,
 ): Promise<RunningInspector> {
-  const { startInspector } = await import('./inspector/start-inspector.js')
+  const { startInspector } = await import('./addons/inspector/start-inspector.js')
   const deps = { source, bindings: runtime.bindings, clock, limits, logger }
   try {
     const inspecting = await startInspector(inspect, deps)
@@ -552,7 +548,7 @@ async function engineOptions(options: RuntimeOptions) {
 /** Imported lazily, to keep startup fast without metrics. */
 async function metricsFor({ metrics, actors }: RuntimeOptions): Promise<{ metrics?: EngineMetrics }> {
   if (metrics !== true) return {}
-  const { EngineMetrics } = await import('./observe/engine-metrics.js')
+  const { EngineMetrics } = await import('./core/observe/engine-metrics.js')
   return { metrics: new EngineMetrics(actors.map(one => one.type)) }
 }
 

@@ -6,18 +6,18 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import type { LocalClient } from './client/local-client.js'
-import type { Client } from './client/types.js'
+import type { LocalClient } from './api/client/local-client.js'
+import type { Client } from './api/client/types.js'
+import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
+import { CONNECTION_NAMES } from './api/nats/connection-options.js'
 import { clusterBackup } from './compose.js'
-import { Bindings } from './engine/step/bindings.js'
+import { Bindings } from './core/engine/step/bindings.js'
+import { startInEmptyContext } from './core/util/async-context.js'
+import { mintCommandId } from './core/util/command-id.js'
+import { type HostLogger, quietLogger } from './core/util/default-logger.js'
+import { type Location, noteStarted } from './core/util/hot-reload.js'
+import { SystemClock } from './core/util/system-clock.js'
 import { builtInDefinitions } from './features/built-in.js'
-import { CONNECTION_NAMES } from './transports/cluster/connection-options.js'
-import { ACCESS_NAMES, type AccessOptions, accessOf } from './transports/http/access.js'
-import { startInEmptyContext } from './util/async-context.js'
-import { mintCommandId } from './util/command-id.js'
-import { type HostLogger, quietLogger } from './util/default-logger.js'
-import { type Location, noteStarted } from './util/hot-reload.js'
-import { SystemClock } from './util/system-clock.js'
 
 /** Selects the runtime: by a local data directory, or by the servers of a cluster. */
 export type ConnectOptions = ConnectCommon & (ConnectPath | ConnectServers)
@@ -75,18 +75,18 @@ async function openClient(options: ConnectOptions): Promise<Client & LocalClient
   const bindings = new Bindings(options.actors, { builtIn: builtInDefinitions() })
   const clock = new SystemClock()
   const limits = limitsWith(options.limits, logger)
-  const { activeTrace } = await import('./observe/tracing.js')
+  const { activeTrace } = await import('./core/observe/tracing.js')
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId, activeTrace }
   // Imported lazily: embedded programs do not load NATS, and most never connect.
-  const { RemoteClient } = await import('./client/remote-client.js')
+  const { RemoteClient } = await import('./api/client/remote-client.js')
   if (options.servers === undefined) {
     if (typeof Object(options).path !== 'string')
       refuseOption('path', "a data directory, or 'servers'", options.path)
-    const { controlApi } = await import('./transports/control/control-api.js')
+    const { controlApi } = await import('./api/control/control-api.js')
     const transport = controlApi({ path: resolve(options.path), clock, limits })
     return Object.assign(await RemoteClient.open(transport, transport.describe(), deps), { access })
   }
-  const { clusterTransport, describeCluster } = await import('./transports/cluster/connect-cluster.js')
+  const { clusterTransport, describeCluster } = await import('./api/nats/connect-cluster.js')
   const cluster = { ...deps, cluster: options }
   const transport = await clusterTransport(cluster)
   const client = await RemoteClient.open(transport, describeCluster(transport, cluster), deps)

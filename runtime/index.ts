@@ -33,22 +33,15 @@ export type {
   WorkflowSteps,
 } from '../machines/index.js'
 export { activity, asks, calls, defineActor, each, ref, starts, workflow } from '../machines/index.js'
-export type { AttemptHandle, Backup, DeadLetter, DeadLetters, PauseOptions } from './client/operations.js'
-export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
+export { createWorker, type Worker, type WorkerOptions } from './addons/worker/create-worker.js'
+export type { AttemptHandle, Backup, DeadLetter, DeadLetters, PauseOptions } from './api/client/operations.js'
+export type { Client, EventTimeRuntime, Runtime } from './api/client/types.js'
+export type { Grant } from './api/http/grants.js'
+export type { Permission } from './api/http/permissions.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'
-export type { StopOptions } from './engine/dispatch/grace.js'
-export type { ActivityInterceptor, ActorErrorReport } from './engine/ports/hooks.js'
-export type { BatchHandle } from './features/batches/client.js'
-export type {
-  Consumer,
-  ConsumerGroup,
-  ConsumerGroupOptions,
-  ConsumerGroupStatus,
-  ConsumerOptions,
-  EventDelivery,
-} from './features/consumer-groups/types.js'
-export type { ListedSchedule, Schedule, ScheduleOptions } from './features/schedules/client.js'
+export type { StopOptions } from './core/engine/dispatch/grace.js'
+export type { ActivityInterceptor, ActorErrorReport } from './core/engine/ports/hooks.js'
 export type {
   ActorHandle,
   Applied,
@@ -60,8 +53,15 @@ export type {
   Query,
   Receipt,
   Wait,
-} from './handle/types.js'
-export type { InspectOptions, InspectQuery } from './inspector/options.js'
-export type { Grant } from './transports/http/grants.js'
-export type { Permission } from './transports/http/permissions.js'
-export { createWorker, type Worker, type WorkerOptions } from './worker/create-worker.js'
+} from './core/handle/types.js'
+export type { BatchHandle } from './features/batches/client.js'
+export type {
+  Consumer,
+  ConsumerGroup,
+  ConsumerGroupOptions,
+  ConsumerGroupStatus,
+  ConsumerOptions,
+  EventDelivery,
+} from './features/consumer-groups/types.js'
+export type { ListedSchedule, Schedule, ScheduleOptions } from './features/schedules/client.js'
+export type { InspectOptions, InspectQuery } from './hosts/inspector-options.js'

@@ -1,6 +1,6 @@
 /**
  * Lists the texts in the source that a user may read (errors, log lines, help, descriptions), for a review of their
- * wording: `npm run messages`, or with path prefixes `npm run messages -- runtime/cli journal`.
+ * wording: `npm run messages`, or with path prefixes `npm run messages -- runtime/tools/cli journal`.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { parseSync, Visitor } from 'oxc-parser'

@@ -50,7 +50,7 @@ test('no comment is a to-do or turns off the type checker; only tests may expect
 test('no test has the option `only`', () => none(matches(tests, /\bonly: true\b/)))
 
 test('time and the process are not reached in the ways that Biome does not see', () => {
-  const sources = product.filter(({ path }) => !/^(runtime\/cli|machines\/common)\//.test(path))
+  const sources = product.filter(({ path }) => !/^(runtime\/tools\/cli|machines\/common)\//.test(path))
   none(
     matches(
       sources,

@@ -150,7 +150,7 @@ export interface Verb {
   readonly mayBeMissing?: true
   /**
    * Who serves it in a cluster: the owner of the shard of `address` (or of the attempt's `token`), all shards together (merged in
-   * `runtime/transports/cluster/cluster-api.ts`), or the shard's inbox. Absent: it is not available there.
+   * `runtime/api/nats/cluster-api.ts`), or the shard's inbox. Absent: it is not available there.
    */
   readonly servedBy?: 'owner' | 'shards' | 'inbox'
   /** It changes nothing and does not wait, so it may be repeated, also at the next owner. */

@@ -80,7 +80,7 @@ export interface JournalEntry {
   readonly error?: TracedErrorValue
   /** The state's value after it, if that has changed, for display. */
   readonly value?: unknown
-  /** Hash of its effects and, on a sample of entries, of the state after it (runtime/engine/step/entry.ts). */
+  /** Hash of its effects and, on a sample of entries, of the state after it (runtime/core/engine/step/entry.ts). */
   readonly digest?: string
   /** The newest format that the step has used (formats.ts). Absent: the first. */
   readonly format?: number
@@ -154,7 +154,7 @@ export interface DeadLetter {
   readonly at: number
   readonly command: Command
   readonly error: ErrorValue
-  /** Set if it is not dead, but waits for a member that has this code (runtime/engine/commit/held-for-code.ts). */
+  /** Set if it is not dead, but waits for a member that has this code (runtime/core/engine/commit/held-for-code.ts). */
   readonly heldFor?: MissingCode
 }
 

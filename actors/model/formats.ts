@@ -142,7 +142,7 @@ export const FORMAT_OF = {
   workflowUpgrades: 6,
   /** A store applies the events that were sent to it with a delay. */
   delayedStoreEvents: 6,
-  /** A hash of the effects in the digest of every entry (runtime/engine/step/entry.ts). */
+  /** A hash of the effects in the digest of every entry (runtime/core/engine/step/entry.ts). */
   effectHashes: 6,
   /** `ref.send()` within the step of a machine, as in `assign`. A custom action sends plain messages, in any format. */
   sendsOfActions: 6,

@@ -24,7 +24,7 @@ export interface ActorRecord {
   readonly incarnation: number
   /** Version of the definition that it stays on. */
   readonly version: string
-  /** Names the structure that it runs, if its version has had another one before (runtime/engine/verify/version-history.ts). */
+  /** Names the structure that it runs, if its version has had another one before (runtime/core/engine/verify/version-history.ts). */
   readonly generation?: string
   /** Number of its last entry, from 1. */
   readonly seq: number
@@ -176,7 +176,7 @@ export interface Invocation {
   readonly isStopping?: true
   /** Trace context of the step that has started it, for its attempts. */
   readonly trace?: string
-  /** What the idempotency keys of its tasks contain (runtime/engine/step/key-hashes.ts). Absent: their indexes. */
+  /** What the idempotency keys of its tasks contain (runtime/core/engine/step/key-hashes.ts). Absent: their indexes. */
   readonly keyHashes?: string
 }
 
@@ -201,7 +201,7 @@ export interface Task {
   readonly begunWith?: number
   /** Of an attempt that a worker holds: the position of its claim, and the heartbeat timeout that the worker asked for (0: none). */
   readonly lease?: { readonly id: number; readonly ms: number }
-  /** Its idempotency key, if that is not the one that its invocation gives it (runtime/engine/step/attempt-commands.ts). Of a call, its id. */
+  /** Its idempotency key, if that is not the one that its invocation gives it (runtime/core/engine/step/attempt-commands.ts). Of a call, its id. */
   readonly key?: string
   /** Of a task that had started an actor: that actor is resumed instead of started. */
   readonly resumes?: true

@@ -1,6 +1,6 @@
 /**
  * Listeners and waiters that come and go all the time. They are not kept in a `Set` or as values of a `Map`: those copy themselves every few
- * hundred changes, and their old tables keep the listeners alive until the next full collection (measured, see runtime/util/system-clock.ts).
+ * hundred changes, and their old tables keep the listeners alive until the next full collection (measured, see runtime/core/util/system-clock.ts).
  */
 
 /** A listener's slot in the list, by which it is removed. */

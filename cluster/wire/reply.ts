@@ -1,6 +1,6 @@
 /**
  * Encodes the result of a command for the subject on which its sender waits, and decodes it. This form is complete and used between
- * members and our own clients; replies in the public protocol are made in runtime/member/api/wire-service.ts.
+ * members and our own clients; replies in the public protocol are made in runtime/hosts/member/api/wire-service.ts.
  */
 import { decodeReceived, encode, toErrorValue } from '../../actors/codec/codec.js'
 import { OutcomeUnknownError, PerdureError, UnavailableError } from '../../actors/errors/errors.js'

@@ -3,7 +3,7 @@
  * `events` parse: the actor gets what they return. `schemas` only checks.
  *
  * Both run before a command is accepted, so that the sender is refused at once. The value that an actor gets is parsed in its
- * step, by the schemas of its own version (runtime/engine/step/parse-command.ts). A step cannot wait, so the result of an
+ * step, by the schemas of its own version (runtime/core/engine/step/parse-command.ts). A step cannot wait, so the result of an
  * asynchronous schema is kept from the check until then.
  */
 

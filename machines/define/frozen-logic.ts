@@ -1,6 +1,6 @@
 /**
  * Wraps a machine's logic for tests and development: a step fails if user code changes its arguments in place, and the
- * error names the line. In production such changes are discarded instead (runtime/engine/step/actor-instance.ts), since
+ * error names the line. In production such changes are discarded instead (runtime/core/engine/step/actor-instance.ts), since
  * detecting them costs a walk over each state.
  */
 

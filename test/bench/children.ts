@@ -3,7 +3,7 @@
  * starts, ends and stops them with one event each.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '../../runtime/index.js'
 import { limitsFor, parent } from '../support/parent-machine.js'
 import type { Bench, Figure } from './bench.js'

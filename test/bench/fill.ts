@@ -10,7 +10,7 @@ import type { Commit, JournalEntry, RecordChange } from '../../actors/model/comm
 import { behavior, type Definition } from '../../actors/model/definition.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '../../runtime/index.js'
 import { tap } from './floor.js'
 import { attributesOf, order, orderOf } from './order-machine.js'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { Wakeup } from '../../actors/util/listeners.js'
 import { createRuntime, type RuntimeOptions } from '../../runtime/index.js'
-import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { newsroom, publish } from '../support/newsroom.js'
 import type { Bench, Line } from './bench.js'
 import { Latencies, round } from './statistics.js'

@@ -3,7 +3,7 @@
  * ms), then reads pages of its history.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '../../runtime/index.js'
 import type { Bench } from './bench.js'
 import { idle } from './idle-machine.js'

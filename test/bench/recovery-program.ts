@@ -8,7 +8,7 @@
 
 import { riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 import { randomBits } from '../../machines/common/random.js'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime, type Runtime } from '../../runtime/index.js'
 import { Begun } from './begun.js'
 import type { Line } from './bench.js'

@@ -3,7 +3,7 @@
  * windows; latencies cover all windows together.
  */
 import type { Commit } from '../../actors/model/commit.js'
-import type { Shard } from '../../runtime/shard/shard-service.js'
+import type { Shard } from '../../runtime/core/shard/shard-service.js'
 import type { Clients } from './clients.js'
 import { type Tap, tap } from './floor.js'
 import { type Latencies, median } from './statistics.js'

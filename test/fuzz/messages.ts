@@ -12,8 +12,8 @@ import { packCommands, unpackCommands } from '../../cluster/wire/command-message
 import { HEADER, headerFields, JSON_TYPE, MSGPACK_TYPE } from '../../cluster/wire/header.js'
 import { readCommand, type StoredMessage } from '../../cluster/wire/read-command.js'
 import { readReply } from '../../cluster/wire/reply.js'
+import { TAGGED_JSON } from '../../runtime/api/http/paths.js'
 import { defineActor } from '../../runtime/index.js'
-import { TAGGED_JSON } from '../../runtime/transports/http/paths.js'
 import { engineFixture } from '../support/engine-fixture.js'
 import { type Dice, json, messagePack, mutated, plainValue, taggedJson, text } from './inputs.js'
 

@@ -1,5 +1,5 @@
 import { after, before } from 'node:test'
-import { type NatsServer, startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { eventsContract } from '../contracts/events.contract.js'
 
 let server: NatsServer

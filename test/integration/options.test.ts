@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createMachine } from 'xstate'
 import * as agents from '../../machines/agent/index.js'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import * as perdure from '../../runtime/index.js'
-import * as testing from '../../runtime/testing/index.js'
+import * as testing from '../../runtime/tools/testing/index.js'
 
 const { activity, asks, connect, createRuntime, createWorker, defineActor, each, starts, workflow } = perdure
 

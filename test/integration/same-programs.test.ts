@@ -17,7 +17,7 @@ import {
   starts,
   workflow,
 } from '../../runtime/index.js'
-import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { inspectionLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'

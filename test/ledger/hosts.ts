@@ -26,7 +26,7 @@ export interface Setup extends Pick<Settings, 'hasOneSlot' | 'isSlotShared' | 'h
 }
 
 const logger = { warn() {}, error() {} }
-const COMMAND_LINE = fileURLToPath(new URL('../../runtime/cli/main.js', import.meta.url))
+const COMMAND_LINE = fileURLToPath(new URL('../../runtime/tools/cli/main.js', import.meta.url))
 const VERIFIED = fileURLToPath(new URL('./actors/verified.js', import.meta.url))
 /** The real clock never reaches a deadline. */
 const REAL_TIMES = { sleepMs: 2, attemptMs: '30d' } as const

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { explore } from '../../runtime/testing/index.js'
+import { explore } from '../../runtime/tools/testing/index.js'
 import { PipelineFixture } from '../examples/orders/actors/pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from '../examples/orders/actors/pipeline-paths.js'
 import { drive, type Ended, optionsFor } from '../examples/orders/actors/pipeline-run.js'

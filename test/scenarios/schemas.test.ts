@@ -7,7 +7,7 @@ import { createStore } from '@xstate/store'
 import { assign, sendTo, setup } from 'xstate'
 import { z } from 'zod'
 import { asks, createRuntime, defineActor, each, ref, starts, workflow } from '../../runtime/index.js'
-import { createTestRuntime } from '../../runtime/testing/index.js'
+import { createTestRuntime } from '../../runtime/tools/testing/index.js'
 
 /** Compiles only if the two types are the same. */
 function same<One, Other>(

@@ -19,7 +19,7 @@ import {
   defineActor,
   type Runtime,
 } from '../../runtime/index.js'
-import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { testLimits } from '../support/timeouts.js'
 import { machineV2, orderV2 as order, orderV1 } from '../support/versioned-orders.js'
 import { perdure } from './cli/terminal.js'

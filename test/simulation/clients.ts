@@ -4,8 +4,8 @@
  */
 import type { AnyActorLogic } from 'xstate'
 import { PerdureError } from '../../actors/errors/errors.js'
-import type { Runtime } from '../../runtime/client/types.js'
-import type { ActorHandle } from '../../runtime/handle/types.js'
+import type { Runtime } from '../../runtime/api/client/types.js'
+import type { ActorHandle } from '../../runtime/core/handle/types.js'
 import { type ClientCommand, commandsFor } from './client-commands.js'
 import type { Definitions } from './definitions.js'
 import type { Plan } from './plan.js'

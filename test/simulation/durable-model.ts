@@ -14,7 +14,7 @@ import type { Commit, JournalEntry, Loss, PublishedEvent } from '../../actors/mo
 import { type ActorRecord, plainRecord } from '../../actors/model/record.js'
 import type { Journal, StoredCommit } from '../../actors/ports/journal.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
-import { idempotencyKeyOf } from '../../runtime/engine/step/attempt-commands.js'
+import { idempotencyKeyOf } from '../../runtime/core/engine/step/attempt-commands.js'
 
 interface DurableCommit {
   readonly first: number

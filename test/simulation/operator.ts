@@ -4,7 +4,7 @@
  * releases them at the latest when the run winds down.
  */
 import { DeadLetterNotFoundError, PerdureError } from '../../actors/errors/errors.js'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 

@@ -9,8 +9,8 @@
 import { PerdureError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
-import { completed, recordHeartbeat } from '../../runtime/handle/completing.js'
-import type { ActorService } from '../../runtime/handle/service.js'
+import { completed, recordHeartbeat } from '../../runtime/core/handle/completing.js'
+import type { ActorService } from '../../runtime/core/handle/service.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 

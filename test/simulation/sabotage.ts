@@ -8,7 +8,7 @@ import type { ActorRecord } from '../../actors/model/record.js'
 import type { Delivery } from '../../actors/ports/inbox.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { itemsOf } from '../../actors/util/shared-list.js'
-import { withOverrides } from '../../runtime/testing/with-overrides.js'
+import { withOverrides } from '../../runtime/tools/testing/with-overrides.js'
 import type { Kind } from './kinds.js'
 
 export interface Sabotage {

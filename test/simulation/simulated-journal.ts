@@ -8,7 +8,7 @@
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { withOverrides } from '../../runtime/testing/with-overrides.js'
+import { withOverrides } from '../../runtime/tools/testing/with-overrides.js'
 import type { Disk } from './disk.js'
 import type { DurableModel } from './durable-model.js'
 import type { Random } from './random.js'

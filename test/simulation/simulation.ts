@@ -7,8 +7,8 @@
 
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
-import type { AttemptRequest } from '../../runtime/engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../../runtime/core/engine/step/attempt-commands.js'
+import { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { checkAll } from './checks/all.js'
 import { coveredEvents } from './checks/coverage.js'
 import { checkMaintenance } from './checks/maintenance.js'

@@ -3,7 +3,7 @@
  * at-most-once effect occurs twice.
  */
 import type { ActivityPolicy } from '../../actors/model/logic.js'
-import type { Runtime } from '../../runtime/client/types.js'
+import type { Runtime } from '../../runtime/api/client/types.js'
 import type { ClientReply, Submission } from './clients.js'
 import type { Definitions } from './definitions.js'
 import type { DurableModel } from './durable-model.js'

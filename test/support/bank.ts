@@ -7,8 +7,9 @@ import type { TestContext } from 'node:test'
 import { z } from 'zod'
 import { limits } from '../../actors/limits/limits.js'
 import { checkIntegrity, openJournal } from '../../journal/index.js'
-import { Bindings } from '../../runtime/engine/step/bindings.js'
-import { verifyJournal } from '../../runtime/engine/verify/verify.js'
+import { Bindings } from '../../runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
+import { shardsIn } from '../../runtime/core/shard/directory-mode.js'
 import { builtInDefinitions } from '../../runtime/features/built-in.js'
 import {
   type AnyDefinition,
@@ -20,7 +21,6 @@ import {
   type RuntimeOptions,
   workflow,
 } from '../../runtime/index.js'
-import { shardsIn } from '../../runtime/shard/directory-mode.js'
 import { perdure } from '../scenarios/cli/terminal.js'
 import { NEVER_MS, testLimits } from './timeouts.js'
 

@@ -10,12 +10,12 @@ import { type ClusterConnection, connectCluster } from '../../cluster/connection
 import type { ClusterOptions } from '../../cluster/connection/connection-settings.js'
 import { namesOf } from '../../cluster/connection/names.js'
 import { Membership } from '../../cluster/members/membership.js'
+import { SystemClock } from '../../runtime/core/util/system-clock.js'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '../../runtime/testing/nats-server/start-server.js'
-import { SystemClock } from '../../runtime/util/system-clock.js'
+} from '../../runtime/tools/testing/nats-server/start-server.js'
 import { TIMEOUT_MS, testLimits } from './timeouts.js'
 
 export interface OwnerSetting {

@@ -11,6 +11,8 @@ import { encode } from '../../actors/codec/codec.js'
 import { type VerbName, verbNames, verbOf } from '../../actors/contract/contract.js'
 import { attemptToken } from '../../actors/model/attempt-token.js'
 import { causeOf } from '../../actors/model/problem.js'
+import { MSGPACK } from '../../runtime/api/http/paths.js'
+import { writeRequest } from '../../runtime/api/http/write-request.js'
 import {
   activity,
   createRuntime,
@@ -18,8 +20,6 @@ import {
   defineClass,
   type RuntimeOptions,
 } from '../../runtime/index.js'
-import { MSGPACK } from '../../runtime/transports/http/paths.js'
-import { writeRequest } from '../../runtime/transports/http/write-request.js'
 import { temporaryDirectory } from './journal-files.js'
 import { NEVER_MS, testLimits } from './timeouts.js'
 import { until } from './until.js'

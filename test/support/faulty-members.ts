@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { type ClusterApi, clusterApi } from '../../runtime/api/nats/cluster-api.js'
+import { type ClusterAccess, openCluster } from '../../runtime/api/nats/connect-cluster.js'
+import { mintCommandId } from '../../runtime/core/util/command-id.js'
+import { SystemClock } from '../../runtime/core/util/system-clock.js'
 import { type Client, connect } from '../../runtime/index.js'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '../../runtime/testing/nats-server/start-server.js'
-import { type ClusterApi, clusterApi } from '../../runtime/transports/cluster/cluster-api.js'
-import { type ClusterAccess, openCluster } from '../../runtime/transports/cluster/connect-cluster.js'
-import { mintCommandId } from '../../runtime/util/command-id.js'
-import { SystemClock } from '../../runtime/util/system-clock.js'
+} from '../../runtime/tools/testing/nats-server/start-server.js'
 import { ChildProgram } from './child-program.js'
 import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
 import { testLimits } from './timeouts.js'

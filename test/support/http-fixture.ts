@@ -8,9 +8,9 @@ import { createParser, type EventSourceMessage } from 'eventsource-parser'
 import { assign, emit, sendTo, setup } from 'xstate'
 import { decode, encode } from '../../actors/codec/codec.js'
 import type { Limits } from '../../actors/limits/limits.js'
+import { MSGPACK } from '../../runtime/api/http/paths.js'
 import { activity, defineActor } from '../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
-import { MSGPACK } from '../../runtime/transports/http/paths.js'
+import type { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { engineFixture } from './engine-fixture.js'
 
 const item = setup({

@@ -16,7 +16,9 @@ session.on('Debugger.scriptParsed', ({ params }: InspectorNotification<Debugger.
 session.post('Debugger.enable')
 
 function say(): void {
-  const found = [...loaded].filter(url => /@nats-io|dist\/[^/]*\/?cluster\/|runtime\/member\//.test(url))
+  const found = [...loaded].filter(url =>
+    /@nats-io|dist\/[^/]*\/?cluster\/|runtime\/hosts\/member\//.test(url),
+  )
   process.stdout.write(`${JSON.stringify({ all: loaded.size, found })}\n`)
 }
 

@@ -4,6 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { type ClusterAccess, openCluster } from '../../runtime/api/nats/connect-cluster.js'
+import { mintCommandId } from '../../runtime/core/util/command-id.js'
+import { SystemClock } from '../../runtime/core/util/system-clock.js'
+import type { ClusterSettings } from '../../runtime/hosts/member/compose-cluster.js'
+import { clusterFindings } from '../../runtime/hosts/member/doctor/cluster-findings.js'
 import {
   type AnyDefinition,
   type Client,
@@ -12,16 +17,11 @@ import {
   type Runtime,
   type RuntimeOptions,
 } from '../../runtime/index.js'
-import type { ClusterSettings } from '../../runtime/member/compose-cluster.js'
-import { clusterFindings } from '../../runtime/member/doctor/cluster-findings.js'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '../../runtime/testing/nats-server/start-server.js'
-import { type ClusterAccess, openCluster } from '../../runtime/transports/cluster/connect-cluster.js'
-import { mintCommandId } from '../../runtime/util/command-id.js'
-import { SystemClock } from '../../runtime/util/system-clock.js'
+} from '../../runtime/tools/testing/nats-server/start-server.js'
 import { between, type Link } from './faults/link.js'
 import { inspectionLimits, testLimits } from './timeouts.js'
 import { until } from './until.js'

@@ -6,9 +6,9 @@ import { connectCluster } from '../../cluster/connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../../cluster/connection/connection-settings.js'
 import { namesOf } from '../../cluster/connection/names.js'
 import { PublicService } from '../../cluster/service/public-service.js'
-import { WireService, type WireServiceDeps } from '../../runtime/member/api/wire-service.js'
-import { mintCommandId } from '../../runtime/util/command-id.js'
-import { SystemClock } from '../../runtime/util/system-clock.js'
+import { mintCommandId } from '../../runtime/core/util/command-id.js'
+import { SystemClock } from '../../runtime/core/util/system-clock.js'
+import { WireService, type WireServiceDeps } from '../../runtime/hosts/member/api/wire-service.js'
 import { TIMEOUT_MS, testLimits } from './timeouts.js'
 
 export interface WireOptions {

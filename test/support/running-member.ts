@@ -7,11 +7,15 @@ import type { TestContext } from 'node:test'
 import type { QueueSettings } from '../../actors/contract/queues.js'
 import { limitsWith } from '../../actors/limits/limits.js'
 import { thisProcess } from '../../runtime/compose.js'
+import { mintCommandId } from '../../runtime/core/util/command-id.js'
+import { SystemClock } from '../../runtime/core/util/system-clock.js'
+import type { ClusterMember } from '../../runtime/hosts/member/cluster-member.js'
+import {
+  type ClusterSettings,
+  createMember,
+  type MemberParts,
+} from '../../runtime/hosts/member/compose-cluster.js'
 import type { AnyDefinition } from '../../runtime/index.js'
-import type { ClusterMember } from '../../runtime/member/cluster-member.js'
-import { type ClusterSettings, createMember, type MemberParts } from '../../runtime/member/compose-cluster.js'
-import { mintCommandId } from '../../runtime/util/command-id.js'
-import { SystemClock } from '../../runtime/util/system-clock.js'
 import { testLimits } from './timeouts.js'
 
 export async function runningMember(

@@ -3,7 +3,7 @@
  * runtime uses a writer thread, as in production; starting a thread takes longer than most of these tests.
  */
 import * as compose from '../../runtime/compose.js'
-import type { EventTimeEmbedded } from '../../runtime/embedded/event-time.js'
+import type { EventTimeEmbedded } from '../../runtime/hosts/embedded/event-time.js'
 import type { Runtime } from '../../runtime/index.js'
 import { isFull } from './effort.js'
 

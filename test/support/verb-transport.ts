@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import type { Api } from '../../actors/contract/contract.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import { type Transport, throughVerbs } from '../../runtime/transports/remote/transport.js'
-import { forwardingApi } from '../../runtime/views/forwarding-api.js'
+import { type Transport, throughVerbs } from '../../runtime/api/remote/transport.js'
+import { forwardingApi } from '../../runtime/core/views/forwarding-api.js'
 import { noBlobs } from './no-blobs.js'
 
 export function verbTransport(verbs: Partial<Api>, limits: Limits): Transport {

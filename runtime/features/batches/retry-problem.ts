@@ -8,10 +8,10 @@ import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/er
 import type { Address } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
-import { rememberedCommand } from '../../engine/step/recent-commands.js'
-import type { Recipient } from '../../handle/service.js'
-import type { Retries } from '../../shard/retry/retries.js'
-import type { ShardService } from '../../shard/shard-service.js'
+import { rememberedCommand } from '../../core/engine/step/recent-commands.js'
+import type { Recipient } from '../../core/handle/service.js'
+import type { Retries } from '../../core/shard/retry/retries.js'
+import type { ShardService } from '../../core/shard/shard-service.js'
 import { completeReleasedRetry } from './legacy.js'
 
 const PAGE_LETTERS = 100

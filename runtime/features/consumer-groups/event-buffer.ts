@@ -14,7 +14,7 @@ import {
   UNEXPORTED,
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
-import type { ActorService } from '../../handle/service.js'
+import type { ActorService } from '../../core/handle/service.js'
 import { actorHashOf, isWanted, restoredKeyOf } from './group-actor.js'
 import { offsetBeside, offsetsOf, PENDING_MAX, readyToCatchUp } from './group-offsets.js'
 import type { EventReference, GroupSource, GroupState, LogRange, Sync } from './group-state.js'

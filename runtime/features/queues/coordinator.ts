@@ -20,9 +20,9 @@ import type {
   QueuedActivity,
   SyncReply,
   SyncRequest,
-} from '../../engine/ports/queues.js'
-import type { HostLogger } from '../../util/default-logger.js'
-import { RepeatedFailures } from '../../util/repeated-failures.js'
+} from '../../core/engine/ports/queues.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../core/util/repeated-failures.js'
 import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
 import { RateLimiter } from './rate-limiter.js'
 import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'

@@ -29,12 +29,12 @@ import {
   type Steps,
   type SyncReply,
   type SyncRequest,
-} from '../../engine/ports/queues.js'
-import type { ShardOptions } from '../../engine/ports/shard-options.js'
-import { currentTask } from '../../engine/step/apply-result.js'
-import { idempotencyKeyOf, reportCommand } from '../../engine/step/attempt-commands.js'
-import { heartbeatDueMs } from '../../engine/step/attempt-operations.js'
-import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
+} from '../../core/engine/ports/queues.js'
+import type { ShardOptions } from '../../core/engine/ports/shard-options.js'
+import { currentTask } from '../../core/engine/step/apply-result.js'
+import { idempotencyKeyOf, reportCommand } from '../../core/engine/step/attempt-commands.js'
+import { heartbeatDueMs } from '../../core/engine/step/attempt-operations.js'
+import { type ActorWork, policyOf } from '../../core/engine/step/lost-attempts.js'
 import { Coordinator } from './coordinator.js'
 import { type IndexedAttempt, QueueIndex } from './queue-index.js'
 import { queuedWait, queueViews } from './queue-views.js'

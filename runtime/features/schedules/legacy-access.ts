@@ -2,8 +2,8 @@
 import type { AnyActorLogic, Snapshot } from 'xstate'
 import { PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { ActorService } from '../../handle/service.js'
-import type { ActorHandle } from '../../handle/types.js'
+import type { ActorService } from '../../core/handle/service.js'
+import type { ActorHandle } from '../../core/handle/types.js'
 import { SCHEDULE_TYPE } from './schedule-actor.js'
 import type { ScheduleAccess } from './types.js'
 

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { decode, encode, normalize, toJson, toReplyJson } from '../../../actors/codec/codec.js'
 import { digest } from '../../../actors/codec/digest.js'
 import { activity, defineActor, defineClass, workflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
 

@@ -5,8 +5,8 @@ import { assign, setup } from 'xstate'
 import { decode, encode, toErrorValue, toJson } from '../../../actors/codec/codec.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { errorOf } from '../../../actors/errors/wire-error.js'
+import { redacted } from '../../../runtime/core/views/redacted-value.js'
 import { activity, defineActor, defineClass, each, workflow } from '../../../runtime/index.js'
-import { redacted } from '../../../runtime/views/redacted-value.js'
 import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 class Declined extends Error {

@@ -5,9 +5,9 @@ import { type ActorRefFrom, type AnyActorRef, assign, sendParent, sendTo, setup,
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT, FIRST_FORMAT } from '../../../actors/model/formats.js'
-import type { ActorInstance } from '../../../runtime/engine/step/actor-instance.js'
-import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
-import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import type { ActorInstance } from '../../../runtime/core/engine/step/actor-instance.js'
+import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
+import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { defineActor } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { assign, raise, sendParent, sendTo, setup, spawnChild } from 'xstate'
 import { compareSortKeys } from '../../../actors/model/sort-key.js'
 import { defineActor } from '../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
+import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 
 const timed = {
   initial: 'waits',

@@ -4,7 +4,7 @@ import { limitsWith } from '../../../actors/limits/limits.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { parseDuration } from '../../../actors/options/duration.js'
 import { activity, asks, type Duration, defineActor, workflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 const START = Date.parse('2026-01-01T00:00:00Z')
 

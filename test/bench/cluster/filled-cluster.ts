@@ -23,7 +23,7 @@ import {
 } from '../../../cluster/index.js'
 import { CheckpointFiles, commitForm, openJournal } from '../../../journal/index.js'
 import { thisProcess } from '../../../runtime/compose.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import type { BenchOptions } from '../bench.js'
 import { commitOf, markIndexed, ORDERS_A_COMMIT, type Recorded, recordOrder, WAITING_EVERY } from '../fill.js'
 import { order, orderOf } from '../order-machine.js'

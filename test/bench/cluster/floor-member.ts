@@ -8,7 +8,7 @@ import { connectCluster } from '../../../cluster/connection/connection.js'
 import { prepareStreams } from '../../../cluster/streams/setup.js'
 import { StreamSession } from '../../../cluster/streams/stream-session.js'
 import { unpackCommands } from '../../../cluster/wire/command-message.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import {
   ANSWERS,
   COMMANDS_PER_MESSAGE,

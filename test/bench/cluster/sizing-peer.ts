@@ -1,7 +1,7 @@
 /** A member or the client of the sizing bench, in a process of its own. Argument: a `SizingSetting` as JSON. */
 import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import * as compiled from '../../../runtime/index.js'
-import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { bundle, demoActors, runOrder } from '../../support/instant-orders.js'
 import { order, orderOf } from '../order-machine.js'
 import { answering } from './peer.js'

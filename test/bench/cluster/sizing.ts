@@ -8,7 +8,7 @@
 import { join } from 'node:path'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
 import { namesOf } from '../../../cluster/connection/names.js'
-import { halfOfTheCores, type NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { halfOfTheCores, type NatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { managerOf } from '../../support/nats/nats-fixture.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '../../support/timeouts.js'

@@ -5,9 +5,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { childAddress } from '../../../actors/model/address.js'
-import { snapshotOf } from '../../../runtime/engine/step/actor-instance.js'
+import { snapshotOf } from '../../../runtime/core/engine/step/actor-instance.js'
 import { defineActor } from '../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
+import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../../simulation/random.js'
 import { familyOf, outside } from './machines.js'
 

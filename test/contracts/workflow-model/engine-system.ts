@@ -11,10 +11,14 @@ import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
 import type { WorkflowData } from '../../../machines/workflow/workflow-data.js'
-import { type ActorInstance, recordBytesOf, revive } from '../../../runtime/engine/step/actor-instance.js'
-import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
-import { Bindings } from '../../../runtime/engine/step/bindings.js'
-import { timerCommand } from '../../../runtime/engine/step/timer-command.js'
+import {
+  type ActorInstance,
+  recordBytesOf,
+  revive,
+} from '../../../runtime/core/engine/step/actor-instance.js'
+import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
+import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
+import { timerCommand } from '../../../runtime/core/engine/step/timer-command.js'
 import { type AnyDefinition, activity, calls, starts, workflow } from '../../../runtime/index.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'

@@ -11,7 +11,7 @@ import {
   chatResponse,
   toolScope,
 } from '../../../machines/agent/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { ChatPage } from '../../support/chat-page.js'
 
 test('prepareCall chooses model, instructions and tools once for each answer', async () => {

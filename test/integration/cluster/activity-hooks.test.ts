@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { activity, connect, createWorker } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 import { runningMember } from '../../support/running-member.js'

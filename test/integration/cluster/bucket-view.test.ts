@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BucketView } from '../../../cluster/members/bucket-view.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 
 test('a view that is closed while its watch opens leaves no interval running', async t => {

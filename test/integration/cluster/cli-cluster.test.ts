@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline'
 import { after, before, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { assign } from '../../../cluster/members/assignment.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { assertGolden } from '../../scenarios/cli/golden.js'
 import { until } from '../../support/until.js'
 

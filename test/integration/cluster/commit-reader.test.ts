@@ -6,7 +6,7 @@ import { LogMismatchError, UnavailableError } from '../../../actors/errors/error
 import type { LogPosition } from '../../../actors/ports/journal.js'
 import type { ShardLog } from '../../../cluster/log/commit-log.js'
 import { type CommitReader, followCommits, type ReadCommit } from '../../../cluster/log/commit-reader.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'

@@ -13,7 +13,7 @@ import {
   connectCluster,
 } from '../../../cluster/connection/connection.js'
 import type { ClusterOptions } from '../../../cluster/connection/connection-settings.js'
-import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
+import { freePort } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { Link } from '../../support/faults/link.js'
 import { certificatesIn } from '../../support/nats/certificates.js'
 import { nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'

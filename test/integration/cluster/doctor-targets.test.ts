@@ -1,8 +1,8 @@
 /** What `perdure doctor` checks when there are both a directory and servers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ofClusterOrDirectory } from '../../../runtime/cli/commands/doctor.js'
 import { createRuntime } from '../../../runtime/index.js'
+import { ofClusterOrDirectory } from '../../../runtime/tools/cli/commands/doctor.js'
 import { Running } from '../../scenarios/cli/terminal.js'
 import { strict } from '../../support/http-fixture.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
-import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import { counter } from '../../support/faulty-actors.js'
 import { noise } from '../../support/journal-commits.js'
 import { RepairFixture } from '../../support/repair-fixture.js'

@@ -1,5 +1,5 @@
 import { after, before, test } from 'node:test'
-import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { grantsContract } from '../../contracts/grants.contract.js'
 
 let server: NatsServer

@@ -8,7 +8,10 @@ import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { openDatabase } from '../../../journal/files/database.js'
 import { hasEarlierSchema } from '../../../journal/index.js'
-import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
+import type { EmbeddedRuntime } from '../../../runtime/hosts/embedded/embedded-runtime.js'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
+import { GroupHolds } from '../../../runtime/hosts/member/shards/group-holds.js'
 import {
   activity,
   type Client,
@@ -17,9 +20,6 @@ import {
   type Runtime,
   workflow,
 } from '../../../runtime/index.js'
-import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { GroupHolds } from '../../../runtime/member/shards/group-holds.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report } from '../../support/bank.js'
 import { connectionFor } from '../../support/cluster-log.js'

@@ -1,8 +1,8 @@
 /** The identity in idempotency keys is that of the whole cluster, and moves with its backups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import type { Runtime } from '../../../runtime/index.js'
-import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { BackupFixture, report } from '../../support/bank.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { until } from '../../support/until.js'

@@ -12,7 +12,7 @@ import {
   groupedCommand,
   packCommands,
 } from '../../../cluster/wire/command-message.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import { strict } from '../../support/http-fixture.js'
 import { eventsFor, type InboxFixture, inboxFixture, numbers } from '../../support/nats/inbox-fixture.js'

@@ -1,7 +1,7 @@
 /** Public requests while shards change their owners. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { strict } from '../../support/http-fixture.js'
 import { connectionTo } from '../../support/nats/nats-fixture.js'
 import { requested } from '../../support/public-wire.js'

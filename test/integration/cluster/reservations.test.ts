@@ -9,7 +9,7 @@ import { ClusterNotes, openBucket } from '../../../cluster/members/buckets.js'
 import { OperatorSettings, PAUSE_KEY } from '../../../cluster/members/operator-settings.js'
 import { isBeingRestored, Reservation } from '../../../cluster/members/reservations.js'
 import { commitForm } from '../../../journal/index.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 

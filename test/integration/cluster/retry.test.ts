@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect, each, starts, workflow } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { Outside, retryAll } from '../../support/retry-fixture.js'
 import { runningMember } from '../../support/running-member.js'
 import { testLimits } from '../../support/timeouts.js'

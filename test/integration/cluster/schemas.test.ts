@@ -16,7 +16,7 @@ import {
   type Runtime,
   workflow,
 } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/testing/index.js'
+import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { assertSendOrder, basket } from '../../support/send-order.js'

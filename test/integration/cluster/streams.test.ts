@@ -6,7 +6,7 @@ import { headers } from '@nats-io/transport-node'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { ClusterConnection } from '../../../cluster/connection/connection.js'
 import { type ClusterShape, prepareStreams } from '../../../cluster/streams/setup.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { connectionFor } from '../../support/cluster-log.js'
 
 let server: NatsServer

@@ -8,7 +8,7 @@ import { context, propagation, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 

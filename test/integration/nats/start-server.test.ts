@@ -17,8 +17,8 @@ import {
   type NodeConnectionOptions,
   nkeyAuthenticator,
 } from '@nats-io/transport-node'
-import * as testing from '../../../runtime/testing/index.js'
-import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import * as testing from '../../../runtime/tools/testing/index.js'
+import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { certificatesIn } from '../../support/nats/certificates.js'
 import { accounts, nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'
 import {

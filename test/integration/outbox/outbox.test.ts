@@ -8,13 +8,13 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { z } from 'zod'
-import { activity, createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
 import {
   outboxSchema,
   type PostgresOutbox,
   type PostgresOutboxOptions,
   postgresOutbox,
-} from '../../../runtime/postgres/index.js'
+} from '../../../runtime/addons/outbox/postgres/index.js'
+import { activity, createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { blocksOf, readPage } from '../../support/manual.js'

@@ -15,7 +15,7 @@ import {
 } from '../../../examples/agents/model-server.js'
 import { agent } from '../../../machines/agent/index.js'
 import { workflow } from '../../../machines/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { agentFixture, type TestSettings } from '../../support/agent-fixture.js'
 import { historyOf } from '../../support/engine-fixture.js'
 

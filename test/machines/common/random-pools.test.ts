@@ -8,7 +8,7 @@ import { runInThisContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '../../../machines/index.js'
 import { defineActor, workflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 const FILLS: Record<string, (size: number) => Buffer> = {
   getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),

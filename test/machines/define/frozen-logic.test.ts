@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { defineActor } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 interface Context {
   readonly items: { n: number }[]

@@ -6,10 +6,10 @@ import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { limits } from '../../../actors/limits/limits.js'
 import { openJournal } from '../../../journal/index.js'
-import { Bindings } from '../../../runtime/engine/step/bindings.js'
-import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
+import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
 import { activity, type Client, connect, ref, workflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 const DAY = 86_400_000

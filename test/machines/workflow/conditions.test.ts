@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { retryAll } from '../../support/retry-fixture.js'
 
 type Scan = { type: 'SCAN'; place: string }

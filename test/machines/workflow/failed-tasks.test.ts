@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyDefinition, activity, workflow } from '../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
+import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, retryFailed } from '../../support/engine-fixture.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 

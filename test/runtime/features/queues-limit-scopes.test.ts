@@ -1,8 +1,8 @@
 /** Which activities are counted together for a key that a function computes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Backlog } from '../../../runtime/engine/ports/queues.js'
-import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import type { Backlog } from '../../../runtime/core/engine/ports/queues.js'
+import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { KeyTurns } from '../../../runtime/features/queues/key-turns.js'
 import { limitScopes } from '../../../runtime/features/queues/limit-scopes.js'
 import { type AnyDefinition, activity, each, workflow } from '../../../runtime/index.js'

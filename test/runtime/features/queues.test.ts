@@ -5,7 +5,7 @@ import type { Input } from '../../../actors/contract/contract.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import { activity, createRuntime } from '../../../runtime/index.js'
-import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
+import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, listeningLogger } from '../../support/engine-fixture.js'
 import { mostInASecond, queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { LocalClient } from '../../../runtime/client/local-client.js'
-import { redactingApi } from '../../../runtime/views/redaction.js'
+import type { LocalClient } from '../../../runtime/api/client/local-client.js'
+import { redactingApi } from '../../../runtime/core/views/redaction.js'
 import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
 import { until } from '../../support/until.js'

@@ -1,10 +1,10 @@
 /** Signing in, what a viewer may not do, and an operator's task in the view Audit. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { listeningOf } from '../../../runtime/cli/input/tokens.js'
-import type { LocalClient } from '../../../runtime/client/local-client.js'
-import { consoleHandler } from '../../../runtime/console/console-handler.js'
-import { httpHandler } from '../../../runtime/transports/http/handler.js'
+import type { LocalClient } from '../../../runtime/api/client/local-client.js'
+import { consoleHandler } from '../../../runtime/api/http/console-handler.js'
+import { httpHandler } from '../../../runtime/api/http/handler.js'
+import { listeningOf } from '../../../runtime/tools/cli/input/tokens.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 

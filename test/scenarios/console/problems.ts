@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { LocalClient } from '../../../runtime/client/local-client.js'
-import { consoleHandler } from '../../../runtime/console/console-handler.js'
+import type { LocalClient } from '../../../runtime/api/client/local-client.js'
+import { consoleHandler } from '../../../runtime/api/http/console-handler.js'
+import { httpHandler } from '../../../runtime/api/http/handler.js'
 import type { Permission } from '../../../runtime/index.js'
-import { httpHandler } from '../../../runtime/transports/http/handler.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { until } from '../../support/until.js'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { connect, createRuntime } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { startNatsServer } from '../../../runtime/testing/index.js'
+import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { until } from '../../support/until.js'
 import type { Report, Setup } from './program.js'
 

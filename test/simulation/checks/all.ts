@@ -1,5 +1,5 @@
 /** Runs all checks on a finished simulation. */
-import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
+import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
 import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
 import { checkCounters } from './counters.js'
 import type { Evidence, ShardEvidence } from './evidence.js'

@@ -12,7 +12,7 @@ import type {
   LogEnd,
   ShardInboxes,
   ShardStreams,
-} from '../../../runtime/member/shards/member-shard.js'
+} from '../../../runtime/hosts/member/shards/member-shard.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'

@@ -10,9 +10,9 @@ import type { TestContext } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
 import { connectCluster } from '../../../cluster/connection/connection.js'
 import { commitForm } from '../../../journal/segment/commit-bytes.js'
+import { waitForStreams } from '../../../runtime/api/nats/connect-cluster.js'
 import { connect } from '../../../runtime/connect.js'
-import { waitForStreams } from '../../../runtime/transports/cluster/connect-cluster.js'
-import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import {
   checkAcknowledged,
   checkReceived,

@@ -5,9 +5,9 @@
 import { writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { Membership } from '../../../cluster/index.js'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
+import { HistoryKeeper } from '../../../runtime/hosts/member/history/history-keeper.js'
 import { createRuntime } from '../../../runtime/index.js'
-import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { HistoryKeeper } from '../../../runtime/member/history/history-keeper.js'
 import { faultTestLimits } from '../timeouts.js'
 import { tally, tillOf } from './till.js'
 

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, emit, sendTo, setup } from 'xstate'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
-import { taskNameOf } from '../../../runtime/engine/step/attempt-commands.js'
+import { taskNameOf } from '../../../runtime/core/engine/step/attempt-commands.js'
 import { activity, defineActor, ref } from '../../../runtime/index.js'
 
 /** The duration of each activity. */

@@ -1,5 +1,5 @@
 /** A program that finds or downloads a nats-server and prints its path. */
-import { findNatsServer } from '../../../runtime/testing/nats-server/find-server.js'
+import { findNatsServer } from '../../../runtime/tools/testing/nats-server/find-server.js'
 
 try {
   const { path } = await findNatsServer({ onFetch: what => process.stderr.write(`nats-server: ${what} …\n`) })

@@ -6,7 +6,7 @@ import {
   launchNatsServer,
   type NatsServer,
   type ServerOptions,
-} from '../../../runtime/testing/nats-server/start-server.js'
+} from '../../../runtime/tools/testing/nats-server/start-server.js'
 
 const readyMsMax = 60_000
 const pollMs = 20

@@ -3,7 +3,7 @@
  * runtime.
  */
 import { activity, starts, workflow } from '../../../runtime/index.js'
-import type { TestRuntime } from '../../../runtime/testing/index.js'
+import type { TestRuntime } from '../../../runtime/tools/testing/index.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(async (_: { input: string }) => {})

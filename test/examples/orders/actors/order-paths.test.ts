@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { isFull, slowTest } from '../../../support/effort.js'
 import { PipelineFixture } from './pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from './pipeline-paths.js'

@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import { noServices } from '../../../../examples/orders/actors/order-activities.js'
 import { orderV1, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
-import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { approved, cancel, delivered, noon, purchased } from './order-life.js'
 
 const bad: readonly [object, RegExp][] = [

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { activity, defineActor, workflow } from '../../../../machines/index.js'
-import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 
 const account = defineActor({
   version: '1',

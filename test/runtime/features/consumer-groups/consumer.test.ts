@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createRuntime } from '../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
+import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { newsroom, publish } from '../../../support/newsroom.js'
 import { until } from '../../../support/until.js'
 

@@ -7,7 +7,7 @@ import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
 import { activity, defineActor, workflow } from '../../../../machines/index.js'
-import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { assertRefolds, crashFor, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
 import { until } from '../../../support/until.js'
 

@@ -1,0 +1,94 @@
+/**
+ * The inspector's server: a list of actors at `/`, Stately's inspector in a frame at `/stately`, and the WebSocket for both and
+ * for `createWebSocketReceiver`. With `?actor=order/o-1` they show that actor alone. It listens on
+ * this machine only, unless configured otherwise.
+ *
+ * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send
+ * none.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { isIP } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { WebSocketServer } from 'ws'
+import { rootOf } from '../../../actors/model/address.js'
+import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '../../core/util/node-http.js'
+import type { InspectOptions } from '../../hosts/inspector-options.js'
+import type { Inspector } from './inspector.js'
+import { pages } from './page.js'
+import { SOCKET_OPTIONS } from './protocol.js'
+
+/** The port at which Stately's tools expect an inspected program. */
+const PORT = 8080
+const FORBIDDEN = 'HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n'
+
+export interface RunningInspector {
+  /** URL of the page, `http://127.0.0.1:8080/`, or of the external inspector. */
+  readonly url: string
+  close(): void
+}
+
+/** @throws SetupError `PortTaken` when it cannot listen. */
+export async function serveInspector(
+  inspector: Inspector,
+  { port = PORT, host = LOOPBACK, origins = [] }: InspectOptions,
+): Promise<RunningInspector> {
+  const sockets = new WebSocketServer({ noServer: true, ...SOCKET_OPTIONS })
+  const server = http.createServer(servePage)
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // Node removes its own listener from an upgraded socket; without one, a client that is gone would end the process.
+    socket.on('error', () => socket.destroy())
+    if (!isAllowed(request, origins)) return void socket.end(FORBIDDEN)
+    sockets.handleUpgrade(request, socket, head, viewer => {
+      // The socket is closed after any error.
+      viewer.on('error', () => viewer.terminate())
+      const actor = new URLSearchParams(request.url?.split('?')[1]).get('actor')
+      if (actor === null) inspector.join(viewer)
+      else inspector.joinOne(viewer, rootOf(actor), sockets.clients.size)
+    })
+  })
+  const bound = await listen(
+    server,
+    { host, port },
+    code =>
+      `the inspector cannot listen on ${host}:${port} (${code}): set inspect.port to another port, or to 0 for any free port`,
+  )
+  return {
+    url: `${urlOf(bound.address, bound.port)}/`,
+    close() {
+      for (const viewer of sockets.clients) viewer.terminate()
+      server.close()
+      server.closeAllConnections()
+    },
+  }
+}
+
+function servePage(request: IncomingMessage, response: ServerResponse): void {
+  const page = pages.get((request.url ?? '/').split('?', 1)[0]!)
+  if (page === undefined || (request.method !== 'GET' && request.method !== 'HEAD')) {
+    response.writeHead(404, { 'content-type': 'text/plain' }).end('not found: the pages are / and /stately\n')
+    return
+  }
+  response
+    .writeHead(200, {
+      'content-type': 'text/html; charset=utf-8',
+      'content-security-policy': page.policy,
+      'referrer-policy': 'no-referrer',
+      'cache-control': 'no-store',
+    })
+    .end(page.html)
+}
+
+/**
+ * Allowed are pages on this machine, of stately.ai, of configured origins, and of this server when it is addressed by
+ * IP address.
+ */
+function isAllowed({ headers }: IncomingMessage, origins: readonly string[]): boolean {
+  const { origin, host } = headers
+  if (origin === undefined || origins.includes(origin)) return true
+  if (!URL.canParse(origin)) return false
+  const { protocol, hostname } = new URL(origin)
+  if (LOCAL_HOSTS.includes(hostname)) return true
+  // A host name could be made to point to this machine after its page was loaded (DNS rebinding), an IP address could not.
+  if (origin === `http://${host}` && isIP(hostname.replace(/[[\]]/g, '')) !== 0) return true
+  return protocol === 'https:' && (hostname === 'stately.ai' || hostname.endsWith('.stately.ai'))
+}

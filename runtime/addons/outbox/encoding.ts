@@ -1,0 +1,68 @@
+/** The stored form of a command in an outbox. A row holds the contents of its blobs, since its writer may have no runtime. */
+
+import { hash } from 'node:crypto'
+import { asLoaded, asStored, storedHashOf, withBlobs } from '../../../actors/codec/blob.js'
+import { copyKnown, decodeReceived, encode } from '../../../actors/codec/codec.js'
+import { endRequestIn } from '../../../actors/contract/command-verbs.js'
+import { TooLargeError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
+import { required } from '../../../actors/util/invariant.js'
+import { blobsIn, SPLIT_THE_BLOB } from '../../core/engine/inbox/blobs.js'
+import type { EncodedCommand, OutboxRow } from './store.js'
+
+const BLOB_BYTES_MAX = 16 * 1024 * 1024
+
+/** @throws TooLargeError */
+export function admitBlobs(command: Command, { blobBytesMax }: Limits): readonly Blob[] {
+  const blobs = blobsIn(command)
+  for (const { size } of blobs)
+    if (size > blobBytesMax)
+      throw new TooLargeError(command.target, 'a Blob', size, blobBytesMax, SPLIT_THE_BLOB)
+  return blobs
+}
+
+/** Synchronous unless it has blobs. @throws TooLargeError */
+export function encodeCommand(command: Command, limits: Limits): EncodedCommand | Promise<EncodedCommand> {
+  const blobs = [...new Set(admitBlobs(command, limits))]
+  return blobs.length === 0 ? { command: encode(command), blobs: [] } : encodeWithBlobs(command, blobs)
+}
+
+async function encodeWithBlobs(command: Command, blobs: readonly Blob[]): Promise<EncodedCommand> {
+  const bytes = blobs.reduce((sum, { size }) => sum + size, 0)
+  if (bytes > BLOB_BYTES_MAX) {
+    const advice = 'send a key instead, and let an activity fetch the content'
+    throw new TooLargeError(
+      command.target,
+      'the Blob content of an outbox row',
+      bytes,
+      BLOB_BYTES_MAX,
+      advice,
+    )
+  }
+  const contents = await Promise.all(blobs.map(async blob => Buffer.from(await blob.arrayBuffer())))
+  const hashes = new Map(contents.map((content, index) => [blobs[index], hash('sha256', content)]))
+  const toReference = (blob: Blob) => asStored(blob, required(hashes.get(blob), 'every blob was hashed'))
+  return { command: encode(withBlobs(() => copyKnown(command), toReference).result), blobs: contents }
+}
+
+/** @throws Error for a row that `encodeCommand` has not written, or that has a class which is not defined here */
+export function decodeCommand(row: OutboxRow): Command {
+  const command = decodeReceived(row.command) as Command
+  if (command.target !== row.address || typeof command.commandId !== 'string' || !isOfClient(command))
+    throw new Error(`no start, event or cancellation for ${row.address}`)
+  if (blobsIn(command).length === 0) return command
+  const contents = new Map(row.blobs.map(bytes => [hash('sha256', bytes), bytes]))
+  const load = (blob: Blob) => {
+    const content = contents.get(storedHashOf(blob) ?? '')
+    if (content?.length !== blob.size) throw new Error('a Blob without its content')
+    return asLoaded(blob, new Blob([content as Uint8Array<ArrayBuffer>]))
+  }
+  return withBlobs(() => copyKnown(command), load).result
+}
+
+function isOfClient(command: Command): boolean {
+  if (command.sender !== undefined) return false
+  if (command.kind === 'message') return typeof command.event.type === 'string'
+  return command.kind === 'start' || endRequestIn(command)?.type === 'cancel'
+}

@@ -1,0 +1,175 @@
+/** The application's side of an outbox: handles that validate commands, and write them in the application's transaction. */
+
+import type { AnyActorLogic, EventFromLogic, InputFrom } from 'xstate'
+import { refuseOption } from '../../../../actors/contract/queues.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import { type LimitOptions, limitsWith, TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
+import { addressOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { behavior } from '../../../../actors/model/definition.js'
+import { A_DURATION, type Duration, toMs } from '../../../../actors/options/duration.js'
+import { OptionNames } from '../../../../actors/options/option-names.js'
+import type { ActorDefinition } from '../../../../machines/index.js'
+import {
+  endCommand,
+  messageCommand,
+  type Sender,
+  startCommand,
+  type Target,
+  withStart,
+} from '../../../core/handle/admission.js'
+import { callOptions } from '../../../core/handle/call-options.js'
+import type { Sendable } from '../../../core/handle/types.js'
+import { activeTrace } from '../../../core/observe/tracing.js'
+import { mintLastingId } from '../../../core/util/command-id.js'
+import { quietLogger } from '../../../core/util/default-logger.js'
+import { encodeCommand } from '../encoding.js'
+import { type Outbox, type OutboxStatus, outboxStore } from '../store.js'
+import { DEFAULT_TABLE, OutboxTable, type Queryable } from './table.js'
+
+export interface PostgresOutboxOptions {
+  /** `name` or `schema.name`. Each data directory or cluster needs a table of its own. Default: `perdure_outbox`. */
+  readonly table?: string
+  /** Create the table if it is missing. With `false`, a migration has run `outboxSchema()`. Default: on. */
+  readonly createTable?: boolean
+  /** How long a runtime waits after it has found no rows. Default: 50 ms. */
+  readonly pollMs?: Duration
+  /** How long delivered rows stay. Default: 7 days. */
+  readonly retainMs?: Duration
+  /** The runtime's limits for events, inputs and blobs, if you have changed them. */
+  readonly limits?: Pick<LimitOptions, 'payloadBytesMax' | 'blobBytesMax'>
+}
+
+/** A table of commands. Pass it to `createRuntime`, which delivers them. */
+export interface PostgresOutbox extends Outbox {
+  /** Gives handles that write through this client, and so in its transaction. */
+  in(transaction: Queryable): {
+    actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): OutboxHandle<L>
+  }
+  /** Counts the rows that wait. */
+  status(): Promise<OutboxStatus>
+  /** After a restore: has the rows that were delivered since then delivered again. Resolves with their number. */
+  redeliver(options: { since: Date }): Promise<number>
+}
+
+/** Like the methods of an actor's handle, but each resolves once its row is written, with the id of its command. */
+export interface OutboxHandle<L extends AnyActorLogic> {
+  start(input: InputFrom<L>, options?: { id?: string }): Promise<{ id: string }>
+  /** A delay counts from the delivery. */
+  send(
+    event: Sendable<EventFromLogic<L>>,
+    options?: { id?: string; start?: InputFrom<L>; delayMs?: Duration },
+  ): Promise<{ id: string }>
+  cancel(reason: string, options?: { id?: string }): Promise<{ id: string }>
+}
+
+const OPTIONS = new OptionNames<PostgresOutboxOptions>('postgresOutbox', {
+  table: true,
+  createTable: true,
+  pollMs: true,
+  retainMs: true,
+  limits: true,
+})
+
+const START_OPTIONS = new OptionNames<{ id?: string }>(
+  'start',
+  { id: true },
+  {
+    refused: {
+      until: "the actor starts after the commit; then use 'waitFor' of the runtime's handle",
+      delayMs: "use 'send' with 'start' and 'delayMs'",
+    },
+  },
+)
+
+/**
+ * Opens an outbox in the database of a `pg` pool, so that starts and events commit with the application's rows or not at all.
+ * @throws SetupError for invalid options or a missing table, and the errors of the pool.
+ */
+export async function postgresOutbox(
+  pool: Queryable,
+  options: PostgresOutboxOptions = {},
+): Promise<PostgresOutbox> {
+  const logger = quietLogger()
+  OPTIONS.assertForSetup(options, logger)
+  // On a client that the application also uses, a relay would see rows that are not committed.
+  if (typeof pool?.query !== 'function' || 'processID' in pool)
+    refuse('postgresOutbox takes a pool, such as new pg.Pool(), and not a single client or a URL')
+  const { table: name = DEFAULT_TABLE, createTable = true, pollMs = 50, retainMs = '7d' } = options
+  const limits = limitsWith(options.limits, logger)
+  const service: Sender = { limits, logger, mintId: mintLastingId, remembers: () => false }
+  const table = new OutboxTable(pool, {
+    table: name,
+    pollMs: msOf('pollMs', pollMs),
+    retainMs: msOf('retainMs', retainMs),
+  })
+  if (!(await table.exists())) {
+    if (!createTable)
+      refuse(`the table ${name} does not exist: run the statements of outboxSchema() in a migration`)
+    await table.create()
+  }
+  return {
+    [outboxStore]: table,
+    in(client) {
+      if (typeof client?.query !== 'function' || client === pool || 'idleCount' in client)
+        refuse(
+          'outbox.in takes the client of a transaction, as from pool.connect(); a pool would commit the row by itself',
+        )
+      return {
+        actor: (definition, key) =>
+          handleOn(
+            { address: addressOf(definition.type, key), behavior: definition[behavior], service },
+            table,
+            client,
+          ),
+      }
+    },
+    status: () => table.status(),
+    async redeliver({ since }) {
+      if (!(since instanceof Date) || Number.isNaN(since.getTime())) refuseOption('since', 'a Date', since)
+      return table.redeliver(since)
+    },
+  }
+}
+
+function handleOn<L extends AnyActorLogic>(
+  to: Target,
+  table: OutboxTable,
+  client: Queryable,
+): OutboxHandle<L> {
+  const { address, service } = to
+  const row = { address, version: to.behavior.version }
+  const encode = (command: Command) => encodeCommand(command, service.limits)
+  // Its first statement is queued within the call, so rows keep the order of the calls.
+  const write = async (command: Command | Promise<Command>) => {
+    const encoded = command instanceof Promise ? command.then(encode) : encode(command)
+    await (encoded instanceof Promise
+      ? table.insertLater(client, row, encoded)
+      : table.insert(client, row, encoded))
+    return { id: (await command).commandId }
+  }
+  return {
+    async start(input, options = {}) {
+      START_OPTIONS.assertForCall(options, address, service.logger)
+      return write(startCommand(to, input, { id: options.id, trace: activeTrace() }))
+    },
+    async send(event, options = {}) {
+      callOptions.send.assertForCall(options, address, service.logger)
+      return write(messageCommand(to, event, withStart(to, { trace: activeTrace(), ...options })))
+    },
+    async cancel(reason, options = {}) {
+      callOptions.cancel.assertForCall(options, address, service.logger)
+      return write(endCommand('cancel', to, reason, { id: options.id, trace: activeTrace() }))
+    },
+  }
+}
+
+function msOf(option: string, duration: Duration): number {
+  const ms: unknown = toMs(duration)
+  if (typeof ms === 'number' && ms > 0 && ms <= TIMEOUT_MS_MAX) return ms
+  return refuseOption(option, `${A_DURATION}, above 0 and up to 10 years`, duration)
+}
+
+function refuse(message: string): never {
+  throw new SetupError('InvalidDefinition', message)
+}

@@ -1,0 +1,242 @@
+/**
+ * Delivers rows of an outbox to one shard, as commands that nobody waits for: the engine applies or holds each, or makes it a dead letter.
+ *
+ * A row is marked after its commit, so it comes again after a crash between the two. Then its actor knows its id, or it is found among the
+ * dead letters.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { InvalidEventError, type PerdureError } from '../../../actors/errors/errors.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import { auditKeyOf, type StoredAuditRecord } from '../../../actors/model/audit.js'
+import type { Command } from '../../../actors/model/command.js'
+import { recordIdsMax } from '../../../actors/model/command-id.js'
+import type { Delivery } from '../../../actors/ports/inbox.js'
+import { within } from '../../../actors/ports/timers.js'
+import { refusedBy } from '../../core/engine/commit/unapplied.js'
+import { BlobUpload } from '../../core/engine/inbox/blobs.js'
+import { awaitHeldSchemas } from '../../core/engine/step/parse-command.js'
+import { rememberedCommand } from '../../core/engine/step/recent-commands.js'
+import { admitPayload } from '../../core/handle/admission.js'
+import type { Shard, ShardService } from '../../core/shard/shard-service.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { checkCommand } from '../../hosts/member/shards/inbox.js'
+import { admitBlobs, decodeCommand } from './encoding.js'
+import type { DeliveredRow, OutboxRow, OutboxStore } from './store.js'
+
+const PAGE_ROWS = 256
+/** How often a wait for commits checks that the shard still runs. */
+const CHECK_MS = 1_000
+
+export interface DeliveryDeps {
+  readonly store: OutboxStore
+  readonly relay: string
+  readonly shard: Shard
+  readonly service: ShardService
+  readonly logger: HostLogger
+  readonly isTracing: boolean
+}
+
+interface CheckedRow {
+  readonly row: OutboxRow
+  readonly command: Command
+  readonly refusal: PerdureError | undefined
+}
+
+export class ShardDelivery {
+  readonly #deps: DeliveryDeps
+  /** The commands that the journal holds unapplied, up to a dead letter. Kept only while rows are repeated. */
+  #unapplied: { readonly keys: Set<string>; lastLetter?: string | undefined } | undefined
+  #offlineErasures: readonly StoredAuditRecord[]
+
+  constructor(deps: DeliveryDeps) {
+    this.#deps = deps
+    this.#offlineErasures = lastErasures(deps.shard)
+  }
+
+  /** @param fetchedAt a time after their ages were measured */
+  async deliver(rows: readonly OutboxRow[], fetchedAt: number): Promise<void> {
+    const { store, service } = this.#deps
+    const erased = new Set(rows.filter(row => this.#wasErasedSince(row.address, fetchedAt - row.ageMs)))
+    await store.delete([...erased].map(({ id }) => id))
+    await store.eraseDelivered(
+      this.#offlineErasures.map(({ actor, at }) => ({ actor, ageMs: fetchedAt - at })),
+    )
+    this.#offlineErasures = []
+    if (rows.some(({ isRepeat }) => isRepeat)) await this.#readUnapplied()
+    else this.#unapplied = undefined
+    const uploads: BlobUpload[] = []
+    try {
+      const checked: CheckedRow[] = []
+      for (const row of rows) if (!erased.has(row)) checked.push(await this.#check(row, uploads))
+      // The ids of unmarked rows must fit into their actor's record, where they outlast any outage. A row may also use one for a start.
+      const perActor = Math.ceil(recordIdsMax(service.limits) / 2)
+      for (const group of inGroups(await this.#withoutPostponed(checked), perActor))
+        await store.markDelivered(await this.#commit(group))
+    } finally {
+      for (const upload of uploads) upload.release()
+    }
+  }
+
+  /** An erasure cannot delete the rows of a transaction that is open, and none at all while no runtime runs. */
+  #wasErasedSince(address: Address, time: number): boolean {
+    const query = { actor: auditKeyOf(address), since: Math.ceil(time) + 1, limit: PAGE_ROWS }
+    return this.#deps.shard.journal.audit(query).some(({ operation }) => operation === 'erase')
+  }
+
+  async #readUnapplied(): Promise<void> {
+    const { service } = this.#deps
+    this.#unapplied ??= { keys: new Set() }
+    const unapplied = this.#unapplied
+    // After a kill, commands are stored before their steps.
+    for (const command of service.journal.pending()) if (command.unheard) unapplied.keys.add(keyOf(command))
+    for (; ; await service.turn()) {
+      const page = service.journal.deadLetters(unapplied.lastLetter, PAGE_ROWS)
+      for (const { command } of page) unapplied.keys.add(keyOf(command))
+      unapplied.lastLetter = page.at(-1)?.id ?? unapplied.lastLetter
+      if (page.length < PAGE_ROWS) return
+    }
+  }
+
+  /** The writer has validated it, but may have had other code and limits. */
+  async #check(row: OutboxRow, uploads: BlobUpload[]): Promise<CheckedRow> {
+    const { service, shard, logger, isTracing } = this.#deps
+    const { bindings, limits } = service
+    let command: Command
+    try {
+      const { trace, ...untraced } = decodeCommand(row)
+      command = isTracing && trace !== undefined ? { trace, ...untraced } : untraced
+    } catch (error) {
+      return unreadable(row, error)
+    }
+    if (row.blobs.length > 0) {
+      const upload = new BlobUpload(row.address, service.blobs, limits)
+      uploads.push(upload)
+      command = await upload.store(command)
+    }
+    try {
+      // They are stored even so, for a retry of the dead letter.
+      if (row.blobs.length > 0) admitBlobs(command, limits)
+      if (row.command.length > limits.payloadBytesMax)
+        for (const payload of payloadsOf(command)) admitPayload(row.address, 'the payload', payload, limits)
+      await awaitHeldSchemas(command, bindings, shard.host)
+      return { row, command, refusal: await checkCommand(command, undefined, bindings, logger) }
+    } catch (error) {
+      return { row, command, refusal: refusedBy(error, row.address).error }
+    }
+  }
+
+  /** What this code refuses and other code has written waits for a deploy, with the later rows of its actor. */
+  async #withoutPostponed(checked: readonly CheckedRow[]): Promise<CheckedRow[]> {
+    const { store, relay, service, logger } = this.#deps
+    const ready: CheckedRow[] = []
+    const postponed: string[] = []
+    const actors = new Set<Address>()
+    const missing = new Set<string>()
+    for (const one of checked) {
+      const { id, address, version, mayWait } = one.row
+      if (one.refusal !== undefined && mayWait && !service.bindings.hasVersion(typeOf(address), version)) {
+        postponed.push(id)
+        actors.add(address)
+        missing.add(`${typeOf(address)}@${version}`)
+      } else if (!actors.has(address)) ready.push(one)
+    }
+    await store.postpone(postponed, relay, service.limits.deployWaitMsMax)
+    if (missing.size > 0)
+      logger.warn(
+        { missing: [...missing], rows: postponed.length },
+        "rows of the outbox wait for code that this runtime lacks, and become dead letters after 'deployWaitMsMax'",
+      )
+    return ready
+  }
+
+  /** Resolves with the rows whose outcome is durable: all, unless the shard ends. */
+  async #commit(group: readonly CheckedRow[]): Promise<DeliveredRow[]> {
+    const { host, journal } = this.#deps.shard
+    const durable: DeliveredRow[] = []
+    if (host.refusal !== undefined) return durable
+    const commitOne = async (one: CheckedRow) => {
+      const { row, command } = one
+      const isStored = row.isRepeat && this.#unapplied?.keys.has(keyOf(command))
+      // Its actor has no id to recognize it by, and it must not start or cancel a later run.
+      if (isStored || (row.hadNoEffect && journal.read(row.address))) return void durable.push(row)
+      const isAccepted = await this.#submit(one)
+      if (isAccepted || host.refusal === undefined)
+        durable.push({ id: row.id, hadNoEffect: isAccepted && this.#leftNoId(command) })
+    }
+    const all = Promise.all(group.map(commitOne))
+    while (!host.isOver) if (await within(this.#deps.service.clock, CHECK_MS, () => all)) break
+    return durable
+  }
+
+  #leftNoId({ kind, target, commandId }: Command): boolean {
+    return kind !== 'message' && rememberedCommand(this.#deps.service, target, commandId) === undefined
+  }
+
+  /** Resolves with false if it was refused, or the shard has ended. */
+  #submit({ row, command, refusal }: CheckedRow): Promise<boolean> {
+    return new Promise(resolve => {
+      const settle: Delivery['settle'] = outcome => {
+        if (outcome.ok || outcome.error.code !== 'JournalFull') resolve(outcome.ok)
+      }
+      this.#deps.shard.host.deliver({
+        command: command.kind === 'operator' ? command : { callerVersion: row.version, ...command },
+        bytes: row.command.length,
+        refusal,
+        wantsNoReply: true,
+        isOfOutbox: true,
+        settle,
+      })
+    })
+  }
+}
+
+/** The erasures by the command line at the end of the audit log. Those made while no runtime ran are among them. */
+function lastErasures({ journal }: Shard): StoredAuditRecord[] {
+  const found: StoredAuditRecord[] = []
+  for (let before: string | undefined; ; ) {
+    const page = journal.audit({ since: 0, before, limit: PAGE_ROWS })
+    const erasures = page.filter(({ operation, via }) => operation === 'erase' && via === 'cli')
+    if (erasures.length === 0) return found
+    found.push(...erasures)
+    before = page.at(-1)?.id
+  }
+}
+
+/** Splits rows so that no group has more than `perActor` of one actor. Each actor's rows keep their order. */
+function inGroups(rows: readonly CheckedRow[], perActor: number): CheckedRow[][] {
+  const groups: CheckedRow[][] = []
+  const counts = new Map<Address, number>()
+  for (const one of rows) {
+    const count = counts.get(one.row.address) ?? 0
+    const index = Math.floor(count / perActor)
+    // A start or cancellation without effect leaves no id. Repeated after later rows it might have one, so it is marked before those.
+    counts.set(one.row.address, one.command.kind === 'message' ? count + 1 : (index + 1) * perActor)
+    groups[index] ??= []
+    groups[index].push(one)
+  }
+  return groups
+}
+
+function payloadsOf(command: Command): unknown[] {
+  if (command.kind === 'message') return [command.event, command.start?.input]
+  return command.kind === 'start' ? [command.input] : []
+}
+
+/** Its dead letter names the row, which keeps the bytes. */
+function unreadable(row: OutboxRow, error: unknown): CheckedRow {
+  const { id, address: target } = row
+  return {
+    row,
+    command: { kind: 'message', commandId: `outbox-${id}`, target, event: { type: '$unreadable', row: id } },
+    refusal: new InvalidEventError(
+      target,
+      `a command in row ${id} of the outbox`,
+      toErrorValue(error).message,
+    ),
+  }
+}
+
+function keyOf({ target, commandId }: Command): string {
+  return `${target} ${commandId}`
+}

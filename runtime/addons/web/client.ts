@@ -1,0 +1,33 @@
+/** `perdure/client`: handles over `fetch`. Nothing in this folder imports Node.js, XState or the code of an actor. */
+
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { AnyDefinition } from '../../../machines/index.js'
+import { Connection } from './connection.js'
+import { FetchHandle } from './handle.js'
+import { problemOfOptions } from './options.js'
+import type { WebClient, WebClientOptions, WebDefinitions } from './types.js'
+import { Watches } from './watches.js'
+
+export { defineClass } from '../../../actors/codec/classes.js'
+export { PerdureError } from '../../../actors/errors/errors.js'
+export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from './types.js'
+
+/**
+ * A client of the HTTP API, for browsers, edge functions and other services. Its type argument has the types of the definitions:
+ * `createClient<[typeof order]>(…)`, or by name `createClient<{ order: typeof order }>(…)`. It connects on demand, and needs no closing.
+ * @throws SetupError `InvalidDefinition`
+ */
+export function createClient<Actors extends WebDefinitions = readonly AnyDefinition[]>(
+  options: WebClientOptions,
+): WebClient<Actors> {
+  const problem = problemOfOptions('createClient', 'url, headers, fetch, timeoutMs', options)
+  if (problem !== undefined) throw new SetupError('InvalidDefinition', problem)
+  if (typeof options.url !== 'string' || !/^(https?:\/\/[^/@?#]+(?=\/|$)|\/)[^?#]*$/i.test(options.url))
+    throw new SetupError(
+      'InvalidDefinition',
+      "createClient: expected as 'url' a path such as '/perdure', or an http or https URL, without a query or credentials",
+    )
+  const connection = new Connection(options)
+  const shared = { connection, watches: new Watches(connection), lastCommands: new Map() }
+  return { actor: (type, key) => new FetchHandle(type, key, shared) as never }
+}

@@ -1,0 +1,82 @@
+/** The time limit of one call of a handle, and the pauses between its attempts. */
+
+import { InvalidEventError, TimeoutError } from '../../../actors/errors/errors.js'
+import { A_DURATION, toMs } from '../../../actors/options/duration.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import type { Wait } from '../../core/handle/types.js'
+
+const TIMER_MS_MAX = 2 ** 31 - 1
+const FIRST_PAUSE_MS = 100
+const PAUSE_MS_MAX = 5_000
+
+export interface Deadline {
+  readonly signal: AbortSignal
+  /** Why the latest attempt has failed. */
+  problem?: string | undefined
+}
+
+/** Rejects with the reason of the signal, or a `Timeout`, even if the work does not react to them. */
+export async function within<Result>(
+  actorId: string,
+  { timeoutMs, signal, id }: Wait & { readonly id?: string },
+  work: (deadline: Deadline) => Promise<Result>,
+): Promise<Result> {
+  const ms = toMs(timeoutMs)
+  if (typeof ms !== 'number' || !(ms >= 0))
+    throw new InvalidEventError(actorId, `${A_DURATION} as 'timeoutMs'`, String(timeoutMs))
+  signal?.throwIfAborted()
+  const ending = new AbortController()
+  const deadline: Deadline = { signal: ending.signal }
+  let timer: ReturnType<typeof setTimeout> | undefined
+  const expire = () => ending.abort(new TimeoutError(actorId, 'the request', ms, id, deadline.problem))
+  const expireIn = (left: number) => {
+    timer = setTimeout(
+      left > TIMER_MS_MAX ? () => expireIn(left - TIMER_MS_MAX) : expire,
+      Math.min(left, TIMER_MS_MAX),
+    )
+  }
+  expireIn(ms)
+  const stop = signal && onAbort(signal, () => ending.abort(signal.reason))
+  try {
+    return await unlessAborted(ending.signal, () => work(deadline))
+  } finally {
+    clearTimeout(timer)
+    stop?.()
+  }
+}
+
+export function unlessAborted<Result>(
+  signal: AbortSignal,
+  work: () => Result | Promise<Result>,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted()
+    const stop = onAbort(signal, () => reject(signal.reason))
+    Promise.resolve(work()).then(resolve, reject).finally(stop)
+  })
+}
+
+/** Listens where a browser reports the state of its network. Returns a function that stops it. */
+export function onNetwork(event: 'online' | 'offline', listener: () => void): () => void {
+  const scope = globalThis as Partial<EventTarget>
+  scope.addEventListener?.(event, listener)
+  return () => scope.removeEventListener?.(event, listener)
+}
+
+/** Grows with the failures, and differs between clients, so that they do not all return at once. Ends early when the network is back. */
+export function pause(
+  failures: number,
+  signal: AbortSignal | undefined,
+  msMax = PAUSE_MS_MAX,
+): Promise<void> {
+  return new Promise(resolve => {
+    if (signal?.aborted) return resolve()
+    const end = () => {
+      clearTimeout(timer)
+      for (const stop of stops) stop?.()
+      resolve()
+    }
+    const timer = setTimeout(end, Math.min(FIRST_PAUSE_MS * 2 ** failures, msMax) * (1 - Math.random() / 2))
+    const stops = [onNetwork('online', end), signal && onAbort(signal, end)]
+  })
+}

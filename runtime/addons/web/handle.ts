@@ -1,0 +1,357 @@
+/**
+ * A handle over `fetch`. Requests can overtake each other, so a command is sent when the client's earlier ones to its actor are applied or
+ * given up. What a command then waits for, a state or a reply, is a request of its own, which holds up no other.
+ */
+
+import type { Subscription } from 'xstate'
+import type { ActorView } from '../../../actors/contract/views.js'
+import {
+  heldIn,
+  InvalidEventError,
+  InvalidKeyError,
+  InvalidOptionError,
+  OutcomeUnknownError,
+  PerdureError,
+  StoppedError,
+  stopReasonsOf,
+  UnserialisableError,
+} from '../../../actors/errors/errors.js'
+import { addressOf } from '../../../actors/model/address.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import { defined } from '../../../actors/util/defined.js'
+import { assertSameActor, ifReadable, type SeenState } from '../../core/handle/same-actor.js'
+import type { Wait } from '../../core/handle/types.js'
+import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
+import { type Deadline, pause, within } from './deadline.js'
+import { problemOfOptions } from './options.js'
+import { type Condition, Snapshot, testOf } from './snapshot.js'
+import { type Fields, tagged } from './values.js'
+import type { Listener, Watches } from './watches.js'
+
+/** How long the server waits for a reply before the call is repeated: less than proxies and `Connection` wait. */
+const POLL_MS = 20_000
+/** A laptop may wake after its actor has forgotten the id. */
+const REPEAT_MS_MAX = 24 * 3_600_000
+
+const OPTIONS = {
+  start: 'id, until, timeoutMs, signal',
+  send: 'id, start, delayMs, timeoutMs, signal',
+  ask: 'id, start, until, timeoutMs, signal',
+  call: 'id, start, timeoutMs, signal',
+  getSnapshot: 'atSeq',
+  waitFor: 'timeoutMs, signal',
+  output: 'timeoutMs, signal',
+  changes: 'afterSeq, signal',
+  events: 'after, signal',
+  watch: 'select, argument',
+}
+
+interface CommandOptions extends Wait {
+  readonly id?: string
+  readonly start?: unknown
+  readonly delayMs?: Duration
+  readonly until?: Condition
+}
+
+/** What the handles of a client share. */
+interface Shared {
+  readonly connection: Connection
+  readonly watches: Watches
+  /** For each actor with commands on their way: resolves when the next one may be sent. */
+  readonly lastCommands: Map<string, Promise<unknown>>
+}
+
+/** It is remembered for as long as a caller's id. Grants recognize it by its form. */
+function randomId(): string {
+  return `random-${hexOf(crypto.getRandomValues(new Uint8Array(16)))}`
+}
+
+export class FetchHandle {
+  readonly id: string
+  readonly shared: Shared
+  readonly #name: { readonly type: string; readonly key: string }
+  readonly #path: string
+
+  constructor(type: string, key: string, shared: Shared) {
+    this.id = addressOf(type, key)
+    if (/^\.\.?$/.test(key)) throw new InvalidKeyError('key', 'one that a URL can hold', `'${key}'`)
+    this.shared = shared
+    this.#name = { type, key }
+    this.#path = `/actors/${this.id}`
+  }
+
+  async start(input: unknown, options: CommandOptions = {}): Promise<Fields> {
+    return this.#command('start', { input }, options)
+  }
+
+  async send(event: unknown, options: CommandOptions = {}): Promise<Fields> {
+    return this.#command('send', { event }, options)
+  }
+
+  async ask(event: unknown, options: CommandOptions = {}): Promise<Fields> {
+    const { created: _, ...applied } = await this.#command('ask', { event }, options)
+    return applied
+  }
+
+  async call(event: unknown, options: CommandOptions = {}): Promise<unknown> {
+    return (await this.#command('call', { event }, options)).reply
+  }
+
+  async select(name: string, argument?: unknown): Promise<unknown> {
+    const request = this.#selection(name, argument)
+    return (await this.#within({}, deadline => this.#read(request, deadline))).value
+  }
+
+  async getSnapshot(options: { atSeq?: number } = {}): Promise<Snapshot | undefined> {
+    this.#assertNames('getSnapshot', options)
+    const view = await this.#within({}, deadline => this.#view(deadline, options.atSeq))
+    return view && new Snapshot(view)
+  }
+
+  async waitFor(until: Condition, options: Wait = {}): Promise<Snapshot> {
+    this.#assertNames('waitFor', options)
+    return new Snapshot(await this.#firstFromNow(until, options))
+  }
+
+  async output(options: Wait = {}): Promise<unknown> {
+    this.#assertNames('output', options)
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
+    const { status, output, seq } = await this.#firstFromNow(
+      now => now.status === 'done' || now.status === 'stopped',
+      { timeoutMs, signal },
+    )
+    if (status === 'done') return output
+    // The states of a stream do not have the reasons.
+    const view = await this.#within({ signal }, deadline => this.#view(deadline))
+    throw new StoppedError(this.id, seq, stopReasonsOf(view ?? {}))
+  }
+
+  changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<Snapshot> {
+    this.#assertNames('changes', options)
+    const { signal, afterSeq = this.#viewNow(signal) } = options
+    return this.#follow('changes', afterSeq, signal, view => new Snapshot(view as ActorView))
+  }
+
+  events(options: { after?: string; signal?: AbortSignal } = {}): AsyncIterable<Fields> {
+    this.#assertNames('events', options)
+    const { signal, after = this.#viewNow(signal) } = options
+    return this.#follow('events', after, signal, (event, id) => ({ id, event }))
+  }
+
+  watch(listener: Listener, options: { select?: string; argument?: unknown } = {}): Subscription {
+    if (typeof listener !== 'function')
+      throw new InvalidEventError(this.id, 'a function as the listener of watch', typeof listener)
+    const json = this.watchJson(options)
+    const source =
+      options.select === undefined ? undefined : this.#selection(options.select, options.argument)
+    return { unsubscribe: this.shared.watches.add(json, source, listener) }
+  }
+
+  /** Equal for equal watches. An invalid one is refused here, since it would fail the stream of all. */
+  watchJson(options: { select?: string; argument?: unknown }): string {
+    this.#assertNames('watch', options)
+    const { select: selector, argument } = options
+    if (typeof selector !== 'string' && (selector !== undefined || argument !== undefined))
+      throw new InvalidEventError(this.id, "the name of a selector as 'select'", typeof selector)
+    return JSON.stringify(this.#tagged({ ...this.#name, ...defined({ selector, argument }) }))
+  }
+
+  #command(
+    verb: 'start' | 'send' | 'ask' | 'call',
+    fields: Fields,
+    options: CommandOptions,
+  ): Promise<Fields> {
+    this.#assertNames(verb, options)
+    const { connection } = this.shared
+    const { id = randomId(), until, delayMs, start } = options
+    if (typeof id !== 'string') throw new InvalidKeyError('command id', 'a string', typeof id, this.id)
+    const test = until === undefined ? undefined : testOf(this.id, until, id)
+    const blobs = new Map<Blob, object>()
+    const json = this.#tagged(
+      { ...fields, ...(start !== undefined && { start: { input: start } }) },
+      blob => {
+        const reference = blobs.get(blob) ?? {}
+        blobs.set(blob, reference)
+        return reference
+      },
+    )
+    const request = (route: string, query: Fields) => ({
+      path: `${this.#path}/${route}`,
+      query: { commandId: id, ...query },
+      body: JSON.stringify(json),
+    })
+    return this.#within({ ...options, id }, async deadline => {
+      const submit = this.#submitter(id, deadline)
+      const applied = await this.#inOrder(async () => {
+        for (const [blob, reference] of blobs)
+          Object.assign(reference, await connection.upload(blob, deadline))
+        return submit(verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs }))
+      })
+      if (verb === 'call') {
+        // An actor is removed with its ids, and the repeated event must neither start it again nor reach its successor.
+        const ifActive = (applied.handled && !applied.held && !applied.granted) || undefined
+        const call = request('call', {
+          timeoutMs: POLL_MS,
+          ifActive,
+          isRepeat: (applied.handled && !applied.held) || undefined,
+        })
+        return connection.reviveReply(await submit(call), call)
+      }
+      const { ok: _ok, granted: _granted, snapshot, ...receipt } = connection.revive(applied)
+      if (verb === 'send') return receipt
+      const view = snapshot as ActorView
+      return { ...receipt, snapshot: new Snapshot(test ? await this.#first(view, test, deadline) : view) }
+    })
+  }
+
+  /** Returns a function that makes the requests of one command. */
+  #submitter(id: string, deadline: Deadline): (request: WebRequest) => Promise<Fields> {
+    const began = Date.now()
+    let attempts = 0
+    const attempt = async (request: WebRequest): Promise<Fields> => {
+      if (Date.now() - began > REPEAT_MS_MAX) return { unknown: 'there was no reply for a day' }
+      attempts++
+      try {
+        return await this.shared.connection.json(request, deadline.signal)
+      } catch (error) {
+        const held = request.path.endsWith('/send') && heldIn(error)
+        if (held)
+          return {
+            id,
+            position: held.position,
+            durability: 'replicated',
+            duplicate: false,
+            handled: true,
+            held: true,
+          }
+        // A refusal that is not from the actor, such as that of an expired session, says nothing about earlier attempts.
+        const isOnTheWay =
+          error instanceof PerdureError && error.code === 'Unavailable' && error.actorId === undefined
+        if (attempts > 1 && isOnTheWay && !error.retryable) return { unknown: error.message }
+        throw error
+      }
+    }
+    return async request => {
+      const response = await repeated(deadline, () => attempt(request))
+      if (typeof response.unknown === 'string') throw new OutcomeUnknownError(this.id, response.unknown, id)
+      return response
+    }
+  }
+
+  #inOrder<Result>(work: () => Promise<Result>): Promise<Result> {
+    const { lastCommands } = this.shared
+    const result = Promise.resolve(lastCommands.get(this.id)).then(work)
+    const forget = () => lastCommands.get(this.id) === settled && lastCommands.delete(this.id)
+    const settled: Promise<unknown> = result.then(forget, forget)
+    lastCommands.set(this.id, settled)
+    return result
+  }
+
+  #selection(name: string, argument: unknown): WebRequest {
+    const body = argument === undefined ? undefined : JSON.stringify(this.#tagged({ argument }))
+    return { path: `${this.#path}/select/${encodeURIComponent(name)}`, body }
+  }
+
+  async #read(request: WebRequest, deadline: Deadline): Promise<Fields> {
+    const { connection } = this.shared
+    return connection.revive(
+      await repeated(deadline, () => connection.json(request, deadline.signal)),
+      request,
+    )
+  }
+
+  async #view(deadline: Deadline, atSeq?: number): Promise<ActorView | undefined> {
+    try {
+      return (await this.#read({ path: this.#path, query: { atSeq } }, deadline)).actor as ActorView
+    } catch (error) {
+      const { code, actorId, details } = Object(error) as PerdureError
+      if (code === 'NotFound' && actorId !== undefined && details === undefined) return undefined
+      throw error
+    }
+  }
+
+  /** Read before later commands are sent, so that a stream has their states. */
+  #viewNow(signal: AbortSignal | undefined): Promise<ActorView | undefined> {
+    const view = this.#within({ signal }, deadline => this.#inOrder(() => this.#view(deadline)))
+    // The stream may never be read.
+    view.catch(() => {})
+    return view
+  }
+
+  #firstFromNow(until: Condition, wait: Wait): Promise<ActorView> {
+    const test = testOf(this.id, until)
+    return this.#within(wait, async deadline =>
+      this.#first(await this.#inOrder(() => this.#view(deadline)), test, deadline),
+    )
+  }
+
+  async #first(
+    from: ActorView | undefined,
+    test: (view: ActorView) => boolean,
+    { signal }: Deadline,
+  ): Promise<ActorView> {
+    if (from !== undefined && test(from)) return from
+    for await (const view of this.#follow('changes', from, signal, item => item as ActorView))
+      if (test(view)) return view
+    throw signal.reason
+  }
+
+  /**
+   * Resumes after the last item, for as long as an outage lasts. Items without an id are not stored, and are left out.
+   * @param start an id or a state
+   */
+  async *#follow<Item>(
+    route: string,
+    start: unknown,
+    signal: AbortSignal | undefined,
+    convert: (item: Fields, id: string) => Item,
+  ): AsyncGenerator<Item> {
+    const { connection } = this.shared
+    const from = await Promise.resolve(start).catch(error => signal?.aborted || Promise.reject(error))
+    const view = (atSeq?: number) => this.#within({ signal }, deadline => this.#view(deadline, atSeq))
+    let seen: SeenState | undefined | null = typeof from === 'object' ? (from as SeenState) : null
+    let after = seen?.seq ?? from ?? 0
+    for (let failures = 0; !signal?.aborted; await pause(failures++, signal)) {
+      try {
+        if (seen && failures > 0) await assertSameActor(this.id, seen, view)
+        if (!seen && Number(after) !== 0) seen = await ifReadable(view())
+        for await (const { id, json } of connection.events(
+          { path: `${this.#path}/${route}`, query: { after } },
+          signal,
+        )) {
+          if (id === undefined) continue
+          // An event has no time. A caller may have access to nothing but the events.
+          if (route === 'changes') seen = json as ActorView
+          else if (seen === null) seen = await view().catch(() => undefined)
+          after = id
+          failures = 0
+          yield convert(connection.revive(json), id)
+        }
+      } catch (error) {
+        if (!isRetryable(error) && !signal?.aborted) throw error
+      }
+    }
+  }
+
+  #within<Result>(
+    wait: Wait & { id?: string },
+    work: (deadline: Deadline) => Promise<Result>,
+  ): Promise<Result> {
+    return within(this.id, { ...wait, timeoutMs: wait.timeoutMs ?? this.shared.connection.timeoutMs }, work)
+  }
+
+  #tagged(value: Fields, newBlob?: (blob: Blob) => object): unknown {
+    try {
+      return tagged(value, newBlob)
+    } catch (error) {
+      throw error instanceof UnserialisableError
+        ? new InvalidEventError(this.id, 'a storable value', error.message)
+        : error
+    }
+  }
+
+  #assertNames(method: keyof typeof OPTIONS, options: unknown): void {
+    const problem = problemOfOptions(method, OPTIONS[method], options)
+    if (problem !== undefined) throw new InvalidOptionError(this.id, problem, {})
+  }
+}

@@ -1,0 +1,103 @@
+/** The public types of `perdure/client`. */
+
+import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
+import type { PerdureError } from '../../../actors/errors/errors.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import type { AnyDefinition } from '../../../machines/index.js'
+import type {
+  ActorHandle,
+  ArgumentOf,
+  DurableSnapshot,
+  Receipt,
+  Sendable,
+  Until,
+  Wait,
+} from '../../core/handle/types.js'
+
+type HeaderFields = Readonly<Record<string, string>>
+
+export interface WebClientOptions {
+  /** Where `runtime.fetch` or `runtime.handler` is mounted. In a browser it may be a path. */
+  readonly url: string
+  /** Sent with every request. A function is called for each attempt, so it can renew a token. */
+  readonly headers?: HeaderFields | (() => HeaderFields | Promise<HeaderFields>)
+  /** Replaces the global `fetch`, for example to send cookies to another origin. */
+  readonly fetch?: (url: string, init: RequestInit) => Promise<Response>
+  /** How long a request is repeated and awaited, unless it has its own `timeoutMs`. Default: 30 s. */
+  readonly timeoutMs?: Duration
+}
+
+export type WebDefinitions = readonly AnyDefinition[] | Readonly<Record<string, AnyDefinition>>
+
+type Literal<Type> = Type extends string ? (string extends Type ? never : Type) : never
+type NameOf<Actor> = Actor extends { readonly '~type'?: infer Type } ? Literal<Type> : never
+
+/** A definition whose name the compiler does not know stands for every other name. */
+type ByName<Actors extends WebDefinitions> = Actors extends readonly (infer Actor)[]
+  ? { [One in Actor as [NameOf<One>] extends [never] ? string : NameOf<One>]: One }
+  : Actors
+
+type HandleOf<Actor> = Actor extends AnyDefinition ? WebHandle<Actor['machine'], Actor['selectors']> : never
+
+export interface WebClient<Actors extends WebDefinitions> {
+  /** A handle on a root actor. Making one sends nothing. @throws PerdureError `InvalidEvent` for an invalid key */
+  actor<Type extends keyof ByName<Actors> & string>(type: Type, key: string): HandleOf<ByName<Actors>[Type]>
+}
+
+/** A snapshot without `can`, which needs the actor's code. */
+export type WebSnapshot<L extends AnyActorLogic | AnyDefinition> = Omit<DurableSnapshot<L>, 'can'>
+
+type WebUntil<L extends AnyActorLogic> = Extract<Until<L>, string> | ((snapshot: WebSnapshot<L>) => boolean)
+type WebApplied<L extends AnyActorLogic> = Receipt & {
+  readonly handled: boolean
+  readonly snapshot: WebSnapshot<L>
+}
+
+export type SelectedBy<Selector> = Selector extends (...args: never[]) => infer Value ? Value : never
+
+/** A selector's name, and its argument if it takes one. */
+export type Selection<S, K extends keyof S> = { readonly select: K } & ([] extends ArgumentOf<S[K]>
+  ? { readonly argument?: ArgumentOf<S[K]>[number] }
+  : { readonly argument: ArgumentOf<S[K]>[number] })
+
+/** What is known of a watched value. */
+export interface Live<Data> {
+  /** The latest value. It is kept while the client is offline, and undefined before the first one and with an `error`. */
+  readonly data: Data | undefined
+  /** Why there is no value: the actor does not exist, the caller is refused, the selector throws, or the server was never reached. */
+  readonly error: PerdureError | undefined
+  /** Whether changes arrive at present. */
+  readonly isLive: boolean
+}
+
+/** The methods of `ActorHandle` that applications need, and `watch`. Each request is repeated until its `timeoutMs`. */
+export interface WebHandle<L extends AnyActorLogic, S>
+  extends Pick<ActorHandle<L, S>, 'id' | 'call' | 'select' | 'events'> {
+  start(
+    input: InputFrom<L>,
+    options?: Wait & { id?: string; until?: WebUntil<L> },
+  ): Promise<WebApplied<L> & { created: boolean }>
+  /** `start: undefined` starts nothing: call `start` for an actor without an input. */
+  send(
+    event: Sendable<EventFromLogic<L>>,
+    options?: Wait & { id?: string; start?: InputFrom<L>; delayMs?: Duration },
+  ): Promise<Receipt & { readonly handled: boolean }>
+  ask(
+    event: Sendable<EventFromLogic<L>>,
+    options?: Wait & { id?: string; start?: InputFrom<L>; until?: WebUntil<L> },
+  ): Promise<WebApplied<L>>
+  getSnapshot(options?: { atSeq?: number }): Promise<WebSnapshot<L> | undefined>
+  waitFor(until: WebUntil<L>, options?: Wait): Promise<WebSnapshot<L>>
+  /** There is no timeout unless one is given. */
+  output(options?: Wait): Promise<OutputFrom<L>>
+  changes(options?: { afterSeq?: number; signal?: AbortSignal }): AsyncIterable<WebSnapshot<L>>
+  /**
+   * Calls the listener with the current snapshot, or a selector's value, and again when that changes or the connection is lost or back. It
+   * may skip values, but ends up with the latest. All watches of a client share one connection.
+   */
+  watch<K extends keyof S>(
+    listener: (live: Live<SelectedBy<S[K]>>) => void,
+    options: Selection<S, K>,
+  ): Subscription
+  watch(listener: (live: Live<WebSnapshot<L>>) => void): Subscription
+}

@@ -1,0 +1,176 @@
+/**
+ * The watches of a client. They share one stream, which is opened again when they change, it is lost or the server asks. A stream
+ * begins with the current values, so there is no position to keep, and it may reach another server each time.
+ */
+
+import type { ActorView } from '../../../actors/contract/views.js'
+import { OverloadedError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import { WATCH_PATH, WATCHES_MAX } from '../../api/http/paths.js'
+import { type Connection, errorIn, type WebRequest } from './connection.js'
+import { pause } from './deadline.js'
+import { Snapshot } from './snapshot.js'
+import type { Live } from './types.js'
+import type { Fields } from './values.js'
+
+/** Changes of the watches within this time open one stream, and none if they cancel out, as under React's StrictMode. */
+const GATHER_MS = 10
+/** A refused caller may sign in, or its hook may have failed only once, so it tries again, ever more seldom. */
+const REFUSED_PAUSE_MS_MAX = 30_000
+
+export const PENDING: Live<never> = Object.freeze({ data: undefined, error: undefined, isLive: false })
+
+export type Listener = (live: Live<unknown>) => void
+
+interface Watch {
+  readonly listeners: Set<{ readonly notify: Listener }>
+  readonly source: WebRequest | undefined
+  live: Live<unknown>
+  /** The JSON of `live.data`, if there is a value. One that arrives again keeps its identity. */
+  text?: string | undefined
+}
+
+export class Watches {
+  readonly #connection: Connection
+  /** By their JSON in the request. */
+  readonly #watches = new Map<string, Watch>()
+  #body: string | undefined
+  #stream: AbortController | undefined
+  #isGathering = false
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+  }
+
+  /** @param source the request that reads the same value once */
+  add(json: string, source: WebRequest | undefined, notify: Listener): () => void {
+    const watch: Watch = this.#watches.get(json) ?? { listeners: new Set(), source, live: PENDING }
+    const listener: { notify: Listener } = {
+      notify: inOwnContext(live => watch.listeners.has(listener) && notify(live)),
+    }
+    this.#watches.set(json, watch)
+    watch.listeners.add(listener)
+    this.#gather()
+    const known = watch.live
+    // Later, so that the listener can use its subscription.
+    if (known !== PENDING)
+      queueMicrotask(() => watch.live === known && watch.listeners.has(listener) && notify(known))
+    return () => {
+      watch.listeners.delete(listener)
+      this.#gather()
+    }
+  }
+
+  #gather(): void {
+    if (!this.#isGathering) setTimeout(() => this.#reopen(), GATHER_MS)
+    this.#isGathering = true
+  }
+
+  #reopen(): void {
+    this.#isGathering = false
+    for (const [json, { listeners }] of this.#watches) if (listeners.size === 0) this.#watches.delete(json)
+    const watches = [...this.#watches.values()]
+    const body = `{"watches":[${[...this.#watches.keys()].slice(0, WATCHES_MAX)}]}`
+    for (const watch of watches.splice(WATCHES_MAX))
+      fail(watch, new OverloadedError("the client's list of watches", WATCHES_MAX))
+    if (body === this.#body) return
+    this.#body = body
+    this.#open(body, watches, 0)
+  }
+
+  #open(body: string, watches: readonly Watch[], refusals: number): void {
+    this.#stream?.abort()
+    this.#stream = new AbortController()
+    if (watches.length > 0) void this.#follow(body, watches, refusals, this.#stream.signal)
+  }
+
+  async #follow(
+    body: string,
+    watches: readonly Watch[],
+    refusals: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const refused = new Set<Watch>()
+    const openLater = async () => {
+      await pause(refusals + 2, signal, REFUSED_PAUSE_MS_MAX)
+      if (!signal.aborted) this.#open(body, watches, refusals + 1)
+    }
+    for (let failures = 0; !signal.aborted; failures++) {
+      let error: PerdureError = new UnavailableError('the server has closed the connection')
+      try {
+        for await (const { json } of this.#connection.events({ path: WATCH_PATH, body }, signal)) {
+          if (json.renew) return this.#open(body, watches, refusals)
+          const watch = watches[json.index as number]
+          if (watch === undefined) continue
+          this.#receive(watch, json)
+          if (json.live) failures = 0
+          else if (!Object(json.error).retryable && refused.add(watch).size === 1) void openLater()
+        }
+      } catch (thrown) {
+        error = errorOf(thrown)
+      }
+      if (signal.aborted) return
+      for (const watch of watches) fail(watch, error)
+      if (refused.size === watches.length) return
+      await pause(failures, signal)
+    }
+  }
+
+  #receive(watch: Watch, json: Fields): void {
+    if ('error' in json) return fail(watch, errorIn(this.#connection.revive(json)), json.live === true)
+    const text = JSON.stringify([json.actor, json.value, json.granted])
+    if (text === watch.text) return update(watch, { ...watch.live, isLive: true })
+    try {
+      const { actor, value } = this.#connection.revive(json, watch.source)
+      watch.text = text
+      update(watch, {
+        data: actor ? new Snapshot(actor as ActorView) : value,
+        error: undefined,
+        isLive: true,
+      })
+    } catch (thrown) {
+      fail(watch, errorOf(thrown), true)
+    }
+  }
+}
+
+function errorOf(thrown: unknown): PerdureError {
+  return thrown instanceof PerdureError ? thrown : new UnavailableError(String(thrown), undefined, false)
+}
+
+/** An outage leaves what is known. Any other error replaces it. */
+function fail(watch: Watch, error: PerdureError, isLive = false): void {
+  const { live } = watch
+  if (error.retryable && live !== PENDING) return update(watch, { ...live, isLive })
+  watch.text = undefined
+  update(watch, {
+    data: undefined,
+    error: live.error?.message === error.message ? live.error : error,
+    isLive,
+  })
+}
+
+function update(watch: Watch, live: Live<unknown>): void {
+  const { data, error, isLive } = watch.live
+  if (Object.is(data, live.data) && error === live.error && isLive === live.isLive) return
+  watch.live = live
+  for (const listener of watch.listeners) listener.notify(live)
+}
+
+/** On a server, the listener keeps the async context of this call, as the callback of a promise does. Browsers have no `AsyncResource`. */
+function inOwnContext(listener: Listener): Listener {
+  const queue: Live<unknown>[] = []
+  let wake = () => {}
+  const wait = (): void =>
+    void new Promise<void>(resolve => {
+      wake = resolve
+    }).then(() => {
+      wait()
+      // Each in its own task, so that the platform reports one that throws, and the others are still called.
+      for (const live of queue.splice(0)) queueMicrotask(() => listener(live))
+    })
+  wait()
+  return live => {
+    queue.push(live)
+    wake()
+  }
+}

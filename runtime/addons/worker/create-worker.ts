@@ -1,0 +1,225 @@
+/** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
+
+import { resolve } from 'node:path'
+import type { Tracer } from '@opentelemetry/api'
+import type { AnyActorLogic } from 'xstate'
+import { addBlobSource } from '../../../actors/codec/blob.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import { assertThrottle, refuseOption } from '../../../actors/contract/queues.js'
+import { type LimitOptions, type Limits, limitsWith } from '../../../actors/limits/limits.js'
+import type { ActivitySource } from '../../../actors/model/logic.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { ClusterOptions } from '../../../cluster/index.js'
+import { promiseSource } from '../../../machines/invoke/activity.js'
+import { integer } from '../../../machines/invoke/activity-policy.js'
+import { sourceTag } from '../../../machines/invoke/source-tag.js'
+import { mayChangeOwner } from '../../api/control/socket-path.js'
+import { WORKER_HEADER } from '../../api/http/paths.js'
+import { CONNECTION_NAMES } from '../../api/nats/connection-options.js'
+import { Reconnecting } from '../../api/remote/reconnecting.js'
+import { graceMsOf, type StopOptions } from '../../core/engine/dispatch/grace.js'
+import { type ActivityHooks, hooksOf } from '../../core/engine/ports/hooks.js'
+import { checkServedNames } from '../../core/engine/step/activity-names.js'
+import { taskSource } from '../../core/engine/step/policies.js'
+import { EngineObserver, tracingFor } from '../../core/observe/engine-observer.js'
+import { startInEmptyContext } from '../../core/util/async-context.js'
+import { mintCommandId } from '../../core/util/command-id.js'
+import { type HostLogger, processName, quietLogger } from '../../core/util/default-logger.js'
+import { type Location, noteStarted } from '../../core/util/hot-reload.js'
+import { SystemClock } from '../../core/util/system-clock.js'
+import { QueueWorker, type WorkerApi } from './queue-worker.js'
+import type { WorkerUrl } from './url-api.js'
+
+export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & WorkerSettings
+
+interface WorkerSettings extends ActivityHooks {
+  readonly queue: string
+  /** Shown with the attempts that it runs. Default: the host's name and the process id. */
+  readonly workerName?: string
+  /** The activities to run, under the names that they have in the actors' definitions. */
+  readonly activities: Readonly<Record<string, AnyActorLogic>>
+  /** Maximum number of concurrent attempts in this worker. Default: 100. */
+  readonly concurrency?: number
+  /** Maximum number of attempts started per second, across all workers of the queue. */
+  readonly perSecond?: number
+  /** The worker's attempts fail if it cannot renew their leases for this long. Renewal is automatic. Default: 15 s. */
+  readonly leaseMs?: Duration
+  /** How long `stop` lets attempts run before it aborts their signals. Default: 5 s. */
+  readonly graceMs?: Duration
+  readonly limits?: LimitOptions
+  /** Default: JSON lines on stderr. */
+  readonly logger?: HostLogger
+  /** Run attempts in OpenTelemetry spans that continue their actors' traces, with their baggage. As for `createRuntime`. */
+  readonly tracing?: boolean | Tracer
+}
+
+const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
+  'createWorker',
+  {
+    queue: true,
+    workerName: true,
+    activities: true,
+    path: true,
+    url: true,
+    headers: true,
+    ...CONNECTION_NAMES,
+    concurrency: true,
+    perSecond: true,
+    leaseMs: true,
+    graceMs: true,
+    limits: true,
+    logger: true,
+    services: true,
+    aroundActivity: true,
+    tracing: true,
+  },
+  { ignored: { onActorError: 'give it to createRuntime, which reports the failures of workers too' } },
+)
+
+export interface Worker extends AsyncDisposable {
+  /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
+  stop(): Promise<void>
+  /** The same, with another `graceMs` than the worker's. */
+  stop(options: StopOptions): Promise<void>
+}
+
+/**
+ * Starts a worker that runs the activities of a queue.
+ * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
+ */
+export async function createWorker(options: WorkerOptions): Promise<Worker> {
+  const workerId = mintCommandId()
+  // Noted at once, since a hot reload may come while it starts.
+  const forget = noteStarted('worker', { ...(options as Location), workerId }, () => {
+    // The runtime takes its attempts back in any case.
+    starting.then(worker => worker.stop()).catch(() => {})
+    return 1
+  })
+  const starting = startInEmptyContext(() => startWorker(options, workerId))
+  starting.catch(forget)
+  const worker = await starting
+  const stop = (how?: StopOptions) => {
+    forget()
+    return worker.stop(how)
+  }
+  return { stop, [Symbol.asyncDispose]: stop }
+}
+
+async function startWorker(
+  options: WorkerOptions,
+  workerId: string,
+): Promise<{ stop(how?: StopOptions): Promise<void> }> {
+  const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
+  WORKER_OPTIONS.assertForSetup(options, logger)
+  if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
+  const { workerName: name = processName() } = options
+  if (typeof name !== 'string' || name === '') refuseOption('workerName', 'a non-empty string', name)
+  assertThrottle(options)
+  const activities = sourcesOf(options)
+  const hooks = hooksOf(options)
+  const leaseMs = integer('leaseMs', options.leaseMs, 15_000, 1)
+  const graceMs = integer('graceMs', options.graceMs, 5_000, 0)
+  const clock = new SystemClock()
+  const limits = limitsWith(options.limits, logger)
+  const { tracing } = await tracingFor(options, logger)
+  const { api, close, waitsAtStart } = await connectionTo(options, workerId, clock, limits)
+  const worker = new QueueWorker({
+    api,
+    blobs: api.blobs,
+    clock,
+    limits,
+    logger,
+    hooks,
+    observer: tracing && new EngineObserver({ clock, metrics: undefined, tracing }),
+    queue,
+    name,
+    activities,
+    concurrency,
+    perSecond,
+    leaseMs,
+    graceMs,
+  })
+  try {
+    await (waitsAtStart ? new Reconnecting(clock, limits).retry(() => worker.announce()) : worker.announce())
+    // A proxy before the runtime may admit only the verbs of workers.
+    const { types } = await api.describe().catch(() => ({ types: [] }))
+    checkServedNames(
+      queue,
+      [...activities.keys()],
+      types.map(type => type.queues ?? {}),
+      logger,
+    )
+  } catch (error) {
+    await close?.()
+    throw error
+  }
+  const removeSource = addBlobSource(api.blobs)
+  worker.start()
+  let stopped: Promise<void> | undefined
+  const stop = async (how?: StopOptions) => {
+    stopped ??= worker.stop(graceMsOf(how, logger)).finally(removeSource).then(close)
+    return stopped
+  }
+  return { stop }
+}
+
+function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
+  const sources = new Map<string, ActivitySource>()
+  for (const [name, logic] of Object.entries(activities ?? {})) {
+    const source =
+      typeof logic === 'object' && logic !== null
+        ? taskSource(sourceTag(logic) ?? promiseSource(logic))
+        : undefined
+    if (source?.kind !== 'activity')
+      refuseOption(`activities.${name}`, 'an activity created by activity()', typeof logic)
+    sources.set(name, source)
+  }
+  if (sources.size === 0) refuseOption('activities', 'at least one activity', 'none')
+  return sources
+}
+
+interface Connection {
+  readonly api: WorkerApi & Pick<Api, 'describe'> & { readonly blobs: BlobStore }
+  /** Whether no response is normal for a moment: while members start, shards move, or a directory changes its owner. */
+  readonly waitsAtStart?: boolean
+  close?(): void | Promise<void>
+}
+
+/** Loads only the transport that is used. */
+async function connectionTo(
+  options: WorkerOptions,
+  workerId: string,
+  clock: Clock,
+  limits: Limits,
+): Promise<Connection> {
+  const { path, servers, url } = options as { path?: string; servers?: unknown; url?: string }
+  const given = [path, servers, url].filter(one => one !== undefined).length
+  if (given !== 1) refuseOption('path, servers or url', 'exactly one', given)
+  if (url !== undefined) {
+    const headers = { ...(options as WorkerUrl).headers, [WORKER_HEADER]: workerId }
+    return { api: (await import('./url-api.js')).urlApi({ url, headers }, clock, limits) }
+  }
+  if (path !== undefined) {
+    const api = (await import('../../api/control/control-api.js')).controlApi({
+      path: resolve(path),
+      clock,
+      limits,
+      isWorker: true,
+    })
+    return { api, close: api.close, waitsAtStart: mayChangeOwner(path) }
+  }
+  const [{ openCluster }, { clusterApi }] = await Promise.all([
+    import('../../api/nats/connect-cluster.js'),
+    import('../../api/nats/cluster-api.js'),
+  ])
+  const { client, close } = await openCluster({
+    cluster: options as ClusterOptions,
+    clock,
+    limits,
+    mintId: mintCommandId,
+  })
+  return { api: clusterApi(client, { limits, mintId: mintCommandId }), close, waitsAtStart: true }
+}

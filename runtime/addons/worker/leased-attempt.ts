@@ -1,0 +1,215 @@
+/**
+ * An attempt on a worker: runs it as the runtime would, renews its lease, and reports in order what it does. Reports are
+ * repeated for as long as the lease lasts. When the lease is lost, the function's signal is aborted.
+ */
+
+import { takePayload } from '../../../actors/codec/codec.js'
+import type { LeasedTask, ReportResult, WorkerReport } from '../../../actors/contract/queues.js'
+import { reportedError } from '../../../actors/errors/wire-error.js'
+import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import type { ActorEvent, InvocationToken, Outcome } from '../../../actors/model/command.js'
+import type { ActivitySource } from '../../../actors/model/logic.js'
+import type { Task } from '../../../actors/model/record.js'
+import { joinTrace } from '../../../actors/model/trace-context.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Slot } from '../../../actors/util/listeners.js'
+import { Attempt, type AttemptDeps } from '../../core/engine/dispatch/attempt.js'
+import type { ActivityHooks } from '../../core/engine/ports/hooks.js'
+import type { Observer } from '../../core/engine/ports/observer.js'
+import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
+import { admitPayload } from '../../core/handle/admission.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import type { Reporter, ReportSender } from './reporter.js'
+
+const RENEWALS_PER_LEASE = 3
+
+export interface LeaseDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly hooks?: ActivityHooks
+  readonly observer?: Pick<Observer, 'attempt'> | undefined
+  readonly reporter: Reporter
+  readonly blobs: BlobStore
+  /** Called once, when the function no longer takes a slot. */
+  freed(): void
+  /** Called once, when there is nothing more to report. */
+  closed(attempt: LeasedAttempt): void
+}
+
+export class LeasedAttempt implements AttemptDeps, ReportSender {
+  readonly attempt: Attempt
+  /** Its place in the worker's list. */
+  place: Slot<LeasedAttempt> | undefined
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly blobs: BlobStore
+  readonly logger: HostLogger
+  readonly hooks: ActivityHooks | undefined
+  readonly #task: LeasedTask
+  readonly #deps: LeaseDeps
+  #unsent: WorkerReport[] = []
+  #isSending = false
+  #pauseMs = RECONNECT_INITIAL_MS
+  #hasSlot = true
+  #isClosed = false
+  /** Of the next renewal, or after that of the expiry. */
+  #cancelTimer: (() => void) | undefined
+
+  constructor(task: LeasedTask, source: ActivitySource, deps: LeaseDeps) {
+    this.#task = task
+    this.#deps = deps
+    this.clock = deps.clock
+    this.limits = deps.limits
+    this.blobs = deps.blobs
+    this.logger = deps.logger
+    this.hooks = deps.hooks
+    const request = new LeasedRequest(task, source)
+    this.attempt = new Attempt(request, this, deps.observer?.attempt(request))
+    this.#renewed()
+  }
+
+  /** Returns an attempt that was not started to its queue. */
+  release(): void {
+    this.attempt.leave()
+    this.ended(this.attempt, undefined)
+  }
+
+  /** Aborts the function's signal if it still runs, and reports nothing more. */
+  close(reason: string): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#cancelTimer?.()
+    if (!this.attempt.isOver) this.attempt.cancel(reason)
+    this.#freeSlot()
+    this.#deps.closed(this)
+  }
+
+  #freeSlot(): void {
+    if (this.#hasSlot) this.#deps.freed()
+    this.#hasSlot = false
+  }
+
+  #renewed(): void {
+    const { clock } = this.#deps
+    const { token, leaseMs } = this.#task
+    const expiresAt = clock.elapsed() + leaseMs
+    this.#cancelTimer?.()
+    this.#cancelTimer = clock.after(leaseMs / RENEWALS_PER_LEASE, () => {
+      this.#cancelTimer = clock.after(Math.max(0, Math.ceil(expiresAt - clock.elapsed())), () =>
+        this.#expire(),
+      )
+      if (!this.attempt.isOver) this.#report({ token, type: 'beat' })
+    })
+  }
+
+  #expire(): void {
+    this.#warn('the lease of an attempt could not be renewed in time', { leaseMs: this.#task.leaseMs })
+    this.close('the lease of this attempt has expired')
+  }
+
+  /** Live events are best effort: they are dropped when too many wait or their request fails. */
+  emit(_: Attempt, event: ActorEvent): void {
+    const { limits } = this.#deps
+    const { token, actor } = this.#task
+    if (this.#unsent.length < limits.eventsWaitingMax)
+      this.#report({
+        token,
+        type: 'emit',
+        event: admitPayload(actor, 'an event', event, limits, takePayload),
+      })
+  }
+
+  beat(_: Attempt, details: unknown): void {
+    this.#report({ token: this.#task.token, type: 'beat', details })
+  }
+
+  handedOff(): void {
+    this.attempt.leave()
+    this.#freeSlot()
+    this.#report({ token: this.#task.token, type: 'handOff' })
+  }
+
+  ended(_: Attempt, outcome: Outcome | undefined): void {
+    const { token, lease } = this.#task
+    this.#freeSlot()
+    if (outcome === undefined) this.#report({ token, type: 'release', lease })
+    else if (outcome.status === 'done') this.#report({ token, type: 'done', output: outcome.output })
+    else if (outcome.status === 'error') {
+      const { error, retry, retryAfterMs, stack, heartbeat } = outcome
+      if (heartbeat !== undefined) this.#report({ token, type: 'beat', details: heartbeat })
+      this.#report({ token, type: 'done', error: { ...reportedError(error), retry, retryAfterMs, stack } })
+    }
+  }
+
+  #report(report: WorkerReport): void {
+    this.#unsent.push(report)
+    if (!this.#isSending) this.#sendNext()
+  }
+
+  #sendNext(): void {
+    this.#isSending = this.#unsent.length > 0 && !this.#isClosed
+    if (this.#isSending) return this.#deps.reporter.send(this.#unsent, this)
+    this.#pauseMs = RECONNECT_INITIAL_MS
+    if (this.attempt.isOver) this.close('the attempt has ended')
+  }
+
+  received(results: readonly ReportResult[]): void {
+    const again = this.#unsent
+      .splice(0, results.length)
+      .filter((report, at) => !this.#handleResult(report, results[at]!))
+    if (again.length === 0) return this.#sendNext()
+    this.#unsent = [...again, ...this.#unsent]
+    this.#deps.clock.after(this.#pauseMs, () => this.#sendNext())
+    this.#pauseMs = Math.min(2 * this.#pauseMs, RECONNECT_MS_MAX)
+  }
+
+  /** False if the report must be sent again. */
+  #handleResult({ type }: WorkerReport, { error, stop }: ReportResult): boolean {
+    if (this.#isClosed) return true
+    if (error === undefined) {
+      if (type === 'beat') this.#renewed()
+      if (stop === true) this.attempt.requestStop()
+    } else if (error.code === 'NotFound') this.close('the actor no longer waits for this activity')
+    else if (error.retryable) return type === 'emit'
+    else this.#warn('the runtime refused a report about an attempt', { type, error })
+    return true
+  }
+
+  #warn(message: string, fields: object): void {
+    const { actor, activity, attempt } = this.#task
+    this.#deps.logger.warn({ actor, activity, attempt, ...fields }, message)
+  }
+}
+
+/** A class, since V8 would allocate the literals of a worker's first attempts, and so of all later ones, in the old generation. */
+class LeasedRequest implements AttemptRequest {
+  readonly token: InvocationToken
+  readonly task: Task
+  readonly idempotencyKey: string
+  /** The function is the worker's; the policy is that of the actor's definition. */
+  readonly source: ActivitySource
+  readonly src: string
+  readonly deadlineAt = Number.POSITIVE_INFINITY
+  readonly trace: string | undefined
+
+  constructor(task: LeasedTask, source: ActivitySource) {
+    const {
+      input,
+      attempt,
+      lastHeartbeat: heartbeat,
+      timeoutMs: attemptMs,
+      heartbeatMs,
+      once,
+      nonRetryable,
+    } = task
+    this.token = readAttemptToken(task.token, true)
+    this.task = { input, attempt, state: 'elsewhere', heartbeat }
+    this.source = { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } }
+    this.idempotencyKey = task.idempotencyKey
+    this.src = task.activity
+    this.trace = joinTrace(task)
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * A worker: polls a queue for as many attempts as it has free slots for, and runs them. It outlasts any outage of the runtime.
+ * A slot is free once its function has ended, so the next claims are committed together with the results.
+ *
+ * Invariant: a poll is not abandoned while the runtime responds, since the response may hold leases. Polls are short instead.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { LeasedTask } from '../../../actors/contract/queues.js'
+import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { ActivitySource } from '../../../actors/model/logic.js'
+import { within } from '../../../actors/ports/timers.js'
+import { ListenerList } from '../../../actors/util/listeners.js'
+import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
+import { Reporter } from './reporter.js'
+
+/** Attempts that a worker holds for each slot, including those that have ended and whose results are not yet confirmed. */
+const LEASES_PER_SLOT_MAX = 2
+
+export type WorkerApi = Pick<Api, 'poll' | 'report'>
+
+export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed' | 'closed'> {
+  readonly api: WorkerApi
+  readonly blobs: LeaseDeps['blobs']
+  readonly queue: string
+  readonly name?: string
+  readonly activities: ReadonlyMap<string, ActivitySource>
+  readonly concurrency: number
+  readonly perSecond: number | undefined
+  readonly leaseMs: number
+  readonly graceMs: number
+}
+
+export class QueueWorker {
+  readonly #options: QueueWorkerOptions
+  readonly #leaseDeps: LeaseDeps
+  readonly #attempts = new ListenerList<LeasedAttempt>()
+  #takenSlots = 0
+  #running: Promise<void> = Promise.resolve()
+  #isStopping = false
+  #wake: () => void = () => {}
+
+  constructor(options: QueueWorkerOptions) {
+    this.#options = options
+    const freed = () => {
+      this.#takenSlots--
+      // A poll for no attempts would hold up the next one.
+      if (this.#wanted > 0) this.#wake()
+    }
+    const closed = (attempt: LeasedAttempt) => {
+      this.#attempts.leave(attempt.place!)
+      this.#wake()
+    }
+    this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed }
+  }
+
+  /** Notifies the runtime that this worker is connected. @throws PerdureError when that fails */
+  async announce(): Promise<void> {
+    await this.#poll(0)
+  }
+
+  start(): void {
+    this.#running = this.#run()
+  }
+
+  /** Attempts have `graceMs` to end, then `stopMsMax` with their signal aborted. The rest are returned to the queue. */
+  async stop(graceMs = this.#options.graceMs): Promise<void> {
+    const { clock, limits } = this.#options
+    this.#isStopping = true
+    this.#wake()
+    await within(clock, graceMs, () => this.#running)
+    for (const { attempt } of this.#attempts.all()) attempt.interrupt('the worker is stopping')
+    await within(clock, limits.stopMsMax, () => this.#running)
+    for (const { attempt } of this.#attempts.all()) attempt.abandon()
+    await within(clock, limits.remoteReplyMsMax, () => this.#running)
+    for (const attempt of this.#attempts.all()) attempt.close('the worker has stopped')
+  }
+
+  #poll(max: number): Promise<readonly LeasedTask[]> {
+    const { api, limits, queue, activities, perSecond, leaseMs, name } = this.#options
+    return api.poll({
+      queue,
+      max,
+      activities: [...activities.keys()],
+      perSecond,
+      leaseMs,
+      worker: name,
+      timeoutMs: limits.queueRefreshMs,
+    })
+  }
+
+  get #wanted(): number {
+    const { concurrency } = this.#options
+    return Math.min(concurrency - this.#takenSlots, LEASES_PER_SLOT_MAX * concurrency - this.#attempts.size)
+  }
+
+  async #run(): Promise<void> {
+    const { clock, limits, logger, queue } = this.#options
+    let failures = 0
+    while (!this.#isStopping) {
+      try {
+        for (const task of await this.#poll(this.#wanted)) this.#begin(task)
+        failures = 0
+        if (this.#wanted === 0) await this.#pause(limits.queueRefreshMs)
+        // One poll for all slots that become free in this turn.
+        await new Promise<void>(resolve => clock.soon(resolve))
+      } catch (error) {
+        if (this.#isStopping) break
+        if (failures === 1)
+          logger.warn(
+            { queue, error: toErrorValue(error) },
+            'the worker cannot poll its queue and keeps trying',
+          )
+        await this.#pause(Math.min(RECONNECT_INITIAL_MS * 2 ** failures++, RECONNECT_MS_MAX))
+      }
+    }
+    while (this.#attempts.size > 0) await this.#pause(limits.queueRefreshMs)
+  }
+
+  #begin(task: LeasedTask): void {
+    const { activities, clock } = this.#options
+    // An upgrade of the actor may have renamed the activity while it was claimed.
+    const source = activities.get(task.activity)
+    const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
+    leased.place = this.#attempts.enter(leased)
+    this.#takenSlots++
+    if (this.#isStopping || source === undefined) leased.release()
+    else leased.attempt.start(clock.now())
+  }
+
+  /** Ends early when a slot can be used again, an attempt closes, or the worker is stopping. */
+  #pause(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      const cancel = this.#options.clock.after(ms, resolve)
+      this.#wake = () => {
+        this.#wake = () => {}
+        cancel()
+        resolve()
+      }
+    })
+  }
+}

@@ -1,0 +1,245 @@
+/** A client on an `ActorService`: gives handles, lists actors, runs operations and serves the HTTP API. */
+
+import { resolve } from 'node:path'
+import type { AnyActorLogic } from 'xstate'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { CompactReply, Stats } from '../../../actors/contract/views.js'
+import { InvalidEventError, UnknownTypeError } from '../../../actors/errors/errors.js'
+import { addressOf } from '../../../actors/model/address.js'
+import type { Where } from '../../../actors/model/attributes.js'
+import { behavior, type Definition } from '../../../actors/model/definition.js'
+import { orderOf } from '../../../actors/model/list.js'
+import { withMs } from '../../../actors/options/duration.js'
+import { filterFields, hasFields, isString } from '../../../actors/options/field-checks.js'
+import { warnOnce } from '../../../actors/options/option-names.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { ActorDefinition, AnyDefinition, Searchable } from '../../../machines/index.js'
+import { unknownStateProblem } from '../../core/engine/step/until.js'
+import { LocalActorHandle } from '../../core/handle/actor-handle.js'
+import { callOptions } from '../../core/handle/call-options.js'
+import type { ActorService } from '../../core/handle/service.js'
+import { listedActors } from '../../core/handle/service.js'
+import type { ActorHandle, Listed, ListOptions, Query } from '../../core/handle/types.js'
+import { type HostLogger, quietLogger } from '../../core/util/default-logger.js'
+import { type Location, noteWorkerRequest, RELOAD_WARNING } from '../../core/util/hot-reload.js'
+import type { BatchOperation, BatchQuery } from '../../features/batches/batch-workflow.js'
+import { type BatchHandle, type BatchOperationFor, batchOf } from '../../features/batches/client.js'
+import { ConsumerGroups } from '../../features/consumer-groups/client.js'
+import type { ConsumerGroup, ConsumerGroupOptions } from '../../features/consumer-groups/types.js'
+import {
+  type ListedSchedule,
+  type Schedule,
+  type ScheduleOptions,
+  scheduleOf,
+  schedulesOf,
+} from '../../features/schedules/client.js'
+import type { AccessOptions } from '../http/access.js'
+import { type ConsoleHandler, consoleHandler } from '../http/console-handler.js'
+import type { HttpHandler } from '../http/exchange.js'
+import { type FetchHandler, fetchHandler } from '../http/fetch.js'
+import { type HandlerDeps, httpHandler } from '../http/handler.js'
+import { WORKER_HEADER } from '../http/paths.js'
+import {
+  type AttemptHandle,
+  attemptOf,
+  type Backup,
+  type DeadLetters,
+  deadLettersOf,
+  nonEmpty,
+  type PauseOptions,
+  pauseRuntime,
+} from './operations.js'
+
+export class LocalClient {
+  readonly #service: ActorService
+  readonly #logger: HostLogger | undefined
+  #handler: HttpHandler | undefined
+  #consoleApi: HttpHandler | undefined
+  readonly groups: ConsumerGroups
+  /** Set before the client is handed to the program. */
+  access: AccessOptions & { readonly redactInConsole?: readonly string[] | undefined } = {}
+  /** Set for the members and clients of a cluster. */
+  backupCluster: ((to: string, signal: AbortSignal) => Promise<Backup>) | undefined
+  /** Set if a hot reload can replace the runtime. */
+  location: Location | undefined
+  readonly handler: HttpHandler = (request, response) => {
+    const workerId = request.headers[WORKER_HEADER]
+    if (typeof workerId === 'string' && this.location && noteWorkerRequest(workerId, this.location))
+      this.#logger?.warn({ stopped: 1 }, RELOAD_WARNING)
+    this.#handler ??= httpHandler(this.api, this.handlerDeps)
+    this.#handler(request, response)
+  }
+  readonly fetch: FetchHandler = fetchHandler(this.handler)
+  readonly console: ConsoleHandler = consoleHandler((request, response) => {
+    const { authorize, redact, redactInConsole = redact } = this.access
+    const access = { authorize, redact: redactInConsole }
+    this.#consoleApi ??= httpHandler(this.api, { ...this.handlerDeps, access, via: 'console' })
+    this.#consoleApi(request, response)
+  })
+
+  constructor(service: ActorService, logger?: HostLogger) {
+    this.groups = new ConsumerGroups(service, logger)
+    this.#service = service
+    this.#logger = logger
+  }
+
+  /** All verbs of the contract. */
+  get api(): Api {
+    return this.#service.api
+  }
+
+  /** For HTTP handlers on this client. */
+  get handlerDeps(): HandlerDeps {
+    const { clock, limits } = this.#service
+    return {
+      access: this.access,
+      clock,
+      limits,
+      logger: this.#logger ?? quietLogger(),
+      onEnd: listener => this.#service.onEnd(listener),
+      blobs: () => this.#service.blobs,
+      watch: (address, listener) => this.#service.watch(address, listener),
+    }
+  }
+
+  actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): ActorHandle<L, S> {
+    this.#assertKnown(definition)
+    return new LocalActorHandle<L, S>(addressOf(definition.type, key), definition[behavior], this.#service)
+  }
+
+  schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule> {
+    return scheduleOf(this.#service, id, options)
+  }
+
+  schedules(): AsyncIterable<ListedSchedule> {
+    return schedulesOf(this.#service)
+  }
+
+  async batch<L extends AnyActorLogic, Found = Record<never, never>>(
+    id: string,
+    definition: ActorDefinition<L, unknown> & Searchable<Found>,
+    query: Omit<Query<NoInfer<Found>>, 'limit'>,
+    operation: BatchOperationFor<L>,
+  ): Promise<BatchHandle> {
+    this.#assertKnown(definition)
+    this.#warnOfUnknownStates(definition, query)
+    return batchOf(
+      this.#service,
+      id,
+      definition,
+      query as Omit<BatchQuery, 'type'>,
+      operation as BatchOperation,
+    )
+  }
+
+  async consumerGroup<Event>(
+    name: string,
+    definition: Definition,
+    options: ConsumerGroupOptions = {},
+  ): Promise<ConsumerGroup<Event>> {
+    this.#assertKnown(definition)
+    return (await this.groups.open(name, definition.type, options)) as ConsumerGroup<Event>
+  }
+
+  async *list<Found = Record<never, never>>(
+    definition: AnyDefinition & Searchable<Found>,
+    query: Query<NoInfer<Found>> = {},
+  ): AsyncIterable<Listed<Found>> {
+    this.#assertKnown(definition)
+    callOptions.list.assertForCall(query, definition.type, this.#service.logger)
+    const { limit, orderBy, order, where, idleMs, prefix } = query
+    const { olderThanMs, newerThanMs } = query
+    assertQuery(definition, { orderBy, where, idleMs, prefix, olderThanMs, newerThanMs })
+    this.#warnOfUnknownStates(definition, query)
+    orderOf({ orderBy, order })
+    const request = { ...filterOf(definition, query), ...defined({ orderBy, order, limit }) }
+    for await (const one of listedActors(this.#service, request)) {
+      const { id, key, version, value, seq, startedAt, enteredAt, attributes = {} } = one
+      yield {
+        id,
+        key,
+        version,
+        value,
+        seq,
+        ...defined({ startedAt, enteredAt }),
+        attributes: attributes as Found,
+      }
+    }
+  }
+
+  async count<Found = Record<never, never>>(
+    definition: AnyDefinition & Searchable<Found>,
+    query: Omit<Query<NoInfer<Found>>, 'limit'> = {},
+  ): Promise<number> {
+    this.#assertKnown(definition)
+    assertQuery(definition, query)
+    this.#warnOfUnknownStates(definition, query)
+    return this.#service.api.count(filterOf(definition, query))
+  }
+
+  compact(): Promise<CompactReply> {
+    return this.#service.api.compact()
+  }
+
+  pause(options: PauseOptions = {}): Promise<void> {
+    return pauseRuntime(options, this.#service)
+  }
+
+  async resume(): Promise<void> {
+    await this.#service.api.resume()
+  }
+
+  stats(): Promise<Stats> {
+    return this.#service.api.stats()
+  }
+
+  async backup(directory: string): Promise<Backup> {
+    const to = resolve(nonEmpty('backup', 'a directory', directory))
+    if (this.backupCluster === undefined)
+      return { to, bytes: (await this.api.backup({ to })).bytes, warnings: [] }
+    const closing = new AbortController()
+    const stopListening = this.#service.onEnd(error => closing.abort(error))
+    return this.backupCluster(to, closing.signal).finally(stopListening)
+  }
+
+  get deadLetters(): DeadLetters {
+    return deadLettersOf(this.#service.api)
+  }
+
+  attempt(token: string): AttemptHandle {
+    return attemptOf(token, this.api, this.#service)
+  }
+
+  /** Not an error, since actors of a version that the definition does not list may have the state. */
+  #warnOfUnknownStates(definition: Definition, query: ListOptions | undefined): void {
+    const { type } = definition
+    for (const name of [query?.state, query?.tag && `#${query.tag}`]) {
+      if (typeof name !== 'string' || name === '') continue
+      const problem = unknownStateProblem(name, definition[behavior])
+      if (problem === undefined) continue
+      const message = `a query may match nothing, because '${type}' ${problem}`
+      warnOnce(message, message, { type }, this.#service.logger, 'queries')
+    }
+  }
+
+  #assertKnown(definition: Definition): void {
+    const { types } = this.#service.bindings
+    if (!types.includes(definition.type)) throw new UnknownTypeError(definition.type, types)
+  }
+}
+
+/** `count` takes the query of a list too. */
+const isQuery = hasFields({}, { ...filterFields, orderBy: isString, order: isString, limit: () => undefined })
+
+function assertQuery({ type }: Definition, query: object): void {
+  const problem = isQuery(query)
+  if (problem !== undefined) throw new InvalidEventError(type, 'a valid query', `that ${problem}`)
+}
+
+function filterOf({ type }: Definition, query: ListOptions & { readonly where?: object }): Input<'count'> {
+  const { state, tag, status, version, retrying, idleMs, where, prefix, ...ages } = withMs(query)
+  // The verbs take whole milliseconds.
+  const [olderThanMs, newerThanMs] = [ages.olderThanMs, ages.newerThanMs].map(ms => ms && Math.round(ms))
+  const filter = { state, tag, status, version, retrying, idleMs, olderThanMs, newerThanMs, prefix }
+  return { type, ...defined({ ...filter, where: where as Where | undefined }) }
+}

@@ -1,0 +1,138 @@
+/** What a client can do with pauses and dead letters, and with an attempt of which it has the token. */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import { type ErrorValue, InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
+import { reportedError, storedError } from '../../../actors/errors/wire-error.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
+import { defined } from '../../../actors/util/defined.js'
+import { BlobUpload } from '../../core/engine/inbox/blobs.js'
+import { admitPayload, admitWait } from '../../core/handle/admission.js'
+import type { ActorService } from '../../core/handle/service.js'
+import type { Receipt } from '../../core/handle/types.js'
+
+/** A backup that was made. */
+export interface Backup {
+  /** The absolute path of its directory. */
+  readonly to: string
+  /** The size of its journals. */
+  readonly bytes: number
+  /** What the backup of a cluster lacks, such as history that no running member has. */
+  readonly warnings: readonly string[]
+}
+
+/** The options of `pause`. */
+export interface PauseOptions {
+  /** Shown in the log, by `stats` and by `doctor`. */
+  readonly reason?: string
+  /** How long to wait for what is running. Default: the limit `askTimeoutMs`. */
+  readonly timeoutMs?: Duration
+}
+
+/** A command that could not be applied. */
+export interface DeadLetter {
+  readonly id: string
+  /** The actor that it was for: `order/o-1`. */
+  readonly address: string
+  /** Milliseconds since 1970. */
+  readonly at: number
+  /** The type of the event; `$start`, `$result` or `$timer` for other commands. */
+  readonly event: string
+  readonly command: unknown
+  readonly error: ErrorValue
+}
+
+/** The commands that could not be applied. */
+export interface DeadLetters {
+  /** All dead letters, oldest first; in a cluster, shard by shard. Those that are made during the iteration may be included. */
+  list(): AsyncIterable<DeadLetter>
+  /** Undefined if there is none with that id. */
+  get(id: string): Promise<DeadLetter | undefined>
+  /**
+   * Applies the command again and removes the dead letter, in one commit.
+   * @throws PerdureError `NotFound`; `StepFailed` if it fails again, which makes a new dead letter
+   */
+  retry(id: string): Promise<Receipt & { handled: boolean }>
+  /** Removes the dead letter. The reason is kept in the journal. @throws PerdureError `NotFound` */
+  drop(id: string, reason?: string): Promise<Receipt>
+}
+
+/** An attempt of an activity that was handed off. All methods throw `NotFound` once the actor no longer waits for it. */
+export interface AttemptHandle {
+  /** Ends the attempt with a result. Safe to repeat. */
+  complete(output?: unknown): Promise<Receipt>
+  /** Ends the attempt with an error. It is retried by the activity's policy, unless `retry` is false. Safe to repeat. */
+  fail(error: Error | string, options?: { retry?: boolean }): Promise<Receipt>
+  /** Reports that the work goes on. The next attempt gets the details as `lastHeartbeat`. */
+  heartbeat(details?: unknown): Promise<Receipt>
+}
+
+/** Each may have the size of a payload. */
+const PAGE_DEAD_LETTERS = 100
+const FAIL_OPTIONS = new OptionNames<{ retry?: boolean }>('fail', { retry: true }, { others: 'refuse' })
+
+const PAUSE_OPTIONS = new OptionNames<PauseOptions>('pause', { reason: true, timeoutMs: true })
+
+export async function pauseRuntime(
+  options: PauseOptions,
+  { api, limits, logger }: ActorService,
+): Promise<void> {
+  if (typeof options !== 'object' || options === null)
+    throw new InvalidEventError('pause', 'options such as { reason }', String(options))
+  PAUSE_OPTIONS.assertForCall(options, 'pause', logger)
+  const timeoutMs = Math.ceil(admitWait('pause', 'a timeout', options.timeoutMs ?? limits.askTimeoutMs))
+  const { running } = await api.pause({ timeoutMs, ...defined({ reason: options.reason }) })
+  if (running === 0) return
+  const message = `the runtime is paused, but ${running} attempt(s) have not ended within ${timeoutMs} ms: call pause again to wait longer`
+  throw new PerdureError('Timeout', message, { retryable: true, details: { running } })
+}
+
+export function deadLettersOf(api: Api): DeadLetters {
+  return {
+    async *list() {
+      for (let after: string | undefined; ; ) {
+        const page: readonly DeadLetter[] = await api.deadLetters({ after, limit: PAGE_DEAD_LETTERS })
+        if (page.length === 0) return
+        after = page.at(-1)!.id
+        yield* page
+      }
+    },
+    get: async id => api.deadLetter({ id: nonEmpty('deadLetters.get', 'an id', id) }),
+    retry: async id => api.retryDeadLetter({ id: nonEmpty('deadLetters.retry', 'an id', id) }),
+    drop: async (id, reason) => api.dropDeadLetter({ id: nonEmpty('deadLetters.drop', 'an id', id), reason }),
+  }
+}
+
+/** @throws InvalidKeyError for a malformed token */
+export function attemptOf(token: string, api: Api, service: ActorService): AttemptHandle {
+  const { actor } = readAttemptToken(nonEmpty('attempt', 'a token', token))
+  const { limits, logger } = service
+  const sendWith = async (what: string, value: unknown, send: (stored: unknown) => Promise<Receipt>) => {
+    const upload = new BlobUpload(actor, service.blobs, limits)
+    try {
+      return await send(await upload.store(admitPayload(actor, what, value, limits)))
+    } finally {
+      upload.release()
+    }
+  }
+  return {
+    complete: given => sendWith('a result', given, output => api.complete({ token, output })),
+    async fail(thrown, options = {}) {
+      FAIL_OPTIONS.assertForCall(options, actor, logger)
+      const { error, stack } = storedError(thrown)
+      const reported = typeof thrown === 'string' ? { message: thrown } : reportedError(error)
+      const { retryAfterMs } = Object(thrown) as { retryAfterMs?: number }
+      const more = defined({ retry: options.retry, retryAfterMs, stack })
+      return api.complete({ token, error: { ...reported, ...more } })
+    },
+    heartbeat: given =>
+      sendWith('the details of a heartbeat', given, details => api.beat({ token, details })),
+  }
+}
+
+/** @throws InvalidEventError */
+export function nonEmpty(method: string, expected: string, value: string): string {
+  if (typeof value === 'string' && value !== '') return value
+  throw new InvalidEventError(method, `${expected} as a string`, value === '' ? 'an empty one' : typeof value)
+}

@@ -1,0 +1,113 @@
+/** A client of a runtime in another process, and the check that both have the same definitions. */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import type { Description, TypeView } from '../../../actors/contract/views.js'
+import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors/errors.js'
+import { stateHashOf } from '../../../machines/index.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import { admitBuiltIn } from '../../features/built-in.js'
+import type { HandlerDeps } from '../http/handler.js'
+import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
+import type { Transport } from '../remote/transport.js'
+import { LocalClient } from './local-client.js'
+import type { Client } from './types.js'
+
+/** Closes the connection that a service uses. */
+type Disconnect = () => void | Promise<void>
+
+export class RemoteClient extends LocalClient implements Client {
+  readonly #service: RemoteService
+  readonly #disconnect: Disconnect | undefined
+
+  /** Closes the transport if the runtime does not respond, or has other definitions. @throws as `assertCompatibleDefinitions` */
+  static async open(
+    transport: Transport & { readonly close: Disconnect },
+    description: Promise<Description>,
+    deps: Omit<RemoteDeps, 'transport'>,
+  ): Promise<RemoteClient> {
+    try {
+      assertCompatibleDefinitions(deps.bindings, await description)
+    } catch (error) {
+      await transport.close()
+      throw error
+    }
+    return new RemoteClient(new RemoteService({ ...deps, transport }), transport.close)
+  }
+
+  constructor(service: RemoteService, disconnect?: Disconnect) {
+    super(service, service.logger)
+    this.#service = service
+    this.#disconnect = disconnect
+  }
+
+  override get api(): Api {
+    return this.#service.served
+  }
+
+  override get handlerDeps(): HandlerDeps {
+    const service = this.#service
+    return {
+      ...super.handlerDeps,
+      reach: () => this.api.describe(),
+      admit: request => admitBuiltIn(request, service, service.bindings),
+    }
+  }
+
+  async close(): Promise<void> {
+    const consumers = this.groups.stop()
+    if (consumers !== undefined) await consumers
+    this.#service.end(new UnavailableError('this client was closed', undefined, false))
+    await this.#disconnect?.()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}
+
+/**
+ * Checks that the runtime knows each type of the client, that they have a version in common, and that its structure is the same. Which
+ * version an actor runs is known only when its state is read.
+ * @throws UnknownTypeError; UnavailableError without a common version; SetupError `InvalidDefinition` for different structures
+ */
+export function assertCompatibleDefinitions(bindings: Bindings, { types, path }: Description): void {
+  for (const type of bindings.types) {
+    const there = types.find(one => one.type === type)
+    if (there === undefined)
+      throw new UnknownTypeError(
+        type,
+        types.map(one => one.type),
+      )
+    assertSameStructure(bindings, there, path)
+    const versions = [there.version, ...there.previous].filter(version => version !== undefined)
+    if (versions.length === 0 || versions.some(version => bindings.hasVersion(type, version))) continue
+    const ours = bindings.all.filter(one => one.type === type).map(one => `${type}@${one.version}`)
+    throw new UnavailableError(
+      `the runtime on ${path} runs ${versions.map(version => `${type}@${version}`).join(', ')}, this client was ` +
+        `given ${ours.join(', ')}: give both the same definition, or list the other's version under 'previous'`,
+      undefined,
+      false,
+    )
+  }
+}
+
+/** A state cannot be decoded, nor a predicate evaluated, with a definition of another structure. */
+function assertSameStructure(
+  bindings: Bindings,
+  { type, fingerprints, stateHashes }: TypeView,
+  path: string,
+): void {
+  for (const { version, fingerprint, outline } of bindings.all.filter(one => one.type === type)) {
+    const there = fingerprints[version]
+    if (there === fingerprint) continue
+    // Activities, retries and deadlines may differ. A runtime of an earlier release reports only fingerprints.
+    const stateHash = stateHashes?.[version]
+    if (stateHash === undefined ? there === undefined : stateHash === stateHashOf(outline())) continue
+    throw new SetupError(
+      'InvalidDefinition',
+      `${type}@${version} has a different structure here (fingerprint ${fingerprint}) than in the runtime on ${path} ` +
+        `(${there ?? stateHash}): give both the same definition, or give the changed one a new version`,
+      { type, version, fingerprint, there, path },
+    )
+  }
+}

@@ -1,0 +1,140 @@
+/** The public types of clients and runtimes. */
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { AnyActorLogic, EmittedFrom, EventFromLogic } from 'xstate'
+import type { CompactReply, Stats } from '../../../actors/contract/views.js'
+import type { ActorDefinition, AnyDefinition, Searchable } from '../../../machines/index.js'
+import type { StopOptions } from '../../core/engine/dispatch/grace.js'
+import type { ActorHandle, Listed, Query, Receipt, Sendable } from '../../core/handle/types.js'
+import type { BatchHandle, BatchOperationFor } from '../../features/batches/client.js'
+import type { ConsumerGroup, ConsumerGroupOptions } from '../../features/consumer-groups/types.js'
+import type { ListedSchedule, Schedule, ScheduleOptions } from '../../features/schedules/client.js'
+import type { AttemptHandle, Backup, DeadLetters, PauseOptions } from './operations.js'
+
+export interface Client extends AsyncDisposable {
+  /**
+   * A handle on the actor with that key, whether or not it exists.
+   * @throws PerdureError `NotFound` for a type this runtime was not given, `InvalidEvent` for a bad key.
+   */
+  actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): ActorHandle<L, S>
+  /** Actors of a type, in order of their keys, without loading them. */
+  list<Found = Record<never, never>>(
+    definition: AnyDefinition & Searchable<Found>,
+    query?: Query<NoInfer<Found>>,
+  ): AsyncIterable<Listed<Found>>
+  /** Returns the unused space of the journal to the file system, while work continues. */
+  compact(): Promise<CompactReply>
+  /** Counts the actors of a type that match the query. */
+  count<Found = Record<never, never>>(
+    definition: AnyDefinition & Searchable<Found>,
+    query?: Omit<Query<NoInfer<Found>>, 'limit'>,
+  ): Promise<number>
+  /**
+   * Creates or updates a schedule, which starts one actor with the key `<id>-<tick>` at each tick of a cron pattern. Without options,
+   * returns the existing schedule.
+   * @throws PerdureError `InvalidEvent` for an invalid pattern, time zone or input; `NotFound` if the schedule does not exist
+   */
+  schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule>
+  /** All schedules, in the order of their ids. */
+  schedules(): AsyncIterable<ListedSchedule>
+  /**
+   * Applies an operation once to each matching actor, across restarts. A call with the same id returns the same batch.
+   * @throws PerdureError `InvalidEvent` for an invalid event or invalid conditions; `IdConflict` when a different batch has that id
+   */
+  batch<L extends AnyActorLogic, Found = Record<never, never>>(
+    id: string,
+    definition: ActorDefinition<L, unknown> & Searchable<Found>,
+    query: Omit<Query<NoInfer<Found>>, 'limit' | 'orderBy' | 'order'>,
+    operation: BatchOperationFor<L>,
+  ): Promise<BatchHandle>
+  /**
+   * The consumer group of that name on the events that actors of a type publish; it is created if necessary. Each event goes to one of its
+   * consumers, at least once.
+   * @throws PerdureError `IdConflict` when the group of that name reads other events
+   */
+  consumerGroup<L extends AnyActorLogic, const Type extends EmittedFrom<L>['type'] = EmittedFrom<L>['type']>(
+    name: string,
+    definition: ActorDefinition<L, unknown>,
+    options?: ConsumerGroupOptions<Type>,
+  ): Promise<ConsumerGroup<EmittedFrom<L> & { type: Type }>>
+  /** The numbers of actors by type, version and status, of dead letters, and of bytes in the journal. */
+  stats(): Promise<Stats>
+  /**
+   * Copies the journal, or a whole cluster, to a new or empty directory on this machine, while work continues.
+   * @throws SetupError `DirectoryNotEmpty`, `DirectoryUnwritable`
+   */
+  backup(directory: string): Promise<Backup>
+  /**
+   * Pauses the runtime, or the whole cluster: commands are applied, but no activity, timer, schedule or consumer begins. Resolves once those
+   * that run have ended.
+   * @throws PerdureError `Timeout` if they take longer; it stays paused
+   */
+  pause(options?: PauseOptions): Promise<void>
+  /** Ends a pause, if there is one. */
+  resume(): Promise<void>
+  /** The commands that could not be applied. */
+  readonly deadLetters: DeadLetters
+  /** A handle on the attempt that an activity has handed off with that token. @throws PerdureError `InvalidEvent` for a malformed token */
+  attempt(token: string): AttemptHandle
+  /**
+   * The HTTP API for any Node server: `createServer(runtime.handler)`, or mounted in a router that removes its prefix from `req.url`. Without the
+   * option `authorize` it allows every request.
+   */
+  readonly handler: (request: IncomingMessage, response: ServerResponse) => void
+  /**
+   * The same API for web requests, as in Hono or Next.js. The route begins at the first segment of the path that a route can begin with, such
+   * as `actors`; pass `{ basePath }` if the mount path has such a segment itself.
+   */
+  readonly fetch: (request: Request, context?: { readonly basePath: string } | object) => Promise<Response>
+  /**
+   * The console, under any path: `app.use('/console', login, runtime.console)`, or `runtime.console.fetch` for web requests. Like `handler`,
+   * without the option `authorize` it allows every request.
+   */
+  readonly console: Client['handler'] & {
+    readonly fetch: (request: Request, context?: object) => Promise<Response>
+  }
+  /**
+   * Closes the client, as the end of an `await using` block does. Waits and subscriptions fail with `Unavailable`. The runtime it is connected
+   * to keeps running; a `Runtime` itself is stopped.
+   */
+  close(): Promise<void>
+}
+
+export interface Runtime extends Client {
+  /** Address of the inspector, if there is one. */
+  readonly inspectUrl?: string | undefined
+  /**
+   * Metrics in Prometheus' text format (version 0.0.4), including those of the process.
+   * @throws PerdureError `Unavailable` when it was created without `metrics: true`, or has ended
+   */
+  metrics(): Promise<string>
+  /** Lets activities with `once` finish for 5 s and aborts the others, finishes accepted commands, and closes the journal. */
+  stop(): Promise<void>
+  /** Lets all running activities finish for `graceMs` first. No further attempts begin meanwhile. */
+  stop(options: StopOptions): Promise<void>
+}
+
+/**
+ * A runtime made with `time: 'event'`, for recorded events: each event carries its timestamp, and an actor's timers
+ * follow the timestamps of its events. An actor's next event waits until the actor, its children and the actors they asked have
+ * finished the previous one, so that the outcome depends on the events alone.
+ */
+export interface EventTimeRuntime extends Runtime {
+  /**
+   * Sends an event that happened at `at` (ms since 1970); resolves when it is durable and applied. After a crash, resend
+   * unacknowledged events with the same ids. @throws PerdureError as `send` of a handle
+   */
+  replay<L extends AnyActorLogic, S>(
+    definition: ActorDefinition<L, S>,
+    key: string,
+    event: Sendable<EventFromLogic<L>>,
+    options: { readonly at: number; readonly id?: string },
+  ): Promise<Receipt & { handled: boolean }>
+  /** Resolves once the actor has finished processing all events sent so far. @throws PerdureError once the runtime has ended */
+  settled(definition: AnyDefinition, key: string): Promise<void>
+  /**
+   * Call at the end of the input. Resolves once all actors have nothing left to do and every timer that can fire has
+   * fired; actors whose version is not loaded keep theirs. @throws PerdureError if the runtime ends first
+   */
+  finish(): Promise<void>
+}

@@ -1,0 +1,227 @@
+/**
+ * The control socket: an HTTP server on a socket in the data directory, for processes of the same user.
+ *
+ * Invariants: other users can never connect, not even for a moment, since the socket is created in a private directory and then moved.
+ * Only the process that owns the data directory calls this, so an existing socket was left by a process that is gone. A runtime works
+ * without a control socket if none can be created.
+ */
+
+import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import type { IncomingMessage, RequestListener, Server } from 'node:http'
+import type { Socket } from 'node:net'
+import { dirname, join } from 'node:path'
+import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Command, InvocationToken } from '../../../actors/model/command.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { AttemptStanding } from '../../core/engine/dispatch/activity-runner.js'
+import { isOfAttempt } from '../../core/engine/step/attempt-commands.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { http } from '../../core/util/node-http.js'
+import {
+  DETACHED_PATH,
+  DETACHES_HEADER,
+  HANDOVER_PATH,
+  PROCESS_HEADER,
+  STANDINGS_PATH,
+} from '../http/paths.js'
+import { type ChannelDeps, ChannelServer } from './channel-server.js'
+import { inRequestOrder } from './request-order.js'
+import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
+
+export interface ControlOptions {
+  /** The data directory, owned by this runtime. */
+  readonly directory: string
+  readonly handler: RequestListener
+  /** Serves the channels of workers. Absent: they use HTTP. */
+  readonly api?: ChannelDeps['api']
+  /** Called when the given process asks for the directory. Absent: that route does not exist. */
+  readonly onHandover?: ((process: string, takesDetached: boolean) => void) | undefined
+  /** Stores a command of an attempt that a former owner still runs. Absent: that route does not exist. */
+  readonly submitDetached?: ((command: Command) => Promise<unknown>) | undefined
+  /** Whether the actor still waits for such an attempt. Absent: that route does not exist. */
+  readonly standingOf?: ((token: InvocationToken) => AttemptStanding) | undefined
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+export interface ControlSocket {
+  /** Accepts no new connections and removes the socket's file; open connections still get their responses. */
+  retire(): void
+  /** Waits briefly for responses in progress, then closes all connections. */
+  close(): Promise<void>
+}
+
+/** Never fails: without a socket it logs a warning. */
+export async function openControlSocket(options: ControlOptions): Promise<ControlSocket> {
+  const { directory, api, limits, logger } = options
+  const channels = api && new ChannelServer({ api, limits, logger })
+  const files = controlFiles(directory)
+  const problems: string[] = []
+  for (const listen of [besideJournal, inTempDirectory]) {
+    const server = serverOf(options)
+    if (channels !== undefined)
+      server.on('connect', (request, socket, head) => channels.accept(request, socket as Socket, head))
+    try {
+      const remove = await listen(server, files, directory)
+      server.on('error', error => logger.warn({ error: toErrorValue(error) }, 'the control socket failed'))
+      return socketOn(server, channels, remove, options)
+    } catch (error) {
+      server.close()
+      problems.push(toErrorValue(error).message)
+    }
+  }
+  logger.warn(
+    { directory, problems },
+    'no control socket: the command line and other processes (connect) cannot reach this runtime; the runtime itself is unaffected',
+  )
+  return { retire: () => {}, close: async () => {} }
+}
+
+function serverOf(options: ControlOptions): Server {
+  const { onHandover, submitDetached, standingOf, limits } = options
+  const handler = inRequestOrder(options.handler, options.clock)
+  const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, (request, response) => {
+    if (submitDetached !== undefined && request.method === 'POST' && request.url === DETACHED_PATH)
+      return void storeDetached(request, submitDetached).then(status => response.writeHead(status).end())
+    if (standingOf !== undefined && request.method === 'POST' && request.url === STANDINGS_PATH)
+      return void standingsFor(request, standingOf).then(
+        body => response.writeHead(200).end(body),
+        () => response.writeHead(400).end(),
+      )
+    if (onHandover === undefined || request.method !== 'POST' || request.url !== HANDOVER_PATH)
+      return handler(request, response)
+    response.writeHead(202, { connection: 'close' }).end()
+    onHandover(String(request.headers[PROCESS_HEADER]), request.headers[DETACHES_HEADER] === 'true')
+  })
+  // Node's own timeout covers only the time between two requests. This one covers connections that never send any. During a request
+  // it is off, since waits and streams may be silent for long.
+  server.on('connection', socket => socket.setTimeout(limits.controlIdleMsMax))
+  server.on('request', ({ socket }) => socket.setTimeout(0))
+  server.maxConnections = limits.controlConnectionsMax
+  return server
+}
+
+async function standingsFor(
+  request: IncomingMessage,
+  standingOf: (token: InvocationToken) => AttemptStanding,
+): Promise<Uint8Array> {
+  const tokens = decodeReceived(Buffer.concat(await request.toArray())) as InvocationToken[]
+  return encode(tokens.map(token => standingOf(token)))
+}
+
+/** Resolves with the status. A command that is refused for good is obsolete or has become a dead letter, so it is not sent again. */
+async function storeDetached(
+  request: IncomingMessage,
+  submit: (command: Command) => Promise<unknown>,
+): Promise<number> {
+  let commands: readonly Command[]
+  try {
+    commands = decodeReceived(Buffer.concat(await request.toArray())) as Command[]
+    const isExpected = (one: Command) =>
+      isOfAttempt(one) || (one.kind === 'operator' && one.order.type === 'gone')
+    if (!commands.every(isExpected)) return 400
+  } catch {
+    return 400
+  }
+  const outcomes = await Promise.allSettled(commands.map(async command => submit(command)))
+  const isFinal = (error: unknown) => error instanceof PerdureError && !error.retryable
+  return outcomes.every(one => one.status === 'fulfilled' || isFinal(one.reason)) ? 204 : 503
+}
+
+/** Starts to listen. Returns a function that removes the files it made. */
+type ListenAddress = (server: Server, files: ControlFiles, directory: string) => Promise<() => void>
+
+const besideJournal: ListenAddress = async (server, { socket, staging, pointer }, directory) => {
+  const pipe = pipeOf(directory)
+  if (pipe !== undefined) {
+    await listening(server, pipe)
+    return () => {}
+  }
+  if (!fitsSocket(socket)) throw new Error(`${socket} is longer than the path of a socket may be`)
+  rmSync(staging, { recursive: true, force: true })
+  mkdirSync(staging, { mode: 0o700 })
+  try {
+    await publishSocket(server, join(staging, 's'), socket)
+  } finally {
+    rmSync(staging, { recursive: true, force: true })
+  }
+  rmSync(pointer, { force: true })
+  return unlessReplaced(socket, () => rmSync(socket, { force: true }))
+}
+
+const inTempDirectory: ListenAddress = async (server, { socket, pointer }, directory) => {
+  const temporary = makeTempDirectory(directory)
+  const there = join(temporary, 'control.sock')
+  await publishSocket(server, join(temporary, 's'), there)
+  rmSync(socket, { force: true })
+  writeFileSync(pointer, `${there}\n`, { mode: 0o600 })
+  return unlessReplaced(there, () => {
+    rmSync(pointer, { force: true })
+    rmSync(there, { force: true })
+    rmdirSync(dirname(there))
+  })
+}
+
+/** A runtime that has lost its directory leaves the socket of the new owner. */
+function unlessReplaced(socket: string, remove: () => void): () => void {
+  const { ino } = statSync(socket)
+  return () => {
+    if ((statSync(socket, { throwIfNoEntry: false })?.ino ?? ino) === ino) remove()
+  }
+}
+
+/** Creates the socket where no other user has access, then moves it in place, over one left by a killed process. */
+async function publishSocket(server: Server, made: string, placed: string): Promise<void> {
+  rmSync(made, { force: true })
+  await listening(server, made)
+  chmodSync(made, 0o600)
+  renameSync(made, placed)
+}
+
+function listening(server: Server, path: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once('error', reject)
+    // Without `exclusive`, the primary of node:cluster would own the socket, and keep it after this worker's end.
+    server.listen({ path, exclusive: true }, () => {
+      server.off('error', reject)
+      resolve()
+    })
+  })
+}
+
+function socketOn(
+  server: Server,
+  channels: ChannelServer | undefined,
+  remove: () => void,
+  { clock, limits, logger }: ControlOptions,
+): ControlSocket {
+  let closed: Promise<void> | undefined
+  const retire = () => {
+    closed ??= new Promise(resolve => {
+      server.close(() => resolve())
+      channels?.retire()
+      try {
+        remove()
+      } catch (error) {
+        logger.warn({ error: toErrorValue(error) }, 'the control socket was not removed')
+      }
+    })
+    return closed
+  }
+  return {
+    retire: () => void retire(),
+    async close() {
+      const gone = retire()
+      server.closeIdleConnections()
+      const cancel = clock.after(limits.controlCloseMsMax, () => {
+        server.closeAllConnections()
+        channels?.destroy()
+      })
+      await gone
+      cancel()
+    },
+  }
+}

@@ -1,0 +1,213 @@
+/** Asks the hook `authorize` about each HTTP request, and turns its answers into a caller or a refusal. */
+
+import type { IncomingMessage } from 'node:http'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { CallerView } from '../../../actors/contract/audit.js'
+import type { Api, VerbName } from '../../../actors/contract/contract.js'
+import { refuseOption } from '../../../actors/contract/queues.js'
+import { ROLES, type Role } from '../../../actors/contract/schema.js'
+import type { TypeView } from '../../../actors/contract/views.js'
+import { AccessError } from '../../../actors/errors/wire-error.js'
+import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { currentOrLast } from '../../core/views/last-described.js'
+import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
+import type { HttpRequest } from './exchange.js'
+import { assertGranted, type Grant, isGrantable, problemOfGrant } from './grants.js'
+import { type Permission, permissionsFor } from './permissions.js'
+
+const LISTED_BUILT_INS = [BATCH_TYPE, SCHEDULE_TYPE]
+
+type Decision = string | Grant | false | null | undefined
+
+/** Who may use `handler`, `fetch` and `console`, and what they see. */
+export interface AccessOptions {
+  /**
+   * Called for each permission that a request needs, with the request as your server passed it. Return the caller's name to allow it,
+   * a grant to allow only some selectors and events, `undefined` for an unknown caller (401), or `false` for one who lacks the permission (403).
+   * Throwing refuses too. Default: all requests are allowed.
+   */
+  authorize?(request: IncomingMessage | Request, permission: Permission): Decision | Promise<Decision>
+  /** Names of fields whose values are replaced by `[redacted]` in the console, the HTTP API, the inspector and exports. `$blob` stands for all blobs. */
+  readonly redact?: readonly string[]
+}
+
+export const ACCESS_NAMES = { authorize: true, redact: true } as const
+
+/** @throws SetupError `InvalidDefinition` */
+export function accessOf({ authorize, redact }: AccessOptions): AccessOptions {
+  if (authorize !== undefined && typeof authorize !== 'function')
+    refuseOption('authorize', 'a function', authorize)
+  if (redact !== undefined && !(Array.isArray(redact) && redact.every(name => typeof name === 'string')))
+    refuseOption('redact', 'an array of field names', redact)
+  return { authorize, redact }
+}
+
+interface GuardDeps {
+  readonly clock: Clock
+  readonly logger: { error(fields: object, message: string): void }
+}
+
+/** The types change only with a deploy. */
+const TYPES_CACHED_MS = 1_000
+
+export class Guard {
+  readonly #authorize: NonNullable<AccessOptions['authorize']>
+  readonly #api: Api
+  readonly #deps: GuardDeps
+  #types: { readonly at: number; readonly types: Promise<readonly TypeView[]> } | undefined
+  #lastTypes: readonly TypeView[] | undefined
+
+  constructor(authorize: NonNullable<AccessOptions['authorize']>, api: Api, deps: GuardDeps) {
+    this.#authorize = authorize
+    this.#api = api
+    this.#deps = deps
+  }
+
+  /** Returns the caller's name if it has every permission that the verb needs, or the grant that admits the request. @throws AccessError */
+  async verb(
+    request: HttpRequest,
+    name: VerbName,
+    input: Readonly<Record<string, unknown>>,
+  ): Promise<string | Grant> {
+    let caller: string | Grant = ''
+    for await (const permission of permissionsFor(name, input, {
+      api: this.#api,
+      types: () => currentOrLast(name, this.#knownTypes(), this.#lastTypes, this.#deps.clock),
+    }))
+      caller = await this.any(request, permission)
+    if (typeof caller !== 'string') assertGranted(caller, name, input)
+    return caller
+  }
+
+  /** Returns the caller's name or grant if it has the permission, with its role or another of these. @throws AccessError */
+  async any(
+    request: HttpRequest,
+    permission: Permission,
+    others: readonly Role[] = [],
+  ): Promise<string | Grant> {
+    const first = await this.#ask(request, permission)
+    if (!(first instanceof Error)) return first
+    for (const role of others) {
+      const next = await this.#ask(request, { ...permission, role })
+      if (!(next instanceof Error)) return next
+    }
+    throw first
+  }
+
+  /** @throws AccessError for a caller without any role */
+  async caller(request: HttpRequest, scope: Pick<Permission, 'type' | 'key'>): Promise<CallerView> {
+    const answers = await Promise.all(
+      ROLES.map(role => this.#ask(request, { verb: 'caller', role, ...scope })),
+    )
+    const caller = answers.find(one => typeof one === 'string')
+    if (caller === undefined) throw answers[0]
+    const types =
+      scope.type === undefined ? await this.onlyTypes(request, 'list', await this.#typesIfKnown()) : undefined
+    // A description has no built-in types.
+    types?.push(
+      ...((await this.onlyTypes(
+        request,
+        'list',
+        LISTED_BUILT_INS.map(type => ({ type })),
+      )) ?? LISTED_BUILT_INS),
+    )
+    return {
+      caller,
+      roles: ROLES.filter((_, index) => typeof answers[index] === 'string'),
+      ...(types && { types }),
+    }
+  }
+
+  /** Those of the types that the caller may view with the verb. Undefined if it may view all actors. */
+  async onlyTypes(
+    request: HttpRequest,
+    verb: VerbName,
+    among: readonly { readonly type: string }[],
+  ): Promise<string[] | undefined> {
+    const types = [...new Set(among.map(({ type }) => type))]
+    const scopes = [...types.map(type => ({ type })), {}]
+    const answers = await Promise.all(
+      scopes.map(scope => this.#ask(request, { verb, role: 'view', ...scope })),
+    )
+    const allowed = answers.map(answer => typeof answer === 'string')
+    return allowed.includes(false) ? types.filter((_, index) => allowed[index]) : undefined
+  }
+
+  /** For what must respond during an outage, as `system` does. */
+  #typesIfKnown(): Promise<readonly TypeView[]> {
+    return currentOrLast('system', this.#knownTypes(), this.#lastTypes, this.#deps.clock).catch(() => [])
+  }
+
+  async #ask(request: HttpRequest, permission: Permission): Promise<string | Grant | Error> {
+    const authorize = this.#authorize
+    const { verb, role } = permission
+    // Which actor a dead letter belongs to is part of what the caller may not see.
+    const shown = /deadLetter$/i.test(verb) ? { verb, role } : permission
+    let decision: unknown
+    try {
+      decision = await authorize(request.original ?? (request as IncomingMessage), { ...permission })
+    } catch (error) {
+      const { status, message } = Object(error)
+      if (status === 401) return new AccessError('Unauthorized', String(message))
+      if (status === 403) return new AccessError('Forbidden', String(message), { ...shown })
+      return this.#failed({ verb, role }, "'authorize' threw an error", { error: toErrorValue(error) })
+    }
+    if (typeof decision === 'string' && decision !== '') return callerName(decision)
+    if (typeof decision === 'object' && decision !== null && 'caller' in decision) {
+      const problem = problemOfGrant(decision)
+      if (problem !== undefined)
+        return this.#failed({ verb, role }, "'authorize' returned an invalid grant", { problem })
+      const { caller, selectors, events } = decision as Grant
+      if (isGrantable(permission)) return { caller: callerName(caller), selectors, events }
+      return new AccessError(
+        'Forbidden',
+        `${needs(shown)}, but this caller is granted only selectors and events`,
+        { ...shown },
+      )
+    }
+    if (decision === false)
+      return new AccessError('Forbidden', `${needs(shown)}, which this caller lacks`, { ...shown })
+    if (decision === undefined || decision === null || decision === '')
+      return new AccessError(
+        'Unauthorized',
+        `${needs({ verb, role })}, but the caller is unknown: sign in, or send a valid token as 'Authorization: Bearer TOKEN'`,
+      )
+    return this.#failed(
+      { verb, role },
+      `'authorize' must return the caller's name, a grant, false or undefined, but returned a value of type ${typeof decision}`,
+      {},
+    )
+  }
+
+  /** The error of a hook may hold secrets, so only the log has it. */
+  #failed(permission: Permission, problem: string, fields: object): AccessError {
+    this.#deps.logger.error({ ...fields, ...permission }, `an HTTP request was refused: ${problem}`)
+    return new AccessError('Forbidden', `${needs(permission)}, and ${problem}: see the log of the server`, {
+      ...permission,
+    })
+  }
+
+  #knownTypes(): Promise<readonly TypeView[]> {
+    const at = this.#deps.clock.elapsed()
+    if (this.#types === undefined || at - this.#types.at > TYPES_CACHED_MS)
+      this.#types = { at, types: this.#describedTypes() }
+    return this.#types.types
+  }
+
+  async #describedTypes(): Promise<readonly TypeView[]> {
+    this.#lastTypes = (await this.#api.describe()).types
+    return this.#lastTypes
+  }
+}
+
+function callerName(name: string): string {
+  return name.slice(0, CALLER_CHARS_MAX).toWellFormed()
+}
+
+function needs({ verb, role, type, key }: Permission): string {
+  const on =
+    type === undefined ? '' : key === undefined ? ` on all actors of '${type}'` : ` on ${type}/${key}`
+  return `'${verb}'${on} needs the role '${role}'`
+}

@@ -1,0 +1,199 @@
+/**
+ * Serves callers whom `authorize` allows only some selectors and events of an actor.
+ *
+ * Invariant: inputs, results and errors are built from the fields that are listed here, so whatever is added elsewhere stays hidden.
+ */
+
+import { createHash } from 'node:crypto'
+import { storedHashOf } from '../../../actors/codec/blob.js'
+import type { Api, VerbName } from '../../../actors/contract/contract.js'
+import {
+  InvalidEventError,
+  PerdureError,
+  type RequestErrorCode,
+  UnserialisableError,
+} from '../../../actors/errors/errors.js'
+import { AccessError, asPublicError } from '../../../actors/errors/wire-error.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import { originOf } from '../../../actors/model/command-id.js'
+import { defined } from '../../../actors/util/defined.js'
+import { hasEnded } from '../../core/engine/commit/conditions.js'
+import { blobsIn } from '../../core/engine/inbox/blobs.js'
+import { admitCommandId } from '../../core/handle/admission.js'
+import { callByName } from '../../core/views/forwarding-api.js'
+import type { Permission } from './permissions.js'
+
+/** What `authorize` returns to allow only a part of the root actor that it was asked about. */
+export interface Grant {
+  /** The caller's name, for the audit log. */
+  readonly caller: string
+  /** The selectors that the caller may read and watch, with any argument. Default: none. */
+  readonly selectors?: readonly string[] | undefined
+  /** The types of the events that the caller may `send` and `call`. Default: none. */
+  readonly events?: readonly string[] | undefined
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** The verbs that a grant can admit, with the inputs that they may have. */
+const INPUTS: Readonly<Record<string, readonly string[]>> = {
+  select: ['address', 'selector'],
+  selectWith: ['address', 'selector', 'argument'],
+  send: ['address', 'event', 'id', 'trace', 'isCall'],
+  call: ['address', 'event', 'id', 'trace', 'timeoutMs', 'isRepeat'],
+}
+
+/** Undefined for a valid grant. */
+export function problemOfGrant(grant: object): string | undefined {
+  const { caller, selectors = [], events = [], ...others } = grant as Fields
+  const [other] = Object.keys(others)
+  if (other !== undefined) return `expected only 'caller', 'selectors' and 'events', found '${other}'`
+  if (typeof caller !== 'string' || caller === '') return "expected a name as 'caller'"
+  const areNames = (list: unknown) => Array.isArray(list) && list.every(name => typeof name === 'string')
+  return areNames(selectors) && areNames(events)
+    ? undefined
+    : "expected arrays of names as 'selectors' and 'events'"
+}
+
+/** Built-in actors are left out, since they act on others. */
+export function isGrantable({ verb, type, key }: Permission): boolean {
+  return Object.hasOwn(INPUTS, verb) && key !== undefined && type?.startsWith('perdure:') === false
+}
+
+/** @throws AccessError */
+export function assertGranted({ selectors = [], events = [] }: Grant, verb: VerbName, input: Fields): void {
+  const address = input.address as Address
+  const refuse = (what: string) => {
+    throw new AccessError('Forbidden', `'${verb}' on ${address}: this caller is not granted ${what}`, {
+      verb,
+    })
+  }
+  if (parentOf(address) !== undefined) refuse('its children')
+  for (const name of Object.keys(input)) if (!INPUTS[verb]?.includes(name)) refuse(`the option '${name}'`)
+  const [kind, name, names] = isCommand(verb)
+    ? ['event', Object(input.event).type, events]
+    : ['selector', input.selector, selectors]
+  if (!names.includes(name)) refuse(typeof name === 'string' ? `the ${kind} '${name}'` : `that ${kind}`)
+  // A selector that returns the reference would let the caller read any blob whose hash it knows.
+  if (hasBlob(address, input.event ?? input.argument)) refuse('to send blobs')
+}
+
+function isCommand(verb: VerbName): boolean {
+  return verb === 'send' || verb === 'call'
+}
+
+function hasBlob(address: Address, value: unknown): boolean {
+  try {
+    return blobsIn(value).length > 0
+  } catch (error) {
+    throw error instanceof UnserialisableError
+      ? new InvalidEventError(address, 'a storable value', error.message)
+      : error
+  }
+}
+
+/** @throws AccessError */
+export function assertShowsBlob(result: Fields, hash: string): void {
+  if (!blobsIn(result).some(blob => storedHashOf(blob) === hash))
+    throw new AccessError(
+      'Forbidden',
+      'this caller is granted only the blobs in the current result of the request',
+    )
+}
+
+/** Runs a request that `assertGranted` has admitted, and returns the fields of its response. */
+export async function callGranted(
+  api: Api,
+  grant: Grant,
+  verb: VerbName,
+  input: Fields,
+  admit?: (input: Fields) => Promise<void>,
+): Promise<Fields> {
+  const hidden = <Result>(work: () => Promise<Result>) =>
+    work().catch(error => Promise.reject(shownError(error, input)))
+  if (!isCommand(verb))
+    return { granted: true, value: await hidden(async () => callByName(api, verb, input)) }
+  const address = input.address as Address
+  const id = input.id === undefined ? undefined : scopedId(grant, admitCommandId(address, input.id as string))
+  // With `create`, an event would start the actor. `ifActive` prevents that within the step, but older runtimes ignore it.
+  const actor = await hidden(() => api.get({ address }))
+  if (actor === undefined) throw errorWith('NotFound', address)
+  if (
+    actor.status !== 'active' &&
+    (id === undefined || !(await hidden(() => api.remembers({ address, id }))))
+  )
+    throw hasEnded(address)
+  // Activities may trust the baggage of a trace.
+  const command = { ...input, id, trace: undefined, ifActive: true }
+  const result = await hidden(async () => {
+    await admit?.(command)
+    return callByName(api, verb, command) as Promise<Fields>
+  })
+  const { position, durability, duplicate, handled, reply } = result
+  return {
+    granted: true,
+    id: input.id ?? result.id,
+    position,
+    durability,
+    duplicate,
+    ...defined({ handled, reply }),
+  }
+}
+
+/** As `perdure/client` generates them. */
+const RANDOM_ID = /^random-[0-9a-f]{32}$/
+
+/**
+ * Keeps a caller from taking the id of another sender, or reading its reply. Generated ids cannot be guessed, and must stay the same
+ * if the caller signs in between two attempts.
+ */
+function scopedId({ caller }: Grant, id: string): string {
+  if (originOf(id) !== 'caller' || RANDOM_ID.test(id)) return id
+  return `granted:${createHash('sha256')
+    .update(JSON.stringify([caller, id]))
+    .digest('base64url')}`
+}
+
+const MESSAGES: Readonly<Record<RequestErrorCode, string>> = {
+  NotFound: 'it does not exist',
+  AlreadyExists: 'it exists already',
+  InvalidEvent: 'the request is invalid, or does not fit its definition',
+  NotHandled: 'it does not handle the event now, or has not replied to it',
+  IdConflict: 'the id was already used with a different event: use a new id',
+  Overloaded: 'the runtime is overloaded',
+  Timeout: 'there was no outcome in time: repeat the request with the same id',
+  StepFailed: 'its code has failed',
+  Unavailable: 'it is unavailable',
+  JournalFull: 'the runtime has no space left',
+}
+
+function errorWith(
+  code: RequestErrorCode,
+  actorId: Address,
+  retryable = false,
+  details?: Fields,
+): PerdureError {
+  const message = details?.rejected === true ? 'it has rejected the call' : MESSAGES[code]
+  return new PerdureError(code, `${actorId}: ${message}`, { actorId, retryable, details })
+}
+
+/**
+ * Of an error only the code is shown, unless its text is about the caller's own event. Even the reason of a refusal may be
+ * whatever `accepts` has returned or thrown, and that of a rejected call the error of a failed task.
+ */
+export function shownError(thrown: unknown, input: Fields): unknown {
+  const address = input.address as Address
+  if (!(thrown instanceof PerdureError))
+    return asPublicError(thrown) ? errorWith('Unavailable', address) : thrown
+  const { code, message, retryable, actorId, details = {} } = thrown
+  const { type } = Object(input.event)
+  // In each list, those after the first are the wordings of a cluster.
+  const ofSchema: unknown[] = [`'${type}' to match its schema`, `'${type}' that matches its schema`]
+  const ofSize: unknown[] = ['the event', 'the command', 'the body']
+  const isAboutEvent = ofSchema.includes(details.expected) || ofSize.includes(details.what)
+  if (code === 'InvalidEvent' && actorId === address && isAboutEvent)
+    return new PerdureError(code, message, { actorId })
+  const { rejected, held, outcome } = details
+  const commandId = details.commandId && (input.id ?? details.commandId)
+  return errorWith(code, address, retryable, defined({ commandId, rejected, held, outcome }))
+}

@@ -1,0 +1,431 @@
+/**
+ * The HTTP handler: routes requests to the verbs of the contract, for Node servers and, through fetch.ts, for web requests. With the hook
+ * `authorize`, only the health checks are served without asking it.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { ROLES, type Role, type Verb } from '../../../actors/contract/schema.js'
+import type { AskReply } from '../../../actors/contract/views.js'
+import {
+  DeadLetterNotFoundError,
+  LaterEntryError,
+  NoStateError,
+  type PerdureError,
+  RemovedError,
+  UnavailableError,
+} from '../../../actors/errors/errors.js'
+import { AccessError } from '../../../actors/errors/wire-error.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { approvalsIn } from '../../../actors/model/audit.js'
+import { type Caller, callerIn } from '../../../actors/model/caller.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { defined } from '../../../actors/util/defined.js'
+import { parseEventId } from '../../core/handle/events.js'
+import { isErased } from '../../core/handle/first-state.js'
+import type { StateSource } from '../../core/handle/service.js'
+import { callByName } from '../../core/views/forwarding-api.js'
+import { BLOBS } from '../../core/views/redacted-value.js'
+import { redactingApi } from '../../core/views/redaction.js'
+import { whyVerbs } from '../../core/views/why.js'
+import { BATCH_TYPE, useStoredNames } from '../../features/batches/batch-workflow.js'
+import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
+import { type AccessOptions, Guard } from './access.js'
+import { replyBlob, serveBlob } from './blobs.js'
+import { assertNotForged } from './cross-origin.js'
+import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
+import { assertShowsBlob, callGranted, type Grant } from './grants.js'
+import { openApiDocument } from './openapi.js'
+import {
+  BLOB_PATH,
+  CALLER_HEADER,
+  CALLER_PATH,
+  decoded,
+  HEALTH_PATH,
+  METRICS_PATH,
+  OPENAPI_PATH,
+  READY_PATH,
+  WATCH_PATH,
+} from './paths.js'
+import { bodyOf, one, oneOf, type RequestParts, readInput, unexpectedBodyOf } from './read-input.js'
+import { HttpRefusal, reply, replyDocument, replyError, replyMetrics, SAFE_HEADERS } from './replies.js'
+import { type StreamDeps, stream } from './stream.js'
+import { statsOfTypes } from './type-stats.js'
+import { serveWatches } from './watch.js'
+
+export interface HandlerDeps {
+  /** Does not apply to the control socket. */
+  readonly access?: AccessOptions
+  readonly clock: Clock
+  readonly limits: Limits
+  /** Calls the listener once when the runtime has ended. Returns a function that stops it. */
+  onEnd(listener: (error: PerdureError) => void): () => void
+  readonly logger: { error(fields: object, message: string): void }
+  /** Where `/blobs` reads and stores. */
+  blobs?(): BlobStore
+  /** Tells `/actors/watch` when an actor has changed. */
+  readonly watch?: StateSource['watch']
+  /** Metrics in Prometheus' text format. @throws UnavailableError when there are none */
+  metrics?(): Promise<string>
+  /** The current health; healthy when absent. */
+  health?(): Health
+  /** For `/readyz` of a client. @throws UnavailableError when its runtime cannot be reached */
+  reach?(): Promise<unknown>
+  /** Checks the input of a verb against what only this process knows. @throws PerdureError */
+  admit?(input: Readonly<Record<string, unknown>>): Promise<void>
+}
+
+/** Problems, if there are any. */
+export interface Health {
+  /** The process must be restarted (`/healthz`). */
+  readonly unhealthy?: string
+  /** No requests should be sent at present (`/readyz`). */
+  readonly unready?: string
+}
+
+function blobsOf(deps: HandlerContext): BlobStore {
+  if (deps.blobs === undefined) throw new UnavailableError('no blobs are stored here', undefined, false)
+  return deps.blobs()
+}
+
+export function metricsOff(): UnavailableError {
+  return new UnavailableError(
+    'metrics are off: createRuntime({ metrics: true }), or --metrics on the command line',
+    undefined,
+    false,
+  )
+}
+
+export interface HandlerOptions extends HandlerDeps {
+  /** Whether requests may contain paths on this machine: only for the control socket. */
+  readonly isLocal?: boolean
+  /** How the audit log says that requests came. Default: `http`. */
+  readonly via?: Caller['via']
+  /** Whether only workers may read blobs. Default: if `redact` says so. */
+  withholdsBlobs?(): Promise<boolean>
+}
+
+export function httpHandler(whole: Api, options: HandlerOptions): HttpHandler {
+  const { authorize, redact } = (options.isLocal !== true && options.access) || {}
+  const api = redactingApi(whole, new Set(redact))
+  const guard = authorize && new Guard(authorize, whole, options)
+  const unexpected = (error: unknown) =>
+    options.logger.error({ error: toErrorValue(error) }, 'an HTTP request failed unexpectedly')
+  const deps = { withholdsBlobs: async () => redact?.includes(BLOBS) === true, ...options, unexpected, guard }
+  return (request, response) => {
+    response.on('error', () => response.destroy())
+    serve(api, request, response, deps).catch(error => {
+      // The client has disconnected.
+      if (response.destroyed) return
+      // A destroyed request is a disconnect too, unless the handler itself stopped reading an oversized body.
+      if (request.destroyed && !request.complete && !(error instanceof HttpRefusal)) return
+      replyError(request, response, error, unexpected)
+    })
+  }
+}
+
+type HandlerContext = HandlerOptions & StreamDeps & { readonly guard: Guard | undefined }
+
+/** Workers read and store blobs too, and whoever stores one asks for its size first. */
+const BLOB_ROLES: Readonly<Record<string, readonly [Role, ...Role[]]>> = {
+  GET: ['view', 'work'],
+  HEAD: ['view', 'act', 'work'],
+  PUT: ['act', 'work'],
+}
+
+/** Without the hook, whoever reaches the API may be a worker. @throws AccessError */
+async function assertBlobAccess(
+  method: string,
+  request: HttpRequest,
+  { guard, via, withholdsBlobs }: HandlerContext,
+): Promise<void> {
+  const [role, ...others] = BLOB_ROLES[method]!
+  await guard?.any(request, { verb: 'blob', role }, others)
+  if (method !== 'GET' || !(await withholdsBlobs?.())) return
+  if (via === 'console')
+    throw new AccessError('Forbidden', `the console withholds blobs, because 'redact' has '${BLOBS}'`)
+  await guard?.any(request, { verb: 'blob', role: 'work' })
+}
+
+async function serve(
+  api: Api,
+  request: HttpRequest,
+  response: HttpResponse,
+  deps: HandlerContext,
+): Promise<void> {
+  const { method = 'GET' } = request
+  const { path, search } = targetIn(request.url ?? '/')
+  const route = routeOf(path, deps.isLocal === true)
+  if (method === 'OPTIONS') {
+    response.writeHead(204, { ...SAFE_HEADERS, allow: route.allow }).end()
+    return
+  }
+  const { what, params } = route.take(method)
+  const query = new URLSearchParams(search)
+  if (what === 'caller') {
+    const scope = defined({ type: one(query, 'type'), key: one(query, 'key') })
+    return reply(request, response, 200, {
+      ok: true,
+      roles: ROLES,
+      ...(await deps.guard?.caller(request, scope)),
+    })
+  }
+  if (what === 'openapi' || what === 'metrics') await deps.guard?.any(request, { verb: what, role: 'view' })
+  if (what === 'openapi') return replyDocument(response, openApiDocument(await api.describe()))
+  if (what === 'metrics') return replyMetrics(response, await metricsOf(request, deps))
+  if (what === 'healthz' || what === 'readyz')
+    return reply(request, response, 200, { ok: true, status: await healthStatus(what, deps) })
+  if (what === 'blob') {
+    await assertBlobAccess(method, request, deps)
+    return serveBlob(params.hash!, request, response, { store: blobsOf(deps), limits: deps.limits })
+  }
+  if (what === 'watch') return serveWatches(api, request, response, deps)
+  const verb = verbOf(what)
+  if (verb.http.method !== 'GET') assertNotForged(request, response)
+  const signal = verb.waits || verb.stream !== undefined ? disconnectSignal(response, verb) : undefined
+  const { input, hasBody, grant } = await authorizedInput(what, request, { params, search: query }, deps)
+  if (signal !== undefined) input.signal = signal
+  if (grant !== undefined) {
+    const result = await callGranted(api, grant, what, input, deps.admit)
+    const hash = one(query, 'blob')
+    if (hash === undefined) return reply(request, response, 200, { ok: true, ...result })
+    assertShowsBlob(result, hash)
+    return replyBlob(hash, request, response, blobsOf(deps))
+  }
+  if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
+    await assertReached(api, String(input.address), String(input.after))
+  if (hasBody) await deps.admit?.(input)
+  const ids: string[] = []
+  if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
+  const result =
+    what === 'stats' && deps.guard
+      ? statsOfTypes(api, deps.guard, request)
+      : callByName(forReader(api, what, request, deps), what, input)
+  if (verb.stream !== undefined) {
+    const isPacked = oneOf("'encoding'", one(query, 'encoding') ?? 'json', ['json', 'msgpack']) === 'msgpack'
+    const { event, id } = verb.stream
+    const idOf = (item: object) => (id === undefined ? ids.pop() : String(Reflect.get(item, id)))
+    return stream(request, response, result as AsyncIterable<object>, { event, idOf, isPacked }, deps)
+  }
+  if (input.until === 'done') await assertNotErased(api, (await result) as AskReply)
+  return replyResult(request, response, verb, input, await result)
+}
+
+/** Sentences are made here, from redacted waits, and follow only the links that the caller may see. */
+function forReader(api: Api, verb: VerbName, request: HttpRequest, { guard }: HandlerContext): Api {
+  if (verb !== 'why' && verb !== 'whyEach') return api
+  const mayRead =
+    guard &&
+    ((scope: object) =>
+      guard.any(request, { verb, role: 'view', ...scope }).then(
+        () => true,
+        () => false,
+      ))
+  return { ...api, ...whyVerbs(input => api.waits(input), mayRead) }
+}
+
+/** Reads the input of a verb, and adds its caller. */
+async function authorizedInput(
+  name: VerbName,
+  request: HttpRequest,
+  parts: Pick<RequestParts, 'params' | 'search'>,
+  { guard, limits, isLocal, via = 'http' }: HandlerContext,
+): Promise<{ readonly input: Record<string, unknown>; readonly hasBody: boolean; readonly grant?: Grant }> {
+  const { http, role } = verbOf(name)
+  const { headers } = request
+  try {
+    const body = await (http.body === undefined ? unexpectedBodyOf : bodyOf)(request, limits)
+    const input = readInput(name, { ...parts, headers, body })
+    if (parts.params.type === BATCH_TYPE) useStoredNames(input)
+    const allowed = guard && (await guard.verb(request, name, input))
+    const [known, grant] = typeof allowed === 'object' ? [allowed.caller, allowed] : [allowed]
+    const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
+    const isDecision = approvalsIn(Object(input.event)).length > 0
+    const remote = known === undefined ? (isOperation || isDecision) && { via } : { name: known, via }
+    const caller = isLocal === true ? callerIn(headers[CALLER_HEADER]) : remote
+    // Consumers acknowledge events all the time.
+    const isRoutine = parts.params.type === GROUP_TYPE && Object(input.event).type === 'SYNC'
+    if (caller && (role === 'act' || role === 'operate') && !isRoutine) input.caller = caller
+    return { input, hasBody: body !== undefined, grant }
+  } catch (error) {
+    // Only a caller with the role learns what is wrong with its request.
+    const { type, key } = parts.params
+    if (!(error instanceof AccessError))
+      await guard?.any(request, { verb: name, role, ...defined({ type, key }) })
+    throw error
+  }
+}
+
+/** Aborts when the response closes, except after a complete reply: then nothing waits anymore, and an error is costly to make. */
+function disconnectSignal(response: HttpResponse, { stream }: Verb): AbortSignal {
+  const gone = new AbortController()
+  response.once('close', () => {
+    if (stream !== undefined || !response.writableEnded)
+      gone.abort(new UnavailableError('the client has disconnected'))
+  })
+  return gone.signal
+}
+
+/** An erasure terminates its actor first, which ends a wait for `done`. @throws RemovedError */
+async function assertNotErased(api: Api, { snapshot: { id, status } }: AskReply): Promise<void> {
+  if (status === 'stopped' && (await isErased(id, api))) throw new RemovedError(id)
+}
+
+function replyResult(
+  request: HttpRequest,
+  response: HttpResponse,
+  { http }: Verb,
+  { address, atSeq, id }: Record<string, unknown>,
+  result: unknown,
+): void {
+  if (result === undefined && http.reply !== 'value')
+    throw address === undefined
+      ? new DeadLetterNotFoundError(String(id))
+      : new NoStateError(String(address), atSeq as number | undefined)
+  const status = http.gives201 && (result as { created: boolean }).created ? 201 : 200
+  const fields = http.reply === undefined ? (result as object) : { [http.reply]: result }
+  reply(request, response, status, { ok: true, ...fields })
+}
+
+/** @throws UnavailableError when the runtime is unhealthy or not ready; retryable if that is temporary. */
+async function healthStatus(route: 'healthz' | 'readyz', deps: HandlerContext): Promise<string> {
+  const { unhealthy, unready } = deps.health?.() ?? {}
+  if (unhealthy !== undefined) throw new UnavailableError(unhealthy, undefined, false)
+  if (route === 'healthz') return 'healthy'
+  if (unready !== undefined) throw new UnavailableError(unready)
+  await deps.reach?.()
+  return 'ready'
+}
+
+/** The caller needs the permission for each type that they count. They are served during an outage, so no shard is asked for the types. */
+async function metricsOf(request: HttpRequest, deps: HandlerContext): Promise<string> {
+  if (deps.metrics === undefined) throw new UnavailableError('this server has no metrics', undefined, false)
+  const text = await deps.metrics()
+  const types = Array.from(text.matchAll(/^perdure_\w+\{(?:.*,)?type="([^"]+)"/gm), ([, type]) => type)
+  for (const type of new Set(types)) await deps.guard?.any(request, { verb: 'metrics', role: 'view', type })
+  return text
+}
+
+/**
+ * Checked before the stream begins, since a browser would reconnect again and again after an error within it.
+ * @throws LaterEntryError when the actor has not reached that entry yet.
+ */
+async function assertReached(api: Api, address: string, id: string): Promise<void> {
+  const after = parseEventId(address, id).seq
+  const seq = (await api.get({ address }))?.seq ?? 0
+  if (after > seq) throw new LaterEntryError(address, after, seq)
+}
+
+/** Path and query as they were sent. `URL` would resolve `%2E%2E` as a step up. */
+export function targetIn(url: string): { path: string; search: string } {
+  const target = url.startsWith('/') ? url : url.replace(/^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i, '')
+  const end = target.indexOf('?')
+  const path = end === -1 ? target : target.slice(0, end)
+  return { path: path.startsWith('/') ? path : `/${path}`, search: end === -1 ? '' : target.slice(end + 1) }
+}
+
+/** What the handler serves besides the verbs of the contract. */
+export type Document = 'caller' | 'openapi' | 'metrics' | 'healthz' | 'readyz'
+
+export interface Matched {
+  readonly what: VerbName | Document | 'blob' | 'watch'
+  /** Parameters in the path, decoded. */
+  readonly params: Readonly<Record<string, string>>
+}
+
+const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
+  [OPENAPI_PATH, 'openapi'],
+  [METRICS_PATH, 'metrics'],
+  [CALLER_PATH, 'caller'],
+  [HEALTH_PATH, 'healthz'],
+  [READY_PATH, 'readyz'],
+])
+
+const routes = [
+  ...verbNames.map(name => ({ name, ...verbOf(name).http })),
+  ...['GET', 'PUT'].map(method => ({ name: 'blob' as const, method, path: BLOB_PATH })),
+  { name: 'watch' as const, method: 'POST', path: WATCH_PATH },
+].map((route: Pick<Verb['http'], 'path' | 'alias' | 'open'> & { name: Matched['what']; method: string }) => ({
+  ...route,
+  parts: partsOf(route.path),
+  aliasParts: partsOf(route.alias ?? route.path),
+}))
+
+const publicRoutes = routes.filter(route => route.open === undefined)
+
+/** Whether these segments are the path of a route other than `/`. */
+export function isRoute(given: readonly string[]): boolean {
+  const segments = given.at(-1) === '' ? given.slice(0, -1) : given
+  const paths = [...routes.map(route => route.path), ...DOCUMENTS.keys()]
+  return segments.length > 0 && paths.some(path => matches(partsOf(path), segments))
+}
+
+/** The methods of a path. */
+export interface Route {
+  /** For the header `Allow`, including `HEAD` and `OPTIONS`. */
+  readonly allow: string
+  /** @throws HttpRefusal 405 */
+  take(method: string): Matched
+}
+
+/** @throws HttpRefusal 404 with all routes; 400 for a segment that is not well-formed. */
+function routeOf(path: string, isLocal: boolean): Route {
+  const segments = path.split('/').filter((segment, index, all) => segment !== '' || inside(index, all))
+  const here = isLocal ? routes : publicRoutes
+  const found = here.filter(
+    ({ parts, aliasParts }) => matches(parts, segments) || matches(aliasParts, segments),
+  )
+  const document = DOCUMENTS.get(path)
+  if (found.length === 0 && document === undefined) {
+    const documents = [...DOCUMENTS.keys()].map(one => `GET ${one}`)
+    const known = [...here.map(route => `${route.method} ${route.path}`), ...documents]
+    throw new HttpRefusal(404, `no route matches '${path}': expected one of ${known.join(', ')}`, {
+      path,
+      known,
+    })
+  }
+  const methods = new Set(document === undefined ? found.map(route => route.method) : ['GET'])
+  if (methods.has('GET')) methods.add('HEAD')
+  const allow = [...methods, 'OPTIONS'].join(', ')
+  return {
+    allow,
+    take(method) {
+      const effective = method === 'HEAD' ? 'GET' : method
+      if (document !== undefined && effective === 'GET') return { what: document, params: {} }
+      const route = found.find(one => one.method === effective)
+      if (route === undefined)
+        throw new HttpRefusal(
+          405,
+          `'${path}' allows ${allow}, not ${method}`,
+          { path, allow, method },
+          { allow },
+        )
+      return { what: route.name, params: paramsOf(route.parts, segments) }
+    },
+  }
+}
+
+/** Empty segments at the ends are only slashes; in the middle a value is missing. */
+function inside(index: number, all: readonly string[]): boolean {
+  return index > 0 && index < all.length - 1
+}
+
+function partsOf(template: string): readonly string[] {
+  return template.split('/').filter(part => part !== '')
+}
+
+function matches(parts: readonly string[], segments: readonly string[]): boolean {
+  return (
+    parts.length === segments.length &&
+    parts.every((part, index) => (part.startsWith(':') ? segments[index] !== '' : part === segments[index]))
+  )
+}
+
+function paramsOf(parts: readonly string[], segments: readonly string[]): Record<string, string> {
+  return Object.fromEntries(
+    parts.flatMap((part, index) =>
+      part.startsWith(':') ? [[part.slice(1), decoded(part.slice(1), segments[index]!)]] : [],
+    ),
+  )
+}

@@ -1,0 +1,257 @@
+/** Reads the input of a verb from the path, query, headers and body of an HTTP request, as the contract describes them. */
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { parseJsonWithBlobs, reviveJsonBlobs } from '../../../actors/codec/blob.js'
+import { decodeReceived, toErrorValue } from '../../../actors/codec/codec.js'
+import { fromTaggedJson } from '../../../actors/codec/tagged-json.js'
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import type { Schema, Verb } from '../../../actors/contract/schema.js'
+import { USE_A_BLOB } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { joinTrace, TRACESTATE_CHARS_MAX } from '../../../actors/model/trace-context.js'
+import { isDurationName, toMs } from '../../../actors/options/duration.js'
+import { nearMiss } from '../../../actors/util/similar-names.js'
+import {
+  assertBodyNames,
+  assertQueryNames,
+  assertTakesAddress,
+  queryFields,
+} from '../../core/views/parameters.js'
+import type { HttpRequest } from './exchange.js'
+import { addressIn, ESCAPED_PARAMETER, MSGPACK, TAGGED_JSON } from './paths.js'
+import { badRequest, HttpRefusal } from './replies.js'
+
+/** The parts of a request. */
+export interface RequestParts {
+  /** Parameters in the path, decoded. */
+  readonly params: Readonly<Record<string, string>>
+  readonly search: URLSearchParams
+  readonly headers: IncomingHttpHeaders
+  /** Undefined without a body. */
+  readonly body: unknown
+}
+
+/** @throws HttpRefusal 400, InvalidKeyError, PerdureError `InvalidEvent` */
+export function readInput(
+  verbName: VerbName,
+  { params, search, headers, body }: RequestParts,
+): Record<string, unknown> {
+  const verb = verbOf(verbName)
+  const { http } = verb
+  assertQueryNames(verbName, search)
+  if (isObject(body) && !isEventItself(verb, body)) assertBodyNames(verbName, body)
+  const input: Record<string, unknown> = {}
+  const { type, key } = params
+  if (type !== undefined && key !== undefined) input.address = addressIn(type, key, one(search, 'child'))
+  if (typeof input.address === 'string') assertTakesAddress(verbName, input.address)
+  if (http.id !== undefined) input[http.id] = params.id ?? params[http.id]
+  for (const name of queryFields(verb)) {
+    const given = one(search, name)
+    if (given !== undefined)
+      input[name] = readText(
+        `'${name}'`,
+        isDurationName(name) ? String(toMs(given)) : given,
+        verb.input.properties[name]!,
+      )
+  }
+  if (verb.isCommand) Object.assign(input, commandNames(headers, one(search, 'commandId')))
+  if (verb.stream !== undefined) resume(verb, input, headers)
+  if (http.body !== undefined) Object.assign(input, readBody(verb, body))
+  return input
+}
+
+/** @throws HttpRefusal 400 */
+export function one(search: URLSearchParams, name: string): string | undefined {
+  const values = search.getAll(name)
+  if (values.length > 1) throw badRequest(`'${name}'`, 'one value', `${values.length} values`)
+  const [value] = values
+  const isEscaped = value !== undefined && search.getAll(ESCAPED_PARAMETER).includes(name)
+  return isEscaped ? String(jsonIn(`'${name}'`, value)) : value
+}
+
+function readText(what: string, given: string, schema: Schema): unknown {
+  const {
+    type,
+    minimum,
+    enum: known,
+  } = schema as { type?: string; minimum?: number; enum?: readonly string[] }
+  if (type === 'integer') return parseInteger(what, given, minimum ?? 0)
+  if (type === 'object') return jsonIn(what, given)
+  if (type === 'boolean') return oneOf(what, given, ['true', 'false']) === 'true'
+  return known === undefined ? given : oneOf(what, given, known)
+}
+
+function jsonIn(what: string, given: string): unknown {
+  try {
+    return JSON.parse(given)
+  } catch {
+    throw badRequest(what, 'JSON', `'${given}'`)
+  }
+}
+
+function parseInteger(what: string, given: string, least: number): number {
+  const number = Number(given)
+  if (!/^\d+$/.test(given) || !Number.isSafeInteger(number) || number < least)
+    throw badRequest(what, `an integer of at least ${least}`, `'${given}'`)
+  return number
+}
+
+export function oneOf(what: string, given: string, known: readonly string[]): string {
+  if (!known.includes(given)) throw badRequest(what, known.join(', '), `'${given}'`)
+  return given
+}
+
+const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/
+
+/** The id and trace context of a command. An invalid trace context is ignored, as W3C demands. */
+function commandNames(headers: IncomingHttpHeaders, commandId: string | undefined): object {
+  const { traceparent, tracestate, baggage } = headers
+  const trace = joinTrace({
+    ...(typeof traceparent === 'string' && TRACEPARENT.test(traceparent) && { traceparent }),
+    ...(typeof tracestate === 'string' && tracestate.length <= TRACESTATE_CHARS_MAX && { tracestate }),
+    ...(typeof baggage === 'string' && { baggage }),
+  })
+  const id = commandId ?? headers['idempotency-key']
+  return {
+    ...(typeof id === 'string' && { id }),
+    ...(trace !== undefined && { trace }),
+  }
+}
+
+/** After a reconnection a browser sends the id of the last event it has, which is newer than `after` in the URL. */
+function resume(verb: Verb, input: Record<string, unknown>, headers: IncomingHttpHeaders): void {
+  const lastId = headers['last-event-id']
+  if (typeof lastId === 'string' && lastId !== '')
+    input.after = readText("'Last-Event-ID'", lastId, verb.input.properties.after!)
+}
+
+function readBody(verb: Verb, given: unknown): Record<string, unknown> {
+  const { http, input } = verb
+  const { fields, isOptional } = http.body!
+  if (given === undefined && isOptional) return {}
+  const body = fieldsOf(given)
+  if (fields.includes('event')) return isEventItself(verb, body) ? { event: body } : messageIn(body)
+  const read: Record<string, unknown> = {}
+  for (const name of fields) {
+    const schema = input.properties[name]!
+    const value = body[name]
+    if (value === undefined && !input.required?.includes(name)) continue
+    read[name] = (schema as { type?: string }).type === 'string' ? textOf(name, value) : value
+  }
+  return read
+}
+
+/** Whether the body is the event itself and not `{ event, start }`. The event's contents are checked later, with its schema. */
+function isEventItself({ http }: Verb, body: object): boolean {
+  if (http.body?.fields.includes('event') !== true) return false
+  if (Object.hasOwn(body, 'type')) return true
+  return !Object.keys(body).some(name => nearMiss(name, ['event']) !== undefined)
+}
+
+function messageIn({ event, start }: Record<string, unknown>): Record<string, unknown> {
+  return start === undefined ? { event } : { event, start: { input: fieldsOf(start, "'start'").input } }
+}
+
+function fieldsOf(body: unknown, what = 'body'): Record<string, unknown> {
+  if (isObject(body)) return body
+  throw badRequest(what, 'an object', Array.isArray(body) ? 'an array' : body === null ? 'null' : typeof body)
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function textOf(name: string, value: unknown): string {
+  if (typeof value !== 'string') throw badRequest(`'${name}'`, 'a string', typeof value)
+  if (value.trim() === '') throw badRequest(`'${name}'`, 'a string', 'an empty one')
+  return value
+}
+
+/** Up to that many times the limit is read and dropped, so that the sender gets to read the error. */
+const DRAIN_FACTOR = 8
+
+/**
+ * Undefined when there is no body.
+ * @throws HttpRefusal 400, 413, 415
+ */
+export async function bodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
+  const content = await contentOf(request, limits.requestBytesMax, USE_A_BLOB)
+  const type = mediaType(request.headers['content-type'])
+  // Middleware may parse bodies of every type as JSON.
+  const isParsed = type === TAGGED_JSON && !(content instanceof Uint8Array)
+  const bytes = isParsed ? Buffer.from(JSON.stringify(content)) : content
+  if (!(bytes instanceof Uint8Array)) return reviveJsonBlobs(bytes)
+  if (bytes.length === 0) return undefined
+  const text = () => new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+  try {
+    if (type === MSGPACK) return decodeReceived(bytes)
+    if (type === TAGGED_JSON) return fromTaggedJson(text())
+    if (isJson(type)) return parseJsonWithBlobs(text())
+  } catch (error) {
+    throw badRequest('body', `valid ${type}`, toErrorValue(error).message)
+  }
+  const expected = ['application/json', MSGPACK]
+  throw new HttpRefusal(
+    415,
+    `expected a body of content-type ${expected.join(' or ')}, found ${type === '' ? 'none' : `'${type}'`}`,
+    { expected, found: type },
+  )
+}
+
+/**
+ * The body of a request whose verb takes none, so that the names in it can be checked: `child` in it would otherwise be lost.
+ * It is read as MessagePack, JSON or a form, and is undefined if it is none of these.
+ * @throws HttpRefusal 413
+ */
+export async function unexpectedBodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
+  const { method, headers } = request
+  if (method !== 'POST' && !(Number(headers['content-length']) > 0)) return undefined
+  const content = await contentOf(request, limits.requestBytesMax, USE_A_BLOB)
+  if (!(content instanceof Uint8Array) && typeof content !== 'string') return content
+  if (content.length === 0) return undefined
+  const bytes = Buffer.from(content)
+  const type = mediaType(headers['content-type'])
+  try {
+    return type === MSGPACK ? decodeReceived(bytes) : JSON.parse(bytes.toString())
+  } catch {
+    return isReadable(type) ? undefined : Object.fromEntries(new URLSearchParams(bytes.toString()))
+  }
+}
+
+/** The bytes, or what a framework has parsed them to already. */
+export function contentOf(request: HttpRequest, bytesMax: number, advice: string): unknown {
+  const { body } = request as { body?: unknown }
+  const isRead = body instanceof Uint8Array || (body !== undefined && request.readableEnded)
+  return isRead ? body : bytesOf(request, bytesMax, advice)
+}
+
+async function bytesOf(request: HttpRequest, bytesMax: number, advice: string): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  for await (const chunk of request as AsyncIterable<Uint8Array>) {
+    bytes += chunk.length
+    if (bytes > bytesMax * DRAIN_FACTOR) break
+    if (bytes <= bytesMax) chunks.push(chunk)
+  }
+  if (bytes > bytesMax)
+    throw new HttpRefusal(
+      413,
+      `the body has ${bytes > bytesMax * DRAIN_FACTOR ? `more than ${bytes - 1}` : bytes} bytes, at most ${bytesMax} are allowed: ${advice}`,
+      { bytesMax },
+      { connection: 'close' },
+    )
+  return Buffer.concat(chunks)
+}
+
+export function mediaType(header: string | undefined): string {
+  return (header ?? '').split(';', 1)[0]!.trim().toLowerCase()
+}
+
+/** Whether a body may have that media type. */
+export function isReadable(type: string): boolean {
+  return type === MSGPACK || type === TAGGED_JSON || isJson(type)
+}
+
+function isJson(type: string): boolean {
+  return type === 'application/json' || type.endsWith('+json')
+}

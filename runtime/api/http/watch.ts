@@ -1,0 +1,263 @@
+/**
+ * Serves the current states or selected values of several actors in one stream, since a browser opens only six connections to a host.
+ * Each watch is authorized, and fails, by itself.
+ *
+ * Invariant: a watch has at most one item waiting, so a slow client skips values. An unchanged value is not sent, so a selector does not
+ * reveal when the rest of its actor changes.
+ */
+
+import { createHash } from 'node:crypto'
+import type { Api } from '../../../actors/contract/contract.js'
+import { NoStateError, type PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import {
+  asPublicError,
+  internalError,
+  toWireError,
+  type WireError,
+} from '../../../actors/errors/wire-error.js'
+import { type Address, addressOf } from '../../../actors/model/address.js'
+import { defined } from '../../../actors/util/defined.js'
+import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
+import type { StateSource } from '../../core/handle/service.js'
+import { Queue } from '../../core/util/queue.js'
+import { callByName } from '../../core/views/forwarding-api.js'
+import type { Guard } from './access.js'
+import type { HttpRequest, HttpResponse } from './exchange.js'
+import { callGranted, type Grant, shownError } from './grants.js'
+import { WATCHES_MAX } from './paths.js'
+import { bodyOf } from './read-input.js'
+import { badRequest, jsonText } from './replies.js'
+import { type StreamDeps, stream } from './stream.js'
+
+/** Each may be a query of the application's database. */
+const AUTHORIZED_AT_ONCE = 8
+const RETRY_MS = 1_000
+/**
+ * Then the client must ask again, with its current credentials and through the application's middleware. That also brings what changes
+ * without a step: the removal of an actor, and a selector that reads the time.
+ */
+export const RENEW_MS = 60_000
+
+interface WatchDeps extends StreamDeps {
+  readonly guard: Guard | undefined
+  readonly watch?: StateSource['watch']
+}
+
+interface Watched {
+  readonly index: number
+  /** What `authorize` is asked for. */
+  readonly verb: 'changes' | 'select' | 'selectWith'
+  readonly input: { readonly address: Address; readonly selector?: string; readonly argument?: unknown }
+  grant?: Grant
+  /** The hash of the last item. */
+  sent?: string
+}
+
+export async function serveWatches(
+  api: Api,
+  request: HttpRequest,
+  response: HttpResponse,
+  deps: WatchDeps,
+): Promise<void> {
+  const watches = await bodyOf(request, deps.limits)
+    .then(watchesIn)
+    .catch(async (error: unknown) => {
+      // Only a caller with the role learns what is wrong with its request.
+      await deps.guard?.any(request, { verb: 'changes', role: 'view' })
+      throw error
+    })
+  if (response.destroyed) return
+  const watching = new WatchStream(api, request, deps)
+  response.once('close', () => watching.end())
+  return stream(
+    request,
+    response,
+    watching.items(watches),
+    { event: 'value', idOf: () => undefined, isPacked: false },
+    deps,
+  )
+}
+
+/** @throws HttpRefusal 400, InvalidKeyError */
+function watchesIn(body: unknown): Watched[] {
+  const { watches } = Object(body)
+  if (!Array.isArray(watches) || watches.length > WATCHES_MAX)
+    throw badRequest(
+      "'watches'",
+      `an array of at most ${WATCHES_MAX}`,
+      Array.isArray(watches) ? `${watches.length}` : typeof watches,
+    )
+  return watches.map((watch, index) => {
+    const { type, key, selector, argument, ...others } = Object(watch)
+    const [other] = Object.keys(others)
+    if (other !== undefined) throw badRequest('watch', 'type, key, selector and argument', `'${other}'`)
+    if (typeof selector !== 'string' && (selector !== undefined || argument !== undefined))
+      throw badRequest("'selector'", 'a string', typeof selector)
+    const verb = selector === undefined ? 'changes' : argument === undefined ? 'select' : 'selectWith'
+    return { index, verb, input: { address: addressOf(type, key), ...defined({ selector, argument }) } }
+  })
+}
+
+class WatchStream {
+  readonly #api: Api
+  readonly #request: HttpRequest
+  readonly #deps: WatchDeps
+  readonly #waiting = new Queue<{ readonly item: object; taken(): void }>()
+  readonly #changed = new Wakeup()
+  readonly #ended = new AbortController()
+  #open = 0
+
+  constructor(api: Api, request: HttpRequest, deps: WatchDeps) {
+    this.#api = api
+    this.#request = request
+    this.#deps = deps
+  }
+
+  /** Ends when the client or the runtime is gone, every watch has failed for good, or it must be renewed. */
+  async *items(watches: readonly Watched[]): AsyncGenerator<object> {
+    const stop = this.#deps.onEnd(() => this.end())
+    let isExpired = false
+    const cancel = this.#deps.clock.after(RENEW_MS, () => {
+      isExpired = true
+      this.end()
+    })
+    const unauthorized = watches.values()
+    this.#open = watches.length
+    for (let lane = 0; lane < AUTHORIZED_AT_ONCE; lane++) void this.#authorize(unauthorized)
+    try {
+      while (this.#open > 0 && !this.#isEnded) {
+        const next = this.#waiting.shift()
+        if (next === undefined) await this.#changed.wait()
+        else yield next.item
+        next?.taken()
+      }
+      if (isExpired) yield { renew: true }
+    } finally {
+      cancel()
+      stop()
+      this.end()
+    }
+  }
+
+  end(): void {
+    this.#ended.abort()
+    this.#changed.notify()
+  }
+
+  get #isEnded(): boolean {
+    return this.#ended.signal.aborted
+  }
+
+  async #authorize(watches: Iterable<Watched>): Promise<void> {
+    const close = () => {
+      this.#open--
+      this.#changed.notify()
+    }
+    for (const watched of watches) {
+      if (this.#isEnded) return
+      try {
+        const allowed = await this.#deps.guard?.verb(this.#request, watched.verb, watched.input)
+        if (typeof allowed === 'object') watched.grant = allowed
+        void this.#follow(watched).catch(this.#deps.unexpected).finally(close)
+      } catch (error) {
+        void this.#send(watched, { error: this.#wireError(watched, error), live: false })
+          .catch(this.#deps.unexpected)
+          .finally(close)
+      }
+    }
+  }
+
+  /** Outlasts the outage of a shard, during which the other watches go on. */
+  async #follow(watched: Watched): Promise<void> {
+    while (!this.#isEnded) {
+      try {
+        await this.#subscribe(watched)
+      } catch (thrown) {
+        const error = this.#wireError(watched, thrown)
+        // This process may be closing for good, but the client's next request can reach another.
+        const retryable = error.retryable || error.code === 'Unavailable'
+        await this.#send(watched, { error: { ...error, retryable }, live: false })
+        if (!error.retryable) return
+        let cancel = () => {}
+        await this.#until(done => {
+          cancel = this.#deps.clock.after(RETRY_MS, done)
+        })
+        cancel()
+      }
+    }
+  }
+
+  async #subscribe(watched: Watched): Promise<void> {
+    if (this.#deps.watch === undefined)
+      throw new UnavailableError('this server cannot watch actors', undefined, false)
+    let isStale = true
+    let failure: PerdureError | undefined
+    let wake = () => {}
+    const changed = (error?: PerdureError) => {
+      isStale = true
+      failure ??= error
+      wake()
+    }
+    const subscription = this.#deps.watch(watched.input.address, { next: () => changed(), lost: changed })
+    try {
+      await subscription.now()
+      while (!this.#isEnded) {
+        if (failure !== undefined) throw failure
+        isStale = false
+        await this.#send(watched, { ...(await this.#read(watched)), live: true })
+        if (!isStale)
+          await this.#until(done => {
+            wake = done
+          })
+      }
+    } finally {
+      subscription.stop()
+    }
+  }
+
+  /** An actor that is missing, or whose selector throws, may have a value after its next step. */
+  async #read(watched: Watched): Promise<object> {
+    const { verb, input, grant } = watched
+    try {
+      if (grant !== undefined) return await callGranted(this.#api, grant, verb, input)
+      if (verb !== 'changes') return { value: await callByName(this.#api, verb, input) }
+      const actor = await this.#api.get(input)
+      if (actor === undefined) throw new NoStateError(input.address)
+      return { actor }
+    } catch (thrown) {
+      const error = this.#wireError(watched, thrown)
+      if (error.retryable) throw thrown
+      return { error }
+    }
+  }
+
+  #wireError({ grant, input }: Watched, thrown: unknown): WireError {
+    const error = asPublicError(grant === undefined ? thrown : shownError(thrown, input))
+    if (error === undefined) this.#deps.unexpected(thrown)
+    return toWireError(error ?? internalError('the watch'))
+  }
+
+  /** Resolves when the client has taken the item. */
+  async #send(watched: Watched, fields: object): Promise<void> {
+    const item = { index: watched.index, ...fields }
+    const hash = createHash('sha256').update(jsonText(this.#request, item)).digest('base64')
+    if (hash === watched.sent) return
+    watched.sent = hash
+    await this.#until(taken => {
+      this.#waiting.push({ item, taken })
+      this.#changed.notify()
+    })
+  }
+
+  /** Waits for a callback, or for the end of the stream. */
+  #until(begin: (done: () => void) => void): Promise<void> {
+    return new Promise(resolve => {
+      if (this.#isEnded) return resolve()
+      const stop = onAbort(this.#ended.signal, resolve)
+      begin(() => {
+        stop()
+        resolve()
+      })
+    })
+  }
+}

@@ -1,0 +1,66 @@
+/** Writes a verb's input as an HTTP request; read-input.ts reads it. */
+
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import type { Verb } from '../../../actors/contract/schema.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import { type Caller, callerHeader } from '../../../actors/model/caller.js'
+import { splitTrace } from '../../../actors/model/trace-context.js'
+import { assertTakesAddress, queryFields } from '../../core/views/parameters.js'
+import { CALLER_HEADER, ESCAPED_PARAMETER } from './paths.js'
+
+export interface WrittenRequest {
+  readonly method: string
+  /** Path and query. */
+  readonly target: string
+  readonly headers: Readonly<Record<string, string>>
+  /** Undefined without a body. */
+  readonly body: unknown
+}
+
+type Input = Readonly<Record<string, unknown>>
+
+/** @throws InvalidEventError for a child that the verb does not take: an older runtime would act on its root. */
+export function writeRequest(verbName: VerbName, input: Input): WrittenRequest {
+  const verb = verbOf(verbName)
+  const { http, isCommand } = verb
+  const address = input.address as Address | undefined
+  if (address !== undefined) assertTakesAddress(verbName, address)
+  const root = address === undefined ? '' : rootOf(address)
+  const path = (http.alias ?? http.path)
+    .replace(':type/:key', () => root)
+    .replace(/:(id|type|selector)/, () =>
+      encodeURIComponent(String(input[http.id!]).replace(/\p{Surrogate}/gu, '\uFFFD')),
+    )
+  const search = new URLSearchParams()
+  const set = (name: string, text: string) => {
+    const isWellFormed = !/\p{Surrogate}/u.test(text)
+    search.set(name, isWellFormed ? text : JSON.stringify(text))
+    if (!isWellFormed) search.append(ESCAPED_PARAMETER, name)
+  }
+  if (address !== undefined && root !== address) search.set('child', address.slice(root.length + 1))
+  if (isCommand && input.id !== undefined) set('commandId', String(input.id))
+  for (const name of queryFields(verb)) if (input[name] !== undefined) set(name, textOf(input[name]))
+  if (verb.stream !== undefined) search.set('encoding', 'msgpack')
+  return {
+    method: http.method,
+    target: search.size === 0 ? path : `${path}?${search}`,
+    headers: {
+      ...(typeof input.trace === 'string' && (splitTrace(input.trace) as Record<string, string>)),
+      ...(input.caller !== undefined && { [CALLER_HEADER]: callerHeader(input.caller as Caller) }),
+    },
+    body: bodyOf(verb, input),
+  }
+}
+
+function textOf(value: unknown): string {
+  return typeof value === 'object' ? JSON.stringify(value) : String(value)
+}
+
+function bodyOf({ http }: Verb, input: Input): unknown {
+  if (http.body === undefined) return undefined
+  const { fields, isOptional } = http.body
+  const given = fields.filter(name => input[name] !== undefined)
+  if (given.length === 0 && isOptional) return undefined
+  if (fields.includes('event') && input.start === undefined) return input.event
+  return Object.fromEntries(given.map(name => [name, input[name]]))
+}

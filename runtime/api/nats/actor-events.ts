@@ -1,0 +1,221 @@
+/**
+ * Follows the events of one actor in a cluster. They come from the stream `EVENTS` while the owner of its shard exports them. From the
+ * first owner on that does not, they come from the journal, by feeds.
+ *
+ * Invariant: the first feed continues after the last event from the stream, however late the change is noticed.
+ */
+
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
+import { sleep } from '../../../actors/ports/timers.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { EventQueue, resumedEvents } from '../../core/handle/events.js'
+import type { FeedListener } from '../remote/transport.js'
+import type { EventExport } from './cluster-events.js'
+import { type EventsView, openFeed } from './feeds.js'
+
+/** The announcement of a new owner may be lost. */
+const CHECK_EVERY_MS = 30_000
+/** A feed may bring more events at once than the reader's queue holds. */
+const EVENTS_PER_TURN = 100
+const REMOVED =
+  'a reader may have missed the last events of an actor: it was removed while the reader was behind'
+
+interface Deps {
+  readonly client: ClusterClient
+  readonly limits: Limits
+  readonly logger: WarningLogger | undefined
+  readonly api: Pick<Api, 'published' | 'get'>
+  exportOf(address: Address): Promise<EventExport>
+}
+
+export async function* actorEvents(request: Input<'events'>, deps: Deps): AsyncGenerator<ActorEvent> {
+  const { address, onOpen } = request
+  const ending = new AbortController()
+  const queue = new EventQueue(request, deps.limits.eventsWaitingMax)
+  queue.onClose(() => ending.abort())
+  try {
+    // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
+    await new EventFollower(address, queue, ending.signal, deps).open(request.after === undefined)
+    // A stream that begins in the history is established once the owner has responded.
+    if (request.after === undefined) onOpen?.()
+    const api: Deps['api'] = {
+      get: deps.api.get,
+      async published(input) {
+        const page = await deps.api.published(input)
+        onOpen?.()
+        return page
+      },
+    }
+    yield* resumedEvents(request, queue, api, deps.logger)
+  } finally {
+    ending.abort()
+  }
+}
+
+class EventFollower {
+  readonly #address: Address
+  readonly #queue: EventQueue
+  readonly #signal: AbortSignal
+  readonly #deps: Deps
+  readonly #leavingStream = new AbortController()
+  /** The last entry whose events were all passed on, and how many of the next. */
+  #after = 0
+  #passed = 0
+  /** As in `FeedRequest`. */
+  #position: number | undefined
+  #closeFeed = () => {}
+  /** Set while an owner that exported nothing may have come and gone unnoticed: it wrote no entry after `seq`. */
+  #unchecked: { seq: number } | undefined
+  /** Events from the stream that wait for the check that it lacks none before them. */
+  readonly #held: { readonly event: ActorEvent; readonly seq: number; readonly position: number }[] = []
+  /** Resolves when all events that were passed on are in the queue. */
+  #queued = Promise.resolve()
+  #queuedCount = 0
+
+  constructor(address: Address, queue: EventQueue, signal: AbortSignal, deps: Deps) {
+    this.#address = address
+    this.#queue = queue
+    this.#signal = signal
+    this.#deps = deps
+  }
+
+  /** No event is missed after this resolves. */
+  async open(onlyNew: boolean): Promise<void> {
+    const { client, exportOf } = this.#deps
+    const { isExported, seq, position } = await exportOf(this.#address)
+    if (this.#signal.aborted) return
+    onAbort(this.#signal, () => {
+      this.#leavingStream.abort()
+      this.#closeFeed()
+    })
+    this.#after = seq
+    this.#position = position
+    client.liveEvents.subscribe(this.#address, this.#queue.push, this.#signal)
+    if (!isExported) return this.#readFeed()
+    this.#watchOwners()
+    await client.events(this.#address, this.#fromStream, this.#leavingStream.signal, onlyNew, this.#fail)
+  }
+
+  readonly #fromStream = (event: ActorEvent, seq: number, position: number): void => {
+    if (this.#unchecked === undefined && this.#held.length === 0) this.#pass(event, seq, position)
+    else if (this.#held.push({ event, seq, position }) === 1) void this.#passHeld()
+    if (this.#unchecked !== undefined && seq > this.#unchecked.seq) this.#unchecked = undefined
+  }
+
+  /** An omission notice is in the stream before any later event. */
+  async #passHeld(): Promise<void> {
+    while (this.#held.length > 0 && !this.#leavingStream.signal.aborted) {
+      const count = this.#held.length
+      await this.#leaveIfOmitted()
+      for (const { event, seq, position } of this.#held.splice(0, count)) this.#pass(event, seq, position)
+    }
+  }
+
+  async #leaveIfOmitted(): Promise<void> {
+    const { client, limits } = this.#deps
+    while (!this.#leavingStream.signal.aborted) {
+      const hasOmissions = await client.hasOmissions(typeOf(this.#address)).catch(() => undefined)
+      if (hasOmissions === true) this.#leaveStream()
+      if (hasOmissions !== undefined) return
+      await sleep(client.clock, limits.clusterRetryMs)
+    }
+  }
+
+  #leaveStream(): void {
+    if (this.#leavingStream.signal.aborted) return
+    this.#leavingStream.abort()
+    this.#readFeed()
+  }
+
+  #pass(event: ActorEvent, seq: number, position: number): void {
+    if (this.#leavingStream.signal.aborted) return
+    this.#passed = seq === this.#after + 1 && position === this.#position ? this.#passed + 1 : 1
+    this.#after = seq - 1
+    this.#position = position
+    this.#enqueue(event, seq, this.#passed === 1)
+  }
+
+  #enqueue(event: ActorEvent, seq: number, isFirst: boolean): void {
+    this.#queued = this.#queued.then(async () => {
+      this.#queue.push(event, seq, isFirst)
+      if (++this.#queuedCount % EVENTS_PER_TURN === 0)
+        await new Promise<void>(resolve => this.#deps.client.clock.soon(resolve))
+    })
+  }
+
+  readonly #fail = (error: unknown): void => {
+    void this.#queued.then(() => this.#queue.fail(error as Error))
+  }
+
+  #watchOwners(): void {
+    const { client, exportOf } = this.#deps
+    const { signal } = this.#leavingStream
+    const check = async () => {
+      cancel()
+      cancel = client.clock.after(CHECK_EVERY_MS, check)
+      const unchecked = this.#unchecked
+      // A failure is left to the next check.
+      const found = await exportOf(this.#address).catch(() => undefined)
+      if (found?.isExported === false) this.#leaveStream()
+      else if (found !== undefined && unchecked?.seq === Number.POSITIVE_INFINITY) {
+        unchecked.seq = found.seq
+        await this.#leaveIfOmitted()
+      }
+    }
+    const begins = () => {
+      this.#unchecked = { seq: Number.POSITIVE_INFINITY }
+      void check()
+    }
+    const stopListening = client.onReconnect(begins)
+    let cancel = client.clock.after(CHECK_EVERY_MS, check)
+    const shard = client.shardOf(this.#address)
+    const slot = client.ownershipNotices.on(shard, { begins })
+    onAbort(signal, () => {
+      cancel()
+      stopListening()
+      client.ownershipNotices.forget(shard, slot)
+    })
+  }
+
+  #readFeed(): void {
+    if (this.#signal.aborted) return
+    const request = {
+      address: this.#address,
+      after: this.#after,
+      position: this.#position,
+      isCompact: true,
+      isForEvents: true,
+    }
+    const listener: FeedListener = {
+      answered() {},
+      next: view => {
+        if (view === undefined)
+          this.#deps.logger?.warn({ actor: this.#address, afterSeq: this.#after }, REMOVED)
+        this.#fromFeed(view ?? { seq: 0, events: [] })
+      },
+      ended: () => void this.#queued.then(() => this.#readFeed()),
+      lost: this.#fail,
+    }
+    try {
+      this.#closeFeed = openFeed(this.#deps.client, this.#deps.limits, request, listener)
+    } catch (error) {
+      listener.lost(error)
+    }
+  }
+
+  #fromFeed({ seq, events, position }: EventsView): void {
+    if (events === undefined)
+      throw new UnavailableError('the shard has moved to an earlier version of Perdure')
+    const passed = seq === this.#after + 1 ? this.#passed : 0
+    for (const [index, event] of events.entries()) if (index >= passed) this.#enqueue(event, seq, index === 0)
+    this.#after = seq
+    this.#passed = 0
+    this.#position = position
+  }
+}

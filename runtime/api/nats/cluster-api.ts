@@ -1,0 +1,286 @@
+/**
+ * The transport to a whole cluster, for members and for other processes. Commands go to the inbox of their
+ * actor's shard. Requests about one actor go to the owner of its shard, and state changes come back as feeds. Requests about
+ * all actors go to every shard, and the results are merged here.
+ *
+ * Invariants: nothing is retried here except a command whose reply was lost, under the same id; a shard without an owner for longer
+ * than `shardAwayMsMax` gives `Unavailable`, retryable.
+ */
+
+import type { AuditView } from '../../../actors/contract/audit.js'
+import type { Api, Input, VerbName } from '../../../actors/contract/contract.js'
+import type {
+  AskReply,
+  CompactReply,
+  DeadLetterView,
+  Description,
+  ListedView,
+  Stats,
+} from '../../../actors/contract/views.js'
+import { InvalidEventError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { addressOf, typeOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import { orderOf, rowPositionOf } from '../../../actors/model/list.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
+import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
+import type { Deploy } from '../../core/engine/ports/shard-options.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import { callerVersionFor } from '../../core/engine/step/create-actor.js'
+import { toEndCommand, toMessageCommand, toStartCommand } from '../../core/handle/admission.js'
+import type { Tracing } from '../../core/observe/tracing.js'
+import { forwardingApi } from '../../core/views/forwarding-api.js'
+import { actorView } from '../../core/views/views.js'
+import { Reconnecting } from '../remote/reconnecting.js'
+import type { Transport } from '../remote/transport.js'
+import { waitingVerbs } from '../remote/waiting-verbs.js'
+import { actorEvents } from './actor-events.js'
+import { ClusterEvents } from './cluster-events.js'
+import { pauseOfAllShards } from './cluster-pause.js'
+import { workerVerbs } from './cluster-queues.js'
+import { type CheckCluster, statusVerbs } from './cluster-status.js'
+import { letterId, summariesOfAllShards } from './cluster-summaries.js'
+import { waitVerbs } from './cluster-waits.js'
+import { changesFromFeeds, openFeed } from './feeds.js'
+import { forkFailure, historyByPages, noAuditRecords } from './legacy.js'
+import { DESCRIBE, ShardRequests } from './shard-requests.js'
+
+export interface ClusterApi extends Transport {
+  /** What the owner of each shard runs. They differ during a deploy. */
+  describeShards(): Promise<Description[]>
+}
+
+interface ClusterApiDeps {
+  readonly limits: Limits
+  readonly logger?: WarningLogger | undefined
+  mintId(): string
+  readonly bindings?: Bindings
+  readonly tracing?: Tracing | undefined
+  /** Only for the client of a member. */
+  readonly deploy?: Deploy
+  readonly checkCluster?: CheckCluster
+}
+
+export function clusterApi(client: ClusterClient, deps: ClusterApiDeps): ClusterApi {
+  const { limits } = deps
+  const requests = new ShardRequests(client, limits)
+  const { eventLog, shardOffsets, page, exportOf } = new ClusterEvents(client, limits, deps.bindings)
+  const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
+  const watch: Transport['watch'] = (request, listener) => openFeed(client, limits, request, listener)
+  const transport: ClusterApi = {
+    ...ofOwner,
+    ...commandsThrough(client, deps),
+    ...ofAllShards(requests, client, limits),
+    ...pauseOfAllShards(client, requests, limits),
+    ...summariesOfAllShards(requests, limits),
+    ...statusVerbs(client, requests, page, () => transport, deps.checkCluster),
+    ...workerVerbs(client, requests, limits),
+    ...waitVerbs(client, requests),
+    fork: async request => {
+      const shard = client.shardOf(addressOf(typeOf(request.address), request.key))
+      return forkAt(requests, shard, request, await ofOwner.restorePoint(request))
+    },
+    history: historyByPages(ofOwner, limits),
+    audit: (request = {}) => auditOfAll(request, requests, client.shards, limits),
+    changes: request => changesFromFeeds(request, watch),
+    events: request => actorEvents(request, { client, limits, logger: deps.logger, api: ofOwner, exportOf }),
+    eventLog,
+    shardOffsets,
+    describeShards: () => requests.ofAll('describe', DESCRIBE),
+    isCluster: true,
+    blobs: client.blobs,
+    watch,
+  }
+  // These waits report an outage at once, like the other verbs.
+  const reconnecting = new Reconnecting(client.clock, { ...limits, remoteAwayMsMax: 0 })
+  return { ...transport, ...waitingVerbs(transport, { transport, reconnecting }) }
+}
+
+/** The reply to `start` and `ask` may come before the awaited state. */
+function commandsThrough(
+  client: ClusterClient,
+  deps: ClusterApiDeps,
+): Pick<Transport, 'submit' | 'start' | 'send' | 'ask' | 'cancel' | 'terminate'> {
+  const { limits, bindings, deploy, tracing } = deps
+  const send = (given: Command, options: CommandOptions) => {
+    const callerVersion = bindings && callerVersionFor(given, bindings, deploy)
+    const command = callerVersion === undefined ? given : { callerVersion, ...given }
+    if (tracing === undefined) return client.command(command, options)
+    return tracing.sending(command, traced => client.command(traced, options))
+  }
+  const identified = <Request extends { readonly id?: string }>(request: Request) => ({
+    ...request,
+    id: request.id ?? deps.mintId(),
+  })
+  const applied = async (command: Command, waiting: Partial<Input<'ask'>> = {}): Promise<AskReply> => {
+    const { timeoutMs = limits.askTimeoutMs, until, signal, holdIfFailed } = waiting
+    const result = await send(command, { timeoutMs, until, signal, holdIfFailed })
+    const { commandId: id, position, duplicate, handled, created } = result
+    const snapshot = actorView(command.target, result)
+    return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
+  }
+  return {
+    submit: (command, until, place) =>
+      send(command, {
+        timeoutMs: limits.askTimeoutMs,
+        isCompact: true,
+        place,
+        ...(typeof until === 'string'
+          ? { until }
+          : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
+      }),
+    start: request => applied(toStartCommand(identified(request)), request),
+    send: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
+    ask: request => applied(toMessageCommand(identified(request)), request),
+    cancel: request => applied(toEndCommand('cancel', identified(request))),
+    terminate: request => applied(toEndCommand('terminate', identified(request))),
+  }
+}
+
+/** A restore point that does not fit a message is left out. The shard's owner then reads it, since a reply may have several parts. */
+async function forkAt(
+  requests: ShardRequests,
+  shard: number,
+  request: Input<'fork'>,
+  point: unknown,
+): ReturnType<Api['fork']> {
+  try {
+    return await requests.of(shard, 'fork', { ...request, point })
+  } catch (tooLarge) {
+    if (!(tooLarge instanceof TooLargeError)) throw tooLarge
+    return requests
+      .of<AskReply>(shard, 'fork', request)
+      .catch(error => Promise.reject(forkFailure(error, tooLarge)))
+  }
+}
+
+/** Verbs about the actors or dead letters of all shards, and those that a cluster does not have. */
+function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsMax }: Limits): Partial<Api> {
+  const ofLetter = async <Result>(verb: VerbName, { id, ...request }: { readonly id: string }) => {
+    const location = parseLetterId(id)
+    return requests.of<Result>(location.shard, verb, { ...request, id: location.id })
+  }
+  return {
+    describe: () => requests.of(0, 'describe', DESCRIBE),
+    stats: async () => sumStats(await requests.ofAll<Stats>('stats', {})),
+    /** The page is the first part of all shards' pages, merged. */
+    list: async (request = {}) => {
+      const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
+      const pages = await requests.pagesOfAll<ListedView>('list', request, limit, last =>
+        rowPositionOf(last, request),
+      )
+      const order = orderOf(request, request.after)
+      if (order !== undefined) {
+        const all = pages.flat().map(view => ({ ...view, address: view.id, view }))
+        return order.page(all, limit).map(({ view }) => view)
+      }
+      return pages
+        .flat()
+        .sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
+        .slice(0, limit)
+    },
+    count: async (request = {}) =>
+      Math.min(sum(await requests.ofAll<number>('count', request)), request.upTo ?? Number.POSITIVE_INFINITY),
+    /** Ordered by shard, then by age. */
+    deadLetters: async ({ after, limit = pageRowsMax } = {}) => {
+      const letters: DeadLetterView[] = []
+      const from = after === undefined ? { shard: 0, id: undefined } : parseLetterId(after)
+      for (let shard = from.shard; shard < client.shards && letters.length < limit; shard++) {
+        const request = shard === from.shard && from.id !== undefined ? { after: from.id } : {}
+        const left = limit - letters.length
+        const page = await requests.pageOf<DeadLetterView>(
+          shard,
+          'deadLetters',
+          request,
+          left,
+          ({ id }) => id,
+        )
+        for (const letter of page) letters.push({ ...letter, id: letterId(shard, letter.id) })
+      }
+      return letters
+    },
+    deadLetter: async request => {
+      const letter = await ofLetter<DeadLetterView | undefined>('deadLetter', { id: request.id })
+      return letter && { ...letter, id: request.id }
+    },
+    retryDeadLetter: request => ofLetter('retryDeadLetter', request),
+    dropDeadLetter: request => ofLetter('dropDeadLetter', request),
+    compact: () => compactAll(requests),
+    backup: async () => {
+      throw new UnavailableError(
+        "a cluster is not backed up through a control socket: run 'perdure backup DIR --nats URL', or call backup() of a member",
+        undefined,
+        false,
+      )
+    },
+  }
+}
+
+/** All shards are asked about one actor too, since a restore moves the records of an erased one. */
+async function auditOfAll(
+  request: Input<'audit'>,
+  requests: ShardRequests,
+  shards: number,
+  { pageRowsMax }: Limits,
+): Promise<AuditView[]> {
+  const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
+  const pages = await Promise.all(
+    Array.from({ length: shards }, (_, shard) =>
+      requests.pageOf<AuditView>(shard, 'audit', request, limit, ({ id }) => id).catch(noAuditRecords),
+    ),
+  )
+  return pages
+    .flat()
+    .sort((a, b) => (a.id < b.id ? 1 : -1))
+    .slice(0, limit)
+}
+
+async function compactAll(requests: ShardRequests): Promise<CompactReply> {
+  const all = await requests.ofAll<CompactReply>('compact', {})
+  return {
+    bytesBefore: sum(all.map(one => one.bytesBefore)),
+    bytesAfter: sum(all.map(one => one.bytesAfter)),
+  }
+}
+
+function sumStats(all: readonly Stats[]): Stats {
+  const counts = new Map<string, Stats['actors'][number]>()
+  for (const one of all.flatMap(({ actors }) => actors)) {
+    const name = `${one.type}@${one.version}@${one.status}`
+    const before = counts.get(name)
+    counts.set(name, { ...one, count: one.count + (before?.count ?? 0) })
+  }
+  const paused = all.find(one => one.paused !== undefined)?.paused
+  const expiries = all.flatMap(one => one.deadLettersExpireAt ?? [])
+  return {
+    position: sum(all.map(one => one.position)),
+    bytes: sum(all.map(one => one.bytes)),
+    actors: [...counts.values()],
+    deadLetters: sum(all.map(one => one.deadLetters)),
+    ...(expiries.length > 0 && { deadLettersExpireAt: Math.min(...expiries) }),
+    ...(paused && { paused }),
+    live: {
+      uptimeMs: Math.max(...all.map(one => one.live?.uptimeMs ?? 0)),
+      commandsWaiting: sum(all.map(one => one.live?.commandsWaiting ?? 0)),
+      activitiesRunning: sum(all.map(one => one.live?.activitiesRunning ?? 0)),
+      actorsInMemory: sum(all.map(one => one.live?.actorsInMemory ?? 0)),
+    },
+  }
+}
+
+/** @throws InvalidEventError for an invalid dead letter id. */
+function parseLetterId(letter: string): { readonly shard: number; readonly id: string } {
+  const at = letter.indexOf('.')
+  const shard = Number(letter.slice(0, at))
+  if (at < 1 || !Number.isSafeInteger(shard) || shard < 0)
+    throw new InvalidEventError(
+      '',
+      "a dead letter id of the form <shard>.<number>, as printed by 'dead list'",
+      `'${letter}'`,
+    )
+  return { shard, id: letter.slice(at + 1) }
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((all, one) => all + one, 0)
+}

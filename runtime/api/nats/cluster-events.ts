@@ -1,0 +1,150 @@
+/** Reads the event logs of a cluster: a shard's from its owner (runtime/hosts/member/api/shard-events.ts), or else the stream `EVENTS`. */
+
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import { InvalidEventError, OlderOwnerError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { type EventPage, parseOffset, shardIn } from '../../../actors/ports/event-log.js'
+import { defined } from '../../../actors/util/defined.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import { type ClusterClient, unexportedError } from '../../../cluster/index.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import type { GroupProgress } from '../../features/consumer-groups/unread-events.js'
+import { errorIn } from '../control/wire-reply.js'
+import type { ReadEvents } from '../verbs/system/lag.js'
+import { assertKnowsVerb } from './legacy.js'
+import { subjectTypeOf } from './shard-requests.js'
+
+/** For how long an owner holds a request for events while there are none. */
+export const EVENTS_WAIT_MS = 10_000
+
+export interface PageRequest {
+  readonly type: string
+  readonly after: string
+  readonly waits: boolean
+}
+
+export interface ShardOffset {
+  readonly offset: string
+  readonly incarnation: number
+  readonly isExported: boolean
+}
+
+/** Whether the owner of an actor exports its events, and the actor's last entry; 0 if it has none. */
+export interface EventExport {
+  readonly isExported: boolean
+  readonly seq: number
+  /** Of the journal. An owner before format 6 sends none. */
+  readonly position?: number
+}
+
+export class ClusterEvents {
+  readonly #client: ClusterClient
+  readonly #limits: Limits
+  readonly #bindings: Bindings | undefined
+
+  constructor(client: ClusterClient, limits: Limits, bindings?: Bindings) {
+    this.#bindings = bindings
+    this.#client = client
+    this.#limits = limits
+  }
+
+  readonly eventLog: Api['eventLog'] = request => {
+    const { after } = request
+    if (after === undefined) return this.#fromNow(request)
+    const shard = shardIn(after)
+    if (shard === undefined) return this.#client.eventLog(request)
+    parseOffset(after)
+    if (shard < this.#client.shards) return this.#pages(shard, after, request)
+    throw new InvalidEventError(
+      'the event log',
+      `an offset in one of ${this.#client.shards} shards`,
+      `'${after}'`,
+    )
+  }
+
+  readonly page: ReadEvents = (type, after) => {
+    const shard = shardIn(after)
+    if (shard === undefined) return this.#client.eventPage(type, after)
+    return this.#ask(shard, 'eventPage', { type, after, waits: false })
+  }
+
+  readonly shardOffsets: Api['shardOffsets'] = async ({ type, beginAt, streamReadAt, streamOffset }) => {
+    const end = await this.#client.endOfEvents()
+    const all = await Promise.all(
+      this.#askAll<ShardOffset>('shardOffsets', { type, beginAt, streamReadAt, streamOffset }),
+    )
+    const stream = all.every(one => one.isExported) ? end : undefined
+    const incarnation = Math.min(...all.map(one => one.incarnation))
+    return { shards: all.map(one => one.offset), incarnation, ...defined({ stream }) }
+  }
+
+  readonly exportOf = async (address: Address): Promise<EventExport> => {
+    const shard = this.#client.shardOf(address)
+    try {
+      return await this.#ask(shard, 'eventExport', { address })
+    } catch (error) {
+      if (!(error instanceof OlderOwnerError)) throw error
+      const view = await this.#ask<{ seq: number } | undefined>(shard, 'get', { address })
+      return { isExported: true, seq: view?.seq ?? 0 }
+    }
+  }
+
+  /** By the shard of each group's actor. */
+  groups(): Promise<readonly GroupProgress[]>[] {
+    return this.#askAll('groups', {})
+  }
+
+  async *#fromNow(request: Input<'eventLog'>): AsyncGenerator<EventPage> {
+    let isChecked = request.unexported === 'skip'
+    for await (const page of this.#client.eventLog(request)) {
+      if (!isChecked) await this.#assertExported(request.type)
+      isChecked = true
+      yield page
+    }
+  }
+
+  /** For a reader that begins after the omission notices so far. */
+  async #assertExported(type: string): Promise<void> {
+    if (
+      this.#bindings?.isExported(type, CURRENT_FORMAT) !== false &&
+      !(await this.#client.hasOmissions(type))
+    )
+      return
+    const all = await Promise.all(this.#askAll<ShardOffset>('shardOffsets', { type })).catch(error =>
+      error instanceof OlderOwnerError ? [] : Promise.reject(error),
+    )
+    if (all.some(one => !one.isExported)) throw unexportedError(type)
+  }
+
+  async *#pages(shard: number, from: string, { type, signal }: Input<'eventLog'>): AsyncGenerator<EventPage> {
+    yield { events: [], offset: from }
+    // The first response comes at once, so that a reader that looks for a removed event learns that it is gone.
+    for (let after = from, waits = false; signal?.aborted !== true; waits = true) {
+      const page = await new Promise<EventPage | undefined>((resolve, reject) => {
+        const stop = signal && onAbort(signal, () => resolve(undefined))
+        this.#ask<EventPage>(shard, 'eventPage', { type, after, waits }).then(resolve, reject).finally(stop)
+      })
+      if (page === undefined) return
+      after = page.offset
+      yield page
+    }
+  }
+
+  #askAll<Result>(verb: string, request: object): Promise<Result>[] {
+    return Array.from({ length: this.#client.shards }, (_, shard) => this.#ask(shard, verb, request))
+  }
+
+  async #ask<Result>(shard: number, verb: string, request: object): Promise<Result> {
+    const timeoutMs = EVENTS_WAIT_MS + this.#limits.remoteReplyMsMax
+    const options = { timeoutMs, isRead: true, type: subjectTypeOf(verb, request) }
+    const response = decodeReceived(await this.#client.owners.ask(shard, verb, encode(request), options))
+    const { ok, result } = response as { ok: boolean; result: Result }
+    if (ok) return result
+    const error = errorIn(response)
+    assertKnowsVerb(shard, verb, error)
+    throw error
+  }
+}

@@ -1,0 +1,43 @@
+/** `pause` and `resume` on all shards of a cluster, which may move meanwhile, as they do after a member's start. */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import type { PauseReply } from '../../../actors/contract/views.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { admitWait } from '../../core/handle/admission.js'
+import { Reconnecting } from '../remote/reconnecting.js'
+import type { ShardRequests } from './shard-requests.js'
+
+export function pauseOfAllShards(
+  client: ClusterClient,
+  requests: ShardRequests,
+  limits: Limits,
+): Pick<Api, 'pause' | 'resume'> {
+  const { clock, ownershipNotices } = client
+  const moves = new Reconnecting(clock, { ...limits, remoteAwayMsMax: limits.shardAwayMsMax })
+  const ofAll = async <Result>(verb: 'pause' | 'resume', input: () => object): Promise<Result[]> => {
+    const replies = Array.from({ length: client.shards }, (_, shard) => {
+      const { answered, waitOut } = moves.outage()
+      const slot = ownershipNotices.on(shard, { begins: answered })
+      return moves
+        .retry(() => requests.of<Result>(shard, verb, input()), waitOut)
+        .finally(() => ownershipNotices.forget(shard, slot))
+    })
+    // A request that outlived a failed call could undo the next call.
+    await Promise.allSettled(replies)
+    return Promise.all(replies)
+  }
+  return {
+    async pause(request = {}) {
+      const endsAt =
+        clock.elapsed() + admitWait('pause', 'a timeout', request.timeoutMs ?? limits.askTimeoutMs)
+      const leftMs = () => Math.max(0, Math.round(endsAt - clock.elapsed()))
+      const replies = await ofAll<PauseReply>('pause', () => ({ ...request, timeoutMs: leftMs() }))
+      return { running: replies.reduce((sum, { running }) => sum + running, 0) }
+    },
+    async resume() {
+      const replies = await ofAll<{ wasPaused: boolean }>('resume', () => ({}))
+      return { wasPaused: replies.some(one => one.wasPaused) }
+    },
+  }
+}

@@ -1,0 +1,93 @@
+/** The verbs that describe a cluster: `definition`, `system` and `doctor`. They respond also while some members cannot. */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { DefinitionView } from '../../../actors/contract/definition.js'
+import type { Finding } from '../../../actors/contract/system.js'
+import { OlderOwnerError, UnavailableError } from '../../../actors/errors/errors.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { clusterSystem } from '../verbs/system/cluster-system.js'
+import { findingsOf } from '../verbs/system/findings.js'
+import type { ReadEvents } from '../verbs/system/lag.js'
+import type { ShardRequests } from './shard-requests.js'
+
+/** The checks of servers, streams and members. */
+export type CheckCluster = () => Promise<readonly Finding[]>
+
+/** @param check absent for a client, which asks a member to run it */
+export function statusVerbs(
+  client: ClusterClient,
+  requests: ShardRequests,
+  readEvents: ReadEvents,
+  api: () => Api,
+  check: CheckCluster | undefined,
+): Pick<Api, 'definition' | 'system' | 'doctor'> {
+  const system = clusterSystem({
+    get shards() {
+      return client.shards
+    },
+    clock: client.clock,
+    tables: () => client.tables(),
+    readEvents,
+    ofShard: one => requests.of(one, 'system', {}),
+  })
+  const doctor = async () =>
+    check === undefined
+      ? requests
+          .of<Finding[]>(0, 'doctor', {})
+          .catch(async error => [notChecked(error), ...(await findingsOf(api()))])
+      : (await Promise.all([check().catch(notChecked), findingsOf(api())])).flat()
+  return {
+    definition: request => definitionOf(request, client, requests),
+    system: shared(system),
+    doctor: shared(doctor),
+  }
+}
+
+/** Calls that overlap get the same result. */
+function shared<Result>(read: () => Promise<Result>): () => Promise<Result> {
+  let running: Promise<Result> | undefined
+  return () => {
+    running ??= read().finally(() => {
+      running = undefined
+    })
+    return running
+  }
+}
+
+function notChecked(error: unknown): Finding {
+  const why =
+    error instanceof OlderOwnerError
+      ? 'the member that was asked runs an earlier version of Perdure'
+      : toErrorValue(error).message
+  const advice = "'perdure doctor --nats URL' checks servers, streams and members"
+  return { about: 'cluster', verdict: STORED_NAME.warning, found: `not checked: ${why}`, advice }
+}
+
+/** During a deploy the first shard's owner may lack the code, or the verb. Then the others are asked. */
+async function definitionOf(
+  request: Input<'definition'>,
+  client: ClusterClient,
+  requests: ShardRequests,
+): Promise<DefinitionView> {
+  const ask = (shards: readonly number[]) =>
+    Promise.allSettled(shards.map(shard => requests.of<DefinitionView>(shard, 'definition', request)))
+  const viewsIn = (results: PromiseSettledResult<DefinitionView>[]) =>
+    results.flatMap(one => (one.status === 'fulfilled' ? one.value : []))
+  const results = await ask([request.ofActor === undefined ? 0 : client.shardOf(request.ofActor)])
+  if (request.ofActor === undefined && viewsIn(results)[0]?.hasCode !== true)
+    results.push(...(await ask(Array.from({ length: client.shards - 1 }, (_, index) => index + 1))))
+  const views = viewsIn(results)
+  const view = views.find(one => one.hasCode) ?? views[0]
+  if (view !== undefined) return view
+  const errors = results.flatMap(one => (one.status === 'rejected' ? [one.reason] : []))
+  throw (
+    errors.find(error => !(error instanceof OlderOwnerError)) ??
+    new UnavailableError(
+      `the definition of '${request.type}' is on a member with an earlier version of Perdure, which cannot describe it: upgrade that member`,
+      undefined,
+      false,
+    )
+  )
+}

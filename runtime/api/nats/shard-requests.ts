@@ -1,0 +1,142 @@
+/** Sends verbs of the contract to the owners of shards. */
+
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import { encodeToken } from '../../../actors/model/address.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { errorIn } from '../control/wire-reply.js'
+import { assertKnowsFilters, assertKnowsVerb } from './legacy.js'
+
+/** The one type of actors that a request reads or changes, as a token of an address. Undefined if it may concern others too. */
+export function subjectTypeOf(verb: string, input: unknown): string | undefined {
+  const { address, token, type } = (input ?? {}) as Readonly<Record<string, unknown>>
+  if (isFiltered(verb) || verb === 'eventPage' || verb === 'shardOffsets')
+    return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
+  if (verb !== FEED_VERB && verb !== 'eventExport' && verbOf(verb as VerbName)?.servedBy !== 'owner')
+    return undefined
+  const actors = [address, typeof token === 'string' ? readAttemptToken(token).actor : undefined]
+  const [only, ...others] = new Set(
+    actors.filter(one => typeof one === 'string').map(one => one.split('/')[0]),
+  )
+  return others.length === 0 && only !== undefined && /^[^\s.*>]+$/.test(only) ? only : undefined
+}
+
+const FEED_VERB = 'follow'
+
+/** The request `describe`. Clients before format 6 name no format (runtime/hosts/member/api/legacy.ts). */
+export const DESCRIBE = { format: CURRENT_FORMAT }
+
+/** Whether the verb takes filters. Its response names the owner's format (legacy.ts). */
+export function isFiltered(verb: string): boolean {
+  return verb === 'list' || verb === 'count'
+}
+
+interface Reply<Result> {
+  readonly result: Result
+  /** The result has as many rows as the owner's `pageRowsMax` allows. Older owners do not say so. */
+  readonly isFull?: boolean | undefined
+}
+
+export class ShardRequests {
+  readonly #client: ClusterClient
+  readonly #limits: Limits
+  readonly #owners: Pick<ClusterClient['owners'], 'ask'>
+
+  constructor(
+    client: ClusterClient,
+    limits: Limits,
+    owners: Pick<ClusterClient['owners'], 'ask'> = client.owners,
+  ) {
+    this.#client = client
+    this.#limits = limits
+    this.#owners = owners
+  }
+
+  /** Asks the shard of the actor or attempt that the input names. */
+  async ofOwner(verb: VerbName, input: Readonly<Record<string, unknown>>): Promise<unknown> {
+    const { address, token } = input as { readonly address?: string; readonly token?: string }
+    return this.of(this.#client.shardOf(address ?? readAttemptToken(token!).actor), verb, input)
+  }
+
+  /** Asks every shard. Results are in the order of shards. */
+  ofAll<Result>(verb: VerbName, input: object): Promise<Result[]> {
+    const shards = Array.from({ length: this.#client.shards }, (_, shard) => shard)
+    return Promise.all(shards.map(shard => this.of<Result>(shard, verb, input)))
+  }
+
+  async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
+    return (await this.#reply<Result>(shard, verb, input)).result
+  }
+
+  /** `pageOf` every shard, in the order of shards. */
+  pagesOfAll<Row>(
+    verb: VerbName,
+    input: object,
+    limit: number,
+    positionOf: (row: Row) => string,
+  ): Promise<Row[][]> {
+    const shards = Array.from({ length: this.#client.shards }, (_, shard) => shard)
+    return Promise.all(shards.map(shard => this.pageOf(shard, verb, input, limit, positionOf)))
+  }
+
+  /** Has fewer than `limit` rows only if the shard has no more, even if its owner's pages are smaller. A merge would skip the rest. */
+  async pageOf<Row>(
+    shard: number,
+    verb: VerbName,
+    input: object,
+    limit: number,
+    positionOf: (row: Row) => string,
+  ): Promise<Row[]> {
+    const rows: Row[] = []
+    for (let request: object = { ...input, limit }; ; ) {
+      const { result, isFull }: Reply<Row[]> = await this.#reply<Row[]>(shard, verb, request)
+      for (const row of result) rows.push(row)
+      const last = rows.at(-1)
+      if (!isFull || last === undefined || rows.length >= limit) return rows
+      request = { ...input, after: positionOf(last), limit: limit - rows.length }
+    }
+  }
+
+  async #reply<Result>(shard: number, verb: VerbName, input: object): Promise<Reply<Result>> {
+    const response = decodeReceived(await this.#send(shard, verb, encode(input), subjectTypeOf(verb, input)))
+    const { ok, result, isFull, format } = response as Reply<Result> & { ok: boolean; format?: number }
+    if (!ok) {
+      const error = errorIn(response)
+      assertKnowsVerb(shard, verb, error)
+      throw error
+    }
+    if (isFiltered(verb) && format === undefined) assertKnowsFilters(shard, verb, input)
+    return { result, isFull }
+  }
+
+  /**
+   * An owner that does not respond for `leaseMs` may be frozen or cut off, and the shard may belong to another. Requests that only read are
+   * then sent again; the first reply counts.
+   */
+  async #send(
+    shard: number,
+    verb: VerbName,
+    body: Uint8Array,
+    type: string | undefined,
+  ): Promise<Uint8Array> {
+    const { leaseMs, remoteReplyMsMax } = this.#limits
+    if (verbOf(verb).isLong)
+      return this.#owners.ask(shard, verb, body, { timeoutMs: TIMEOUT_MS_MAX, isRead: false, type })
+    const isRead = verbOf(verb).isRead === true
+    const pending: Promise<Uint8Array>[] = []
+    for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {
+      pending.push(this.#owners.ask(shard, verb, body, { timeoutMs: leftMs, isRead, type }))
+      if (!isRead || leftMs <= leaseMs) return Promise.race(pending)
+      let cancel = () => {}
+      const term = new Promise<undefined>(resolve => {
+        cancel = this.#client.clock.after(leaseMs, () => resolve(undefined))
+      })
+      const response = await Promise.race([...pending, term]).finally(() => cancel())
+      if (response !== undefined) return response
+    }
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * Selects actors by fixed times through the verb `list`. That takes ages, which the owner counts from its own clock when the request
+ * arrives. So this asks for a longer period, and leaves out what is beyond the bounds.
+ */
+
+import type { ListedView } from '../../../actors/contract/views.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ListFilter } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { ActorService } from '../../core/handle/service.js'
+
+/** How long a request is expected to take. A slower one is repeated for a longer period. */
+const FIRST_DELAY_MS = 1_000
+
+export async function listAddresses(
+  { api, clock, limits: { clockSkewMsMax } }: Pick<ActorService, 'api' | 'clock' | 'limits'>,
+  filter: ListFilter,
+  after: Address | undefined,
+  limit: number,
+): Promise<Address[]> {
+  const { roots: _, idleSince, startedFrom, startedUntil, ...same } = filter
+  const found: Address[] = []
+  for (let last = after, delayMsMax = FIRST_DELAY_MS; found.length < limit; ) {
+    const now = clock.now()
+    const age = (at: number | undefined, marginMs: number) =>
+      at === undefined ? undefined : Math.max(0, Math.round(now - at + marginMs))
+    const ages = defined({
+      idleMs: age(idleSince, -clockSkewMsMax),
+      olderThanMs: age(startedUntil, -clockSkewMsMax),
+      newerThanMs: age(startedFrom, clockSkewMsMax + delayMsMax),
+    })
+    const page: readonly ListedView[] = await api.list({ ...same, ...ages, after: last, limit })
+    const tookMs = clock.now() - now
+    if (startedFrom !== undefined && tookMs > delayMsMax) delayMsMax = 2 * tookMs
+    else if (page.length === 0) break
+    else {
+      for (const one of page) if (isWithin(filter, one)) found.push(one.id)
+      last = page.at(-1)?.id
+    }
+  }
+  return found.slice(0, limit)
+}
+
+function isWithin(filter: ListFilter, { at, startedAt }: ListedView): boolean {
+  const { idleSince = at, startedFrom, startedUntil } = filter
+  if (at > idleSince) return false
+  return (
+    startedAt === undefined ||
+    (startedAt >= (startedFrom ?? startedAt) && startedAt <= (startedUntil ?? startedAt))
+  )
+}

@@ -1,0 +1,337 @@
+/**
+ * `ActorService` over a transport.
+ *
+ * While the runtime is away for a short time, callers notice nothing: commands are sent again under their ids (an actor applies an id once,
+ * as long as it remembers it: per-actor-limiter.ts), reads are repeated, and subscriptions continue after the last state.
+ * Listeners outlast any outage. So do waits in a cluster; those on a data directory fail after `remoteAwayMsMax`, since no process may come.
+ */
+
+import { addBlobSource } from '../../../actors/codec/blob.js'
+import { type Api, type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { OverloadedError, PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import { assertMayResend } from '../../../actors/model/command-id.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { ListFilter } from '../../../actors/ports/journal.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import { committedIn, EncodedApplied } from '../../core/handle/encoded-state.js'
+import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../../core/handle/send-order.js'
+import type { ActorService, CommittedState, StateListener, Watch } from '../../core/handle/service.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { forwardingApi } from '../../core/views/forwarding-api.js'
+import { Barrier } from './barrier.js'
+import { listAddresses } from './list-addresses.js'
+import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
+import { isAway, Reconnecting } from './reconnecting.js'
+import { retried } from './retried-verbs.js'
+import { Subscriptions } from './subscriptions.js'
+import type { Transport } from './transport.js'
+import { waitingVerbs } from './waiting-verbs.js'
+
+export interface RemoteDeps {
+  readonly transport: Transport
+  /** The client's definitions, to decode states with. */
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  mintId(): string
+  /** The caller's trace context, for its commands. */
+  readonly activeTrace?: (() => string | undefined) | undefined
+}
+
+const UPLOADS_MAX = 3
+
+/** They do not queue with this client's commands, so they would overtake those that wait. */
+const AFTER_COMMANDS: ReadonlySet<VerbName> = new Set([
+  'reset',
+  'fork',
+  'upgrade',
+  'erase',
+  'retry',
+  'quarantine',
+  'release',
+])
+
+export class RemoteService implements ActorService {
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly bindings: Bindings
+  readonly api: Api = forwardingApi((name, input) => this.#request(name, input))
+  /** The verbs as this client serves them to others, as over HTTP. Those of a cluster report an outage instead of waiting it out. */
+  readonly served: Api
+  /** Waits while the runtime is away, as other requests do. */
+  readonly blobs: BlobStore = {
+    size: hash => this.#deps.reconnecting.retry(() => this.#deps.transport.blobs.size(hash)),
+    write: (hash, content) =>
+      this.#deps.reconnecting.retry(() => this.#deps.transport.blobs.write(hash, content)),
+    read: hash => this.#readBlob(hash),
+  }
+  readonly sendOrder: SendOrder
+  readonly sharesLimits = false
+  readonly #deps: RemoteDeps & { readonly reconnecting: Reconnecting }
+  readonly #blobGate: BlobGate
+  readonly #subscriptions: Subscriptions
+  /** Delays commands until earlier reads have their responses. */
+  readonly #reads: Barrier
+  readonly #limiter: PerActorLimiter
+
+  constructor(deps: RemoteDeps) {
+    const { transport, bindings, clock, limits, logger } = deps
+    this.#deps = { ...deps, reconnecting: new Reconnecting(clock, limits, logger) }
+    this.clock = clock
+    this.limits = limits
+    this.logger = logger
+    this.bindings = bindings
+    this.sendOrder = new SendOrder(limits.inboxCommandsMax)
+    this.#blobGate = new BlobGate(limits)
+    this.#reads = new Barrier(clock)
+    this.#limiter = new PerActorLimiter(limits)
+    this.#subscriptions = new Subscriptions({
+      ...this.#deps,
+      waitsOutlastOutages: transport.isCluster === true,
+      needsWholeViews: false,
+      stateIn: view => committedIn(view, bindings),
+    })
+    const sending = forwardingApi((name, input) =>
+      verbOf(name).isCommand ? this.#serveCommand(name, input) : retried(this.#deps, name, input),
+    )
+    this.served = transport.isCluster
+      ? transport
+      : { ...sending, ...waitingVerbs(sending, this.#deps, bindings) }
+    this.onEnd(addBlobSource(this.blobs))
+  }
+
+  #request(name: VerbName, input: Readonly<Record<string, unknown>>): unknown {
+    // A reader with an offset gets the error of a lost connection, and decides where to continue.
+    if (name === 'eventLog' && input.after !== undefined)
+      return this.#deps.transport.eventLog(input as Input<'eventLog'>)
+    if (!AFTER_COMMANDS.has(name)) return retried(this.#deps, name, input)
+    return this.#afterCommands(input.address as Address).then(() => retried(this.#deps, name, input))
+  }
+
+  /** Without `until`, so that the slot is free during the wait. */
+  async #serveCommand(
+    name: VerbName,
+    { until: _, ...input }: Readonly<Record<string, unknown>>,
+  ): Promise<unknown> {
+    const slot = await this.#limiter.enter(input.address as Address)
+    try {
+      return await retried(this.#deps, name, input, () => slot.doubt())
+    } finally {
+      slot.leave()
+    }
+  }
+
+  mintId(): string {
+    return this.#deps.mintId()
+  }
+
+  submit(given: Command, until?: SubmitUntil): Promise<EncodedApplied> {
+    const trace =
+      given.trace === undefined && given.kind !== 'result' ? this.#deps.activeTrace?.() : undefined
+    const command = trace === undefined ? given : { trace, ...given }
+    return this.#blobGate.delays(command)
+      ? this.#submitAfterBlobs(command, until)
+      : this.#submitNow(command, until)
+  }
+
+  /** A blob that was stored already may be deleted with the last reference to it before the command arrives. Then it is uploaded again. */
+  async #submitAfterBlobs(command: Command, until: SubmitUntil | undefined): Promise<EncodedApplied> {
+    for (let uploads = 1; ; uploads++) {
+      try {
+        return await this.#blobGate.send(command, this.blobs, stored => this.#submitNow(stored, until))
+      } catch (error) {
+        const isMissing = error instanceof PerdureError && error.details?.blob !== undefined
+        if (!isMissing || uploads === UPLOADS_MAX) throw error
+      }
+    }
+  }
+
+  async *#readBlob(hash: string): AsyncGenerator<Uint8Array> {
+    await this.blobs.size(hash)
+    yield* this.#deps.transport.blobs.read(hash)
+  }
+
+  #submitNow(command: Command, until: SubmitUntil | undefined): Promise<EncodedApplied> {
+    const { target } = command
+    if (!this.#subscriptions.barrier.isClosed(target) && !this.#reads.isClosed(target))
+      return this.#entered(command, until)
+    const passed = this.#passed(target)
+    const submitted = passed.then(() => this.#entered(command, until))
+    // Later commands must stay behind this one, even if nothing else delays them by then.
+    this.#subscriptions.barrier.closeUntil(target, passed)
+    return submitted
+  }
+
+  /** Computed now: reads that begin later wait for this command instead. */
+  #passed(target: Address): Promise<unknown> {
+    return Promise.all([this.#subscriptions.barrier.passed(target), this.#reads.passed(target)])
+  }
+
+  #entered(command: Command, until: SubmitUntil | undefined): Promise<EncodedApplied> {
+    const entered = this.#limiter.enter(command.target)
+    if (entered instanceof Promise) return entered.then(slot => this.#submitFrom(slot, command, until))
+    return this.#submitFrom(entered, command, until)
+  }
+
+  /** The first attempt usually succeeds, so nothing is prepared for a repetition. */
+  #submitFrom(slot: Slot, command: Command, until: SubmitUntil | undefined): Promise<EncodedApplied> {
+    // If other commands to the actor are in flight, the reply must not wait for a state that only they may bring about.
+    const condition = slot.isAlone || until === STORED ? until : undefined
+    slot.awaitsState = typeof condition === 'string' && this.#deps.transport.isCluster === true
+    const sentAt = this.clock.elapsed()
+    return this.#submitOnce(command, condition, slot).then(
+      result => {
+        slot.leave()
+        return new EncodedApplied(command.target, result, this.bindings)
+      },
+      error => this.#submitAgain(error, sentAt, slot, command, until === STORED ? until : undefined),
+    )
+  }
+
+  /** Waits for no particular state: commands that bring it about may be waiting behind this one. */
+  async #submitAgain(
+    firstError: unknown,
+    sentAt: number,
+    slot: Slot,
+    command: Command,
+    until: typeof STORED | undefined,
+  ): Promise<EncodedApplied> {
+    const { transport, reconnecting } = this.#deps
+    const outage = reconnecting.outage()
+    /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
+    let unknown: PerdureError | undefined
+    let away: unknown
+    const giveUp = (why: unknown) => {
+      if (isAway(why)) away = why
+      throw isAway(why) ? (unknown ?? why) : why
+    }
+    const recover = async (error: unknown): Promise<void> => {
+      // After a timeout the runtime is there, but has not stepped the command. Requests are short, so that one that hangs is noticed.
+      if (error instanceof PerdureError && error.code === 'Timeout' && transport.isCluster !== true) {
+        if (error.details?.outcome === 'unknown') unknown = error
+        slot.doubt(true)
+        outage.answered()
+      } else {
+        slot.doubt()
+        await outage.waitOut(error).catch(giveUp)
+        // Each command has pauses of its own, so a later one could be the first to find the runtime back.
+        const stillAway = await slot.turn()
+        if (stillAway !== undefined) return recover(stillAway)
+      }
+      assertMayResend(command.target, command.commandId, this.clock.elapsed() - sentAt)
+    }
+    try {
+      await recover(firstError)
+      const result = await reconnecting.retry(() => transport.submit(command, until, slot), recover)
+      return new EncodedApplied(command.target, result, this.bindings)
+    } finally {
+      slot.leave(away)
+    }
+  }
+
+  #submitOnce(command: Command, until: SubmitUntil | undefined, slot: Slot): ReturnType<Transport['submit']> {
+    const { transport, reconnecting } = this.#deps
+    return reconnecting.over === undefined
+      ? transport.submit(command, until, slot)
+      : Promise.reject(reconnecting.over)
+  }
+
+  async #afterCommands(address: Address): Promise<void> {
+    await this.#blobGate.passed(address)
+    await this.#passed(address)
+    await this.#limiter.whenAnswered(address)
+  }
+
+  async remembers(address: Address, id: string): Promise<boolean> {
+    try {
+      return await this.api.remembers({ address, id })
+    } catch (error) {
+      // Otherwise the runtime is of an earlier release, lacks the type, or does not let this client read.
+      if (isAway(error)) throw error
+      return false
+    }
+  }
+
+  async select(address: Address, selector: string, argument: unknown): Promise<unknown> {
+    await this.#subscriptions.barrier.passed(address)
+    return argument === undefined
+      ? this.api.select({ address, selector })
+      : this.api.selectWith({ address, selector, argument })
+  }
+
+  getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
+    const read = this.#readState(address, atSeq)
+    this.#reads.closeUntil(address, read)
+    return read
+  }
+
+  async #readState(address: Address, atSeq: number | undefined): Promise<CommittedState | undefined> {
+    await this.#subscriptions.barrier.passed(address)
+    const view = await this.api.get({ address, atSeq })
+    if (view === undefined) return undefined
+    return Object.assign(committedIn(view, this.bindings), {
+      heartbeats: view.heartbeats ?? [],
+      waiting: () => view,
+    })
+  }
+
+  /** @throws OverloadedError when this client follows too many actors. */
+  watch(address: Address, listener: StateListener): Watch {
+    return this.#subscriptions.watch(address, listener, this.#assertCapacity)
+  }
+
+  states(address: Address, after: number): AsyncIterable<CommittedState> {
+    return this.#subscriptions.states(address, after)
+  }
+
+  /** @throws OverloadedError as `watch` does. */
+  followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
+    this.#assertCapacity()
+    return this.#subscriptions.followEvents(address, listener)
+  }
+
+  readonly #assertCapacity = (): void => {
+    const { remoteStreamsMax, clusterSubscriptionsMax } = this.limits
+    const max = Math.max(
+      remoteStreamsMax,
+      this.#deps.transport.isCluster === true ? clusterSubscriptionsMax : 0,
+    )
+    if (this.#subscriptions.size >= max) throw new OverloadedError('the subscriptions of this client', max)
+  }
+
+  onEnd(listener: (error: PerdureError) => void): () => void {
+    return this.#deps.reconnecting.onEnd(listener)
+  }
+
+  async *entries(address: Address, after: number): AsyncGenerator<JournalEntry> {
+    await this.#subscriptions.barrier.passed(address)
+    const limit = this.limits.readAheadEntriesMax
+    for (let last = after; ; ) {
+      const page = await this.api.history({ address, after: last, limit })
+      yield* page
+      if (page.length === 0) return
+      last = page.at(-1)!.seq
+    }
+  }
+
+  addresses(filter: ListFilter, after: Address | undefined, limit: number): Promise<Address[]> {
+    return listAddresses(this, filter, after, limit)
+  }
+
+  /** Resolves when no command awaits its reply. */
+  whenIdle(): Promise<void> {
+    return this.#limiter.whenIdle()
+  }
+
+  /** Ends all waits and subscriptions. Nothing is requested after it. */
+  end(error: PerdureError): void {
+    this.#deps.reconnecting.end(error)
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * The verbs of a runtime that may be restarted or replaced: requests are repeated and streams resumed while it is away.
+ *
+ * Invariant: nothing is applied twice. A command is repeated under its id, and any other change only if it certainly did not arrive.
+ */
+
+import { type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import { assertMayResend } from '../../../actors/model/command-id.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
+import { assertSameActor, ifReadable, type SeenState } from '../../core/handle/same-actor.js'
+import { callByName } from '../../core/views/forwarding-api.js'
+import { isAway, type Reconnecting } from './reconnecting.js'
+import type { Transport } from './transport.js'
+
+interface RetryingDeps {
+  readonly transport: Transport
+  readonly reconnecting: Reconnecting
+  readonly logger?: WarningLogger
+  mintId(): string
+}
+
+type StreamInput = Partial<Input<'events'>>
+
+/** Verbs besides reads and commands whose repetition changes nothing more. */
+const IDEMPOTENT: ReadonlySet<VerbName> = new Set([
+  'complete',
+  'beat',
+  'poll',
+  'report',
+  'compact',
+  'pause',
+  'resume',
+  'applyIf',
+  'prepareResume',
+])
+
+/** Calls a verb. @param onFailed called when a command has failed, and may be sent again */
+export function retried(deps: RetryingDeps, name: VerbName, input: object, onFailed?: () => void): unknown {
+  const { transport, reconnecting } = deps
+  const { stream, isRead, isCommand } = verbOf(name)
+  if (stream !== undefined) return resumed(deps, name, input)
+  const command = isCommand ? withId(input as Input<'upgrade'>, deps) : undefined
+  const request = () => callByName(transport, name, command ?? input) as Promise<unknown>
+  const mayRepeat = isRead || isCommand || IDEMPOTENT.has(name)
+  if (!mayRepeat && transport.mayHaveArrived === undefined) return request()
+  const { waitOut } = reconnecting.outage()
+  const sentAt = reconnecting.clock.elapsed()
+  return reconnecting.retry(request, async error => {
+    onFailed?.()
+    await waitOut(error instanceof PerdureError ? repeatable(error) : error)
+    if (command !== undefined)
+      assertMayResend(command.address, command.id, reconnecting.clock.elapsed() - sentAt)
+  })
+
+  /** The error, in a form that says that the runtime is away exactly if the request may be repeated. */
+  function repeatable(error: PerdureError): PerdureError {
+    if (mayRepeat) return error.details?.outcome === 'unknown' ? new UnavailableError(error.message) : error
+    if (!isAway(error) || transport.mayHaveArrived?.(error) === false) return error
+    return new UnavailableError(`${error.message}; '${name}' may have been applied`, undefined, false)
+  }
+}
+
+function withId<Request extends { readonly id?: string }>(request: Request, deps: RetryingDeps) {
+  return { ...request, id: request.id ?? deps.mintId() }
+}
+
+/** A stream about an actor begins at its `seq` at the time of the call, so that it can be resumed before its first item. */
+function resumed(deps: RetryingDeps, name: VerbName, input: StreamInput): AsyncIterable<object> {
+  const { transport, reconnecting } = deps
+  const { address, after, signal } = input
+  const idField = verbOf(name).stream!.id
+  const start =
+    after === undefined && address !== undefined
+      ? reconnecting.retry(() => transport.get({ address }))
+      : undefined
+  start?.catch(() => {})
+  return read()
+
+  async function* read(): AsyncGenerator<object> {
+    let seen: SeenState | undefined = await start
+    const seq = seen?.seq ?? 0
+    let cursor: unknown = after ?? (address && (idField === 'seq' ? seq : String(seq)))
+    let openings = 0
+    const onId = (id: string) => {
+      if (idField === undefined) cursor = id
+      input.onId?.(id)
+    }
+    async function* open(opening: object): AsyncGenerator<object> {
+      if (address !== undefined && seen !== undefined && openings > 0)
+        await assertSameActor(address, seen, atSeq => transport.get({ address, atSeq }), deps.logger)
+      if (address !== undefined && Number(cursor) !== 0) seen ??= await ifReadable(transport.get({ address }))
+      openings++
+      const request = { ...input, ...opening, after: cursor, onId }
+      yield* callByName(transport, name, request) as AsyncIterable<object>
+    }
+    const outage = transport.isCluster === true ? reconnecting.endless() : reconnecting.outage()
+    for await (const item of reconnecting.stream(open, signal, outage)) {
+      if (idField !== undefined) cursor = Reflect.get(item, idField)
+      if (idField === 'seq') seen = item as SeenState
+      // An event has no time.
+      else if (address !== undefined) seen ??= await transport.get({ address }).catch(() => undefined)
+      yield item
+    }
+  }
+}

@@ -1,0 +1,309 @@
+/** The verbs that change actors in this process. Their commands are checked, sent and awaited like those of handles. */
+
+import { hash } from 'node:crypto'
+import { callerOf } from '../../../actors/contract/command-verbs.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { AskReply, ReceiptReply } from '../../../actors/contract/views.js'
+import { InvalidEventError, NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
+import { type Address, addressOf, idOf, parentOf } from '../../../actors/model/address.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import type { Command, Operation } from '../../../actors/model/command.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { defined } from '../../../actors/util/defined.js'
+import { earlyRetries } from '../../core/engine/inbox/due-actors.js'
+import type { Relay } from '../../core/engine/ports/shard-options.js'
+import { rememberedCommand } from '../../core/engine/step/recent-commands.js'
+import { assertKnownState, versionedChild } from '../../core/engine/step/until.js'
+import { admitReason, endCommand, messageCommand, startCommand } from '../../core/handle/admission.js'
+import { completed, recordHeartbeat } from '../../core/handle/completing.js'
+import { Condition, firstSince, replyToCall } from '../../core/handle/first-state.js'
+import { afterReplies, inOrder, STORED, submitInOrder } from '../../core/handle/send-order.js'
+import type { CommittedState, Recipient } from '../../core/handle/service.js'
+import { Deadline } from '../../core/handle/wait.js'
+import { eraseActor } from '../../core/shard/erasure.js'
+import { listedRoot, retryingChildren } from '../../core/shard/listed-actors.js'
+import type { Retries } from '../../core/shard/retry/retries.js'
+import type { Shard, ShardService } from '../../core/shard/shard-service.js'
+import { actorView } from '../../core/views/views.js'
+import { retryCommand } from '../../features/batches/retry-problem.js'
+import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../../features/queues/worker-verbs.js'
+
+export interface CommandDeps {
+  readonly service: ShardService
+  /** Durability stated in receipts; `disk` when absent. */
+  readonly durability?: ReceiptReply['durability']
+  /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position: its events, or all. */
+  readonly eraseCopies?: (root: Address, position: number, isComplete: boolean) => Promise<void>
+  readonly relay?: Relay | undefined
+  /** The shard as it runs now. */
+  shard(): Shard
+}
+
+/** Without a caller, a retry or a drop could not be distinguished from those of the engine. */
+const PROGRAM: Caller = { via: 'program' }
+
+const QUARANTINE_IS_FOR_ROOTS = 'an actor is quarantined with all its children'
+
+/** What applications send. */
+export function sendingVerbs(deps: CommandDeps) {
+  const { service } = deps
+  const end = async (type: 'cancel' | 'terminate', { address, reason, ...names }: Input<'cancel'>) => {
+    const to = recipient(service, { address })
+    return receipt(deps, await submitInOrder(to, endCommand(type, to, reason, names)))
+  }
+  return {
+    async start(request) {
+      const to = root(service, request.address)
+      const options = { ...request, caller: callerOf(request) }
+      return sendAndWait(deps, to, request, () => startCommand(to, request.input, options))
+    },
+    async send(request) {
+      const to = recipient(service, request)
+      const command = messageCommand(to, request.event, request)
+      const applied = await submitInOrder(to, command, request.holdIfFailed ? STORED : undefined)
+      return { ...receipt(deps, applied), handled: applied.handled }
+    },
+    async ask(request) {
+      const to = recipient(service, request)
+      return sendAndWait(deps, to, request, () => messageCommand(to, request.event, request))
+    },
+    async call(request) {
+      const to = recipient(service, request)
+      const deadline = new Deadline(to, request)
+      if (
+        request.isRepeat === true &&
+        !(await to.service.api.remembers({ address: to.address, id: request.id ?? '' }))
+      )
+        throw new PerdureError(
+          'NotFound',
+          `${to.address} does not know the call: the actor that had it was removed`,
+          { actorId: to.address },
+        )
+      const command = messageCommand(to, request.event, { ...request, isCall: true })
+      const applied = await submitInOrder(to, command, undefined, deadline)
+      return {
+        ...receipt(deps, applied),
+        ...defined({ reply: await replyToCall(to, to.service.api, applied, deadline) }),
+      }
+    },
+    cancel: request => end('cancel', request),
+    terminate: request => end('terminate', request),
+  } satisfies Partial<Api>
+}
+
+/** Sends a command, and waits for the first state at or after it that matches `until`. */
+async function sendAndWait(
+  deps: CommandDeps,
+  to: Recipient,
+  request: Omit<Input<'ask'>, 'event'>,
+  command: () => Command | Promise<Command>,
+): Promise<AskReply> {
+  const condition = request.until === undefined ? undefined : conditionOf(deps, to, request.until)
+  const deadline = new Deadline(to, request)
+  const applied = await submitInOrder(to, command(), request.holdIfFailed ? STORED : undefined, deadline)
+  const isReached = condition === undefined || condition.match(applied) !== undefined
+  const reached = isReached ? applied : await firstSince(to, applied, condition, deadline)
+  return askReply(deps, to.address, applied, reached)
+}
+
+/** The states of a child are known only while it exists. */
+function conditionOf(
+  deps: CommandDeps,
+  { address, behavior }: Recipient,
+  until: string,
+): Condition<CommittedState> {
+  const isRoot = parentOf(address) === undefined
+  const child = isRoot ? undefined : deps.shard().host.read(address)
+  const of = isRoot ? behavior : child && versionedChild(child)
+  const condition = new Condition(address, until, committed => committed, of)
+  if (of !== undefined) assertKnownState(address, until, of)
+  return condition
+}
+
+/** The number of attempts that it has begun; 1 for a resumed actor. */
+async function retried(deps: CommandDeps, retries: Retries, request: Input<'retry'>): Promise<number> {
+  const { service } = deps
+  const { address, commandId, resume = false } = request
+  if (deps.shard().host.read(address) === undefined) throw new NotStartedError(address)
+  const caller = callerOf(request) ?? PROGRAM
+  const id = commandId ? operationId('retry', `${resume} ${commandId}`) : undefined
+  if (resume) {
+    if (rememberedCommand(service, address, id) === undefined)
+      await retries.resume(address, id ?? service.mintId(), caller)
+    return 1
+  }
+  let begun = await begunEarly(deps, address, id, caller)
+  for (const child of await retryingChildren(address, service))
+    begun += await begunEarly(deps, child, id, caller)
+  return begun
+}
+
+/** Of a fixed length, and apart from the ids of other commands. */
+function operationId(type: Operation['type'], given: string): string {
+  return `${type}-${hash('sha256', given, 'hex').slice(0, 24)}`
+}
+
+/** @throws PerdureError if the operation would hit an actor or a quarantine that its caller has not seen */
+async function assertSeen(
+  service: ShardService,
+  address: Address,
+  seenAt: number,
+  isRelease = false,
+): Promise<void> {
+  const { startedAt = seenAt } = (await listedRoot(address, service)) ?? {}
+  const { since = seenAt } = (isRelease && service.journal.read(address)?.record.quarantine) || {}
+  if (Math.max(startedAt, since) <= seenAt) return
+  const change = startedAt > seenAt ? 'started' : 'quarantined'
+  throw new PerdureError(
+    'NotHandled',
+    `${address} was ${change} again since you read it, and is left as it is: read it again`,
+    { actorId: address },
+  )
+}
+
+async function begunEarly(
+  deps: CommandDeps,
+  address: Address,
+  id: string | undefined,
+  caller: Caller,
+): Promise<number> {
+  const { service } = deps
+  const { host } = deps.shard()
+  const instance = host.read(address)
+  if (instance === undefined || rememberedCommand(service, address, id) !== undefined) return 0
+  const attempts = earlyRetries(instance)
+  if (id !== undefined && attempts.length > 0 && host.format >= FORMAT_OF.conditions)
+    await service.submit(retryCommand(address, id, caller))
+  else await Promise.all(attempts.map(attempt => service.submit({ ...attempt, caller })))
+  return attempts.length
+}
+
+/** What operators do to an actor. */
+export function operationVerbs(deps: CommandDeps, retries: Retries) {
+  const { service } = deps
+  const { revisions } = service
+  const operate = async (request: Input<'release'>, order: Operation, caller: Caller | undefined) => {
+    const { address } = root(service, request.address, QUARANTINE_IS_FOR_ROOTS)
+    const commandId = request.commandId ? operationId(order.type, request.commandId) : service.mintId()
+    if (request.seenAt !== undefined && rememberedCommand(service, address, commandId) === undefined)
+      await assertSeen(service, address, request.seenAt, order.type === 'release')
+    const command = { kind: 'operator', commandId, target: address, order } as const
+    return receipt(deps, await submitInOrder({ address, service }, { ...command, ...defined({ caller }) }))
+  }
+  const ordered = <Result>({ address }: { readonly address: Address }, run: () => Promise<Result>) =>
+    afterReplies({ address, service }, run)
+  return {
+    async quarantine(request) {
+      const reason = admitReason(request.address, request.reason, service.limits)
+      return operate(request, { type: 'quarantine', reason }, request.caller)
+    },
+    release: async request => operate(request, { type: 'release' }, callerOf(request)),
+    async retry(request) {
+      assertKnown(service, request.address)
+      return { begun: await ordered(request, () => retried(deps, retries, request)) }
+    },
+    reset: async request =>
+      askReply(deps, request.address, await ordered(request, () => revisions.reset(request))),
+    async fork(request) {
+      const applied = await ordered(request, () => revisions.fork(request))
+      return { ...askReply(deps, addressOf(idOf(request.address).type, request.key), applied), created: true }
+    },
+    upgrade: async request =>
+      askReply(deps, request.address, await ordered(request, () => revisions.upgrade(request))),
+    /** The type need not be known: its definition may be retired. */
+    async erase({ address, wait, seenAt, ...request }) {
+      if (seenAt !== undefined) await assertSeen(service, address, seenAt)
+      // The outbox comes first, since a row that is delivered later could start the actor again.
+      const reply = await inOrder({ address, service }, deps.relay?.erase(address), async () => {
+        const { blobs } = service
+        const erased = await eraseActor(address, deps.shard(), service, callerOf(request))
+        // Other shards may not respond. The collector logs that and retries.
+        await blobs.collected?.().catch(() => {})
+        return erased
+      })
+      // An actor that has got the address since then keeps its events.
+      const successor = service.journal.read(address)?.record.incarnation ?? service.journal.position + 1
+      await deps.eraseCopies?.(address, successor - 1, wait === true)
+      return reply
+    },
+    async retryDeadLetter({ id, ...request }) {
+      const redriven = await service.resolveDeadLetter(
+        { type: 'redrive', letter: id },
+        callerOf(request) ?? PROGRAM,
+      )
+      return { ...receipt(deps, redriven), handled: redriven.handled }
+    },
+    async dropDeadLetter({ id, reason, caller = PROGRAM }) {
+      const why = reason === undefined ? {} : { reason: admitReason(`letter ${id}`, reason, service.limits) }
+      return receipt(deps, await service.resolveDeadLetter({ type: 'drop', letter: id, ...why }, caller))
+    },
+  } satisfies Partial<Api>
+}
+
+/** What workers ask for and report. */
+export function workerVerbs(deps: CommandDeps) {
+  const { service } = deps
+  const report: Api['report'] = async request =>
+    applyReports(request, { ...deps, bindings: service.bindings })
+  return {
+    report,
+    async poll(request) {
+      const tasks = await deps.shard().host.queues.poll(admitPoll(request, service.limits))
+      return request.signal?.aborted === true ? releaseAll({ report }, tasks) : tasks
+    },
+    async complete(request) {
+      assertKnown(service, readAttemptToken(request.token).actor)
+      return receipt(deps, await completed(service, request))
+    },
+    async beat(request) {
+      assertKnown(service, readAttemptToken(request.token).actor)
+      const applied = await recordHeartbeat(service, request)
+      return { ...receipt(deps, applied), ...stopRequestFor(request.token, deps.shard()) }
+    },
+  } satisfies Partial<Api>
+}
+
+/** Returns the newest definition of the actor's root. @throws UnknownTypeError */
+export function assertKnown({ bindings }: ShardService, address: Address): Behavior {
+  return bindings.current(idOf(address).type)
+}
+
+/** @throws InvalidEventError for a child; UnknownTypeError */
+export function root(
+  service: ShardService,
+  address: Address,
+  why = 'children are started by their parent and have no selectors',
+): Recipient {
+  if (parentOf(address) !== undefined)
+    throw new InvalidEventError(address, `a root actor: ${why}`, 'the address of a child')
+  return { address, behavior: assertKnown(service, address), service }
+}
+
+function recipient(
+  service: ShardService,
+  { address, start }: { address: Address; start?: unknown },
+): Recipient {
+  if (parentOf(address) === undefined || start !== undefined) return root(service, address)
+  // The type's schema is for roots; events to children are checked by the child's machine.
+  return { address, behavior: { ...assertKnown(service, address), checkEvent: () => undefined }, service }
+}
+
+function askReply(
+  deps: CommandDeps,
+  address: Address,
+  applied: AppliedCommand,
+  shown: CommittedState = applied,
+): AskReply {
+  const { handled, created } = applied
+  return { ...receipt(deps, applied), handled, snapshot: actorView(address, shown), created }
+}
+
+function receipt(
+  { durability = 'disk' }: CommandDeps,
+  { commandId, position, duplicate = false }: { commandId: string; position: number; duplicate?: boolean },
+): ReceiptReply {
+  return { id: commandId, position, durability, duplicate }
+}

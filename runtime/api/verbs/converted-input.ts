@@ -1,0 +1,36 @@
+/** Finds the parts of an actor's input that cannot be sent again: the history has what the schema returned, not what it was given. */
+
+import { takePayload } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import type { ListingDeps } from './listing.js'
+
+const WHOLE = ['']
+
+/** The fields that the schema of new actors would change, or '' for the whole input. Undefined without the code or the input. */
+export async function convertedInput(
+  address: Address,
+  { journal, bindings }: ListingDeps,
+): Promise<string[] | undefined> {
+  const command = journal.entries(address, 0, 1)[0]?.command
+  const start = command?.kind === 'message' ? command.start : command?.kind === 'start' ? command : undefined
+  if (start === undefined || bindings?.has(typeOf(address)) !== true) return undefined
+  const { parser } = bindings.current(typeOf(address))
+  if (parser === undefined) return []
+  const { input } = start
+  // A schema may change the object that it gets.
+  const given = takePayload(input).value
+  await parser.checkInput(given)
+  const { value, problem } = parser.input(given)
+  if (problem !== undefined) return WHOLE
+  if (!hasFields(input) || !hasFields(value)) return isSame(input, value) ? [] : WHOLE
+  return Object.keys(input).filter(field => !isSame(input[field], value[field]))
+}
+
+function isSame(one: unknown, other: unknown): boolean {
+  return digest(one) === digest(other)
+}
+
+function hasFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}

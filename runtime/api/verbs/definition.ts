@@ -1,0 +1,91 @@
+/** The verb `definition` on one journal: from the code if it is registered, and otherwise from the stored outline. */
+
+import type { Input } from '../../../actors/contract/contract.js'
+import type { DefinitionView } from '../../../actors/contract/definition.js'
+import {
+  InvalidEventError,
+  NoActorsOfTypeError,
+  NotStartedError,
+  PerdureError,
+  UnknownTypeError,
+} from '../../../actors/errors/errors.js'
+import { idOf } from '../../../actors/model/address.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { describeLogic, describeOutline } from '../../../machines/index.js'
+import { expectedOneOf } from '../../core/engine/step/activity-names.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import { readHistory } from '../../core/engine/verify/version-history.js'
+
+interface DefinitionDeps {
+  readonly journal: Journal
+  readonly bindings: Bindings | undefined
+}
+
+/** @throws PerdureError `NotFound` for an unknown type, version, child or actor */
+export function definitionView(request: Input<'definition'>, deps: DefinitionDeps): DefinitionView {
+  const { type } = request
+  const { journal, bindings } = deps
+  const record = request.ofActor === undefined ? undefined : recordOf(request.ofActor, type, journal)
+  const srcs = record ? (record.child?.srcs ?? []) : (request.ofChild?.split('/') ?? [])
+  const registered = bindings?.all.filter(one => one.type === type) ?? []
+  const versions = registered.map(one => one.version)
+  const version = record?.version ?? request.version ?? versions[0] ?? newestStored(type, deps)
+  const own = registered.find(one => one.version === version)
+  if (own !== undefined && (record === undefined || bindings!.hasCode(record))) {
+    const selectors = srcs.length === 0 ? Object.keys(own.selectors) : []
+    return { type, version, hasCode: true, ...describeLogic(childOf(own, srcs)), selectors, versions }
+  }
+  const history = readHistory(journal, { type, version })
+  if (history.length === 0 && record === undefined) {
+    const known = new Set([...versions, ...storedVersions(type, deps)])
+    throw new PerdureError(
+      'NotFound',
+      `'${type}' has no version '${version}': ${expectedOneOf(version, known)}`,
+    )
+  }
+  const stored = history.findLast(one => record === undefined || one.generation === record.generation)
+  return { type, version, hasCode: false, ...describeOutline(stored?.outline, srcs), selectors: [], versions }
+}
+
+function recordOf(address: string, type: string, journal: Journal) {
+  if (idOf(address).type !== type) throw new InvalidEventError(address, `an actor of type '${type}'`, address)
+  const stored = journal.read(address)
+  if (stored === undefined) throw new NotStartedError(address)
+  return stored.record
+}
+
+function childOf(root: Behavior, srcs: readonly string[]): Behavior | ChildSource {
+  let found: Behavior | ChildSource = root
+  for (const src of srcs) {
+    const logic: ActorLogic = found.logic
+    const source = logic.source(src)
+    if (source?.kind !== 'child') {
+      const children = (logic.sourceNames ?? []).filter(name => logic.source(name)?.kind === 'child')
+      throw new PerdureError(
+        'NotFound',
+        `'${root.type}' has no child '${src}': ${expectedOneOf(src, children)}`,
+      )
+    }
+    found = source
+  }
+  return found
+}
+
+/** The journal does not order versions, so the one with the most active actors stands for the newest. */
+function newestStored(type: string, deps: DefinitionDeps): string {
+  return storedVersions(type, deps)[0]!
+}
+
+/** @throws PerdureError `NotFound` if the type is neither registered nor in the journal */
+function storedVersions(type: string, { journal, bindings }: DefinitionDeps): string[] {
+  const counts = journal.counts()
+  const own = counts.filter(one => one.type === type)
+  if (own.length === 0 && bindings?.has(type) !== true)
+    throw bindings === undefined
+      ? new NoActorsOfTypeError(type, [...new Set(counts.map(one => one.type))])
+      : new UnknownTypeError(type, bindings.types)
+  const weight = ({ status, count }: (typeof own)[number]) => (status === 'active' ? count : 0)
+  return own.sort((a, b) => weight(b) - weight(a)).map(one => one.version)
+}

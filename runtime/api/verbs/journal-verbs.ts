@@ -1,0 +1,36 @@
+/** The verbs that only read a journal, and so are the same with a runtime (live-api.ts) and without one (offline-api.ts). */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import { defined } from '../../../actors/util/defined.js'
+import { auditPage } from '../../core/views/audit-page.js'
+import { timelineOf } from '../../core/views/timeline.js'
+import { letterView } from '../../core/views/views.js'
+import { convertedInput } from './converted-input.js'
+import { definitionView } from './definition.js'
+import { counted, type ListingDeps, listed } from './listing.js'
+import { problemMembersOf, problemsOf, statesOf, suggestionsOf } from './summaries.js'
+
+/** @param source its journal is looked up for each request, since a restart opens it again */
+export function journalVerbs(source: ListingDeps) {
+  const { bindings, clock, limits } = source
+  return {
+    async definition(request) {
+      const view = definitionView(request, source)
+      if (request.ofActor === undefined || request.withConverted !== true) return view
+      return { ...view, ...defined({ convertedInput: await convertedInput(request.ofActor, source) }) }
+    },
+    timeline: request => timelineOf(request, { journal: () => source.journal, bindings, clock, limits }),
+    list: (request = {}) => listed(request, source),
+    count: (request = {}) => counted(request, source),
+    problems: (request = {}) => problemsOf(request, source),
+    problemMembers: request => problemMembersOf(request, source),
+    states: request => statesOf(request, source),
+    suggest: request => suggestionsOf(request, source),
+    audit: async (request = {}) => auditPage(request, source),
+    async deadLetter({ id }) {
+      const letter = source.journal.deadLetter(id)
+      return letter && letterView(letter)
+    },
+    backup: async ({ to }) => ({ to, ...(await source.journal.backup(to)) }),
+  } satisfies Partial<Api>
+}

@@ -1,0 +1,96 @@
+/**
+ * Lists and counts root actors. An unknown type is an error, so that a misspelled one is not taken for a type without actors.
+ */
+
+import type { Input } from '../../../actors/contract/contract.js'
+import type { ListedView } from '../../../actors/contract/views.js'
+import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { whereProblem } from '../../../actors/model/attributes.js'
+import { orderOf, startBounds } from '../../../actors/model/list.js'
+import { kindOfProblem } from '../../../actors/model/problem.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal, ListFilter, TimeSliced } from '../../../actors/ports/journal.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import { listedView } from '../../core/views/views.js'
+import { rootsWithProblem } from './problem-roots.js'
+
+type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order' | 'problem'>
+
+export interface ListingDeps {
+  readonly journal: Journal
+  readonly clock: Clock
+  readonly limits: Limits
+  /** Undefined without definitions. */
+  readonly bindings: Bindings | undefined
+  /** Runs all time slices, yielding to other work between them. */
+  scan<Result>(slices: TimeSliced<Result>): Promise<Result>
+  /** Lets other work run, if there is any. */
+  turn?(): Promise<void>
+}
+
+/** A page. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
+export async function listed(
+  { after, limit, problem, ...filter }: Input<'list'>,
+  deps: ListingDeps,
+): Promise<readonly ListedView[]> {
+  assertKnownType(filter, deps)
+  const order = orderOf(filter, after)
+  if (filter.orderBy !== undefined && filter.type === undefined)
+    throw new InvalidEventError("'orderBy'", `the type that has '${order!.attribute}'`, 'no type')
+  if (problem !== undefined) {
+    kindOfProblem(problem)
+    if (order !== undefined)
+      throw new InvalidEventError("'problem'", 'a list in the order of addresses', 'another order')
+  }
+  const { pageRowsMax } = deps.limits
+  const rows = Math.min(limit ?? pageRowsMax, pageRowsMax)
+  const query = { ...rootsOf(filter, deps.clock), after, withTimes: true, limit: rows }
+  // Otherwise a reader of many pages would block all other work.
+  if (after !== undefined) await deps.turn?.()
+  const found = await deps.scan(
+    problem === undefined ? deps.journal.listing(query) : rootsWithProblem(problem, query, deps.journal),
+  )
+  return found.map(listedView)
+}
+
+/**
+ * Counts by type, status and version are kept by the journal.
+ * @throws as `listed`
+ */
+export async function counted({ upTo, ...filter }: Input<'count'>, deps: ListingDeps): Promise<number> {
+  assertKnownType(filter, deps)
+  const { journal, clock } = deps
+  const { type, status, version, ...rest } = filter
+  if (Object.values(rest).some(one => one !== undefined))
+    return deps.scan(journal.counting(rootsOf(filter, clock), upTo))
+  const count = journal
+    .counts()
+    .filter(
+      one =>
+        (type ?? one.type) === one.type &&
+        (status ?? one.status) === one.status &&
+        (version ?? one.version) === one.version,
+    )
+    .reduce((sum, { count }) => sum + count, 0)
+  return Math.min(count, upTo ?? count)
+}
+
+/** Also checks the conditions. @throws as `listed` */
+export function assertKnownType({ type, where, prefix }: Filter, { journal, bindings }: ListingDeps): void {
+  if (prefix?.isWellFormed() === false)
+    throw new InvalidEventError("'prefix'", 'well-formed Unicode', 'a lone surrogate')
+  const problem = where === undefined ? undefined : whereProblem(where)
+  if (problem !== undefined) throw new InvalidEventError("'where'", problem, JSON.stringify(where))
+  if (type === undefined || bindings?.has(type) === true) return
+  const found = new Set(journal.counts().map(one => one.type))
+  if (found.has(type)) return
+  if (bindings === undefined) throw new NoActorsOfTypeError(type, [...found])
+  throw new UnknownTypeError(type, [...new Set([...bindings.types, ...found])])
+}
+
+function rootsOf({ idleMs, olderThanMs, newerThanMs, ...same }: Filter, clock: Clock): ListFilter {
+  const now = clock.now()
+  const idleSince = idleMs === undefined ? undefined : now - idleMs
+  return { ...same, ...startBounds({ olderThanMs, newerThanMs }, now), idleSince, roots: true }
+}

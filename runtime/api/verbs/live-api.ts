@@ -1,0 +1,269 @@
+/** The verbs of the contract on a runtime in this process: those that read it, and all others put together. */
+
+import { encode, normalize, toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import { InvalidEventError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { defined } from '../../../actors/util/defined.js'
+import { waitingRunOf } from '../../core/engine/verify/waiting-run.js'
+import { selected } from '../../core/handle/durable-snapshot.js'
+import { EventQueue, resumedEvents } from '../../core/handle/events.js'
+import { changesOf } from '../../core/handle/states.js'
+import { Retries } from '../../core/shard/retry/retries.js'
+import type { ShardService } from '../../core/shard/shard-service.js'
+import { historyPage, lastSeqOf, withStacks } from '../../core/views/history-window.js'
+import { assertTakesAddress } from '../../core/views/parameters.js'
+import { publishedPage } from '../../core/views/published-page.js'
+import { actorView, letterView, typeView } from '../../core/views/views.js'
+import { whyVerbs } from '../../core/views/why.js'
+import { appliedIf } from '../../features/batches/apply-if.js'
+import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './changing-verbs.js'
+import { journalVerbs } from './journal-verbs.js'
+import { withProblemsOfFormat } from './legacy-problems.js'
+import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
+import { withQueryWarnings } from './query-warnings.js'
+import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
+import { storedSystem } from './system/shard-system.js'
+import { queueProblems, withQueues } from './waits/queue-waits.js'
+import { waitsOf } from './waits/tree-waits.js'
+
+export interface LiveDeps extends PauseDeps {
+  readonly about: About
+  /** Milliseconds since 1970. */
+  readonly startedAt: number
+  /** In a cluster: serves `doctor` for all of it. */
+  readonly checkCluster?: Api['doctor']
+  /** In a cluster: reaches the owners of other shards. */
+  readonly owners?: Pick<Api, 'prepareResume' | 'audit' | 'suggest'>
+  /** Why the runtime accepts no commands, if so. */
+  readonly storageProblem?: () => string | undefined
+  readonly replication?: () => { readonly problem: string | undefined } | undefined
+}
+
+/** What `describe` says about the process. */
+export interface About {
+  /** The version of Perdure. */
+  readonly perdure: string
+  /** Absolute path of the data directory. */
+  readonly path: string
+  readonly pid: number
+  /** Set once the inspector's server listens. */
+  inspectUrl?: string
+  readonly redact?: readonly string[]
+}
+
+export function liveApi(deps: LiveDeps): Api {
+  const { service } = deps
+  const retries = new Retries({
+    service,
+    history: () => service.history,
+    format: () => deps.shard().host.format,
+    owners: () => deps.owners ?? api,
+  })
+  const fromJournal = withProblemsOfFormat(journalVerbs(service), () => deps.shard().host.format)
+  const api: Api = {
+    ...fromJournal,
+    ...withQueryWarnings(fromJournal, service, deps.startedAt, deps.owners),
+    ...statusVerbs(deps, () => api),
+    ...readingVerbs(service),
+    ...sendingVerbs(deps),
+    ...operationVerbs(deps, retries),
+    ...workerVerbs(deps),
+    ...pauseVerbs(deps),
+    ...waitVerbs(deps, fromJournal),
+    async timeline(request) {
+      assertKnown(service, request.address)
+      return fromJournal.timeline(request)
+    },
+    applyIf: request => appliedIf(() => root(service, request.address), service, retries, request),
+    async previewRetry({ address }) {
+      assertKnown(service, address)
+      return retries.preview(address)
+    },
+    async prepareResume(request) {
+      assertTakesAddress('prepareResume', request.address)
+      return retries.prepareStarted(request)
+    },
+    restorePoint: request => service.revisions.restorePoint(request),
+    previewUpgrade: ({ address }) => service.revisions.previewUpgrade(address),
+    waitingRun: async request => waitingRunOf(request, service),
+    deadLetters: async ({ after, limit } = {}) =>
+      (await service.deadLetters(after, rowsOf(service, limit))).map(letterView),
+    compact: async () => service.journal.compact(),
+  }
+  return api
+}
+
+function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'stats' | 'system' | 'doctor'> {
+  const { service, about, startedAt } = deps
+  const { bindings, clock, scan } = service
+  const readStored = storedSystem({ journal: () => service.journal, now: () => clock.now(), scan })
+  return {
+    describe: async () => ({
+      ...about,
+      mode: 'live',
+      startedAt,
+      position: service.journal.position,
+      types: bindings.types.map(type => typeView(bindings, type)),
+    }),
+    async stats() {
+      const { host, inbox } = deps.shard()
+      const { journal } = service
+      return {
+        position: journal.position,
+        bytes: journal.bytes(),
+        actors: journal.counts(),
+        deadLetters: journal.countDeadLetters() - host.heldForCode.count,
+        ...defined({
+          deadLettersExpireAt: host.deadLetterLimiter.expiresSoonAt,
+          paused: deps.pause?.current,
+        }),
+        live: {
+          uptimeMs: clock.now() - startedAt,
+          commandsWaiting: inbox.size,
+          activitiesRunning: host.runner.running,
+          actorsInMemory: host.cache.size,
+        },
+      }
+    },
+    async system() {
+      const stored = await readStored()
+      const { host, inbox } = deps.shard()
+      return {
+        ...stored,
+        position: service.journal.position,
+        commandsWaiting: inbox.size,
+        activitiesRunning: host.runner.running,
+        load: host.loadHistory.view(stored.at),
+        queues: host.queues.views(),
+      }
+    },
+    async doctor() {
+      if (deps.checkCluster !== undefined) return deps.checkCluster()
+      const problem = deps.storageProblem?.()
+      const advice = 'it is not accepting commands: check its log'
+      return [
+        problem === undefined
+          ? { about: 'runtime', verdict: 'good', found: 'accepts commands' }
+          : { about: 'runtime', verdict: 'bad', found: problem, advice },
+        ...pauseFindings(deps.pause?.current),
+        ...replicaFindings(deps.replication?.()),
+        ...(await findingsOf(api())),
+        FILES_NOT_CHECKED,
+      ]
+    },
+  }
+}
+
+/** In a cluster, the one who asks adds what all shards know of queues. */
+function waitVerbs(deps: LiveDeps, stored: Pick<Api, 'problems'>) {
+  const { service } = deps
+  const isOnlyShard = deps.owners === undefined
+  const stateOf = (places: Input<'queueState'>['places']) => deps.shard().host.queues.state(places)
+  const waits: Api['waits'] = async ({ addresses }) => {
+    const { host } = deps.shard()
+    const source = {
+      journal: () => service.journal,
+      bindings: service.bindings,
+      isPaused: host.isPaused,
+      host,
+    }
+    const actors = await waitsOf(addresses, source, service.scan)
+    return isOnlyShard ? withQueues(actors, async places => [stateOf(places)]) : actors
+  }
+  return {
+    ...whyVerbs(waits),
+    waits,
+    queueState: async ({ places }) => stateOf(places),
+    problems: async (request = {}) => ({
+      ...(await stored.problems(request)),
+      ...(isOnlyShard && queueProblems([stateOf([])], request.type)),
+    }),
+  } satisfies Partial<Api>
+}
+
+/** About one actor, or the events of one type. */
+function readingVerbs(service: ShardService) {
+  const { bindings, clock, limits } = service
+  /** @throws UnknownTypeError; UnavailableError once the runtime has ended, since a follower would never be notified. */
+  const assertFollowable = (address: Address) => {
+    assertKnown(service, address)
+    void service.journal
+  }
+  const published: Api['published'] = async request => {
+    assertKnown(service, request.address)
+    return publishedPage(request, { clock, limits, journal: () => service.journal })
+  }
+  const get: Api['get'] = async ({ address, atSeq }) => {
+    assertKnown(service, address)
+    const committed = await service.getState(address, atSeq)
+    return committed && withStacks(actorView(address, committed), service.journal)
+  }
+  return {
+    published,
+    select: request => selectedBy(service, request),
+    selectWith: request => selectedBy(service, request),
+    async remembers({ address, id }) {
+      assertKnown(service, address)
+      return service.remembers(address, id)
+    },
+    get,
+    async history(request) {
+      const { address } = request
+      assertKnown(service, address)
+      return historyPage(request, {
+        limits,
+        lastSeq: () => lastSeqOf(address, service.journal),
+        page: (after, limit) => pageOfEntries(service, address, after, rowsOf(service, limit)),
+      })
+    },
+    changes({ address, after, signal }) {
+      assertFollowable(address)
+      return changesOf(address, service, { afterSeq: after, signal }, state => actorView(address, state))
+    },
+    events(request) {
+      assertFollowable(request.address)
+      const live = new EventQueue(request, limits.eventsWaitingMax)
+      live.onClose(service.followEvents(request.address, live.push), service.onEnd(live.fail))
+      return resumedEvents(request, live, { published, get }, service.logger)
+    },
+    shardOffsets: async () => ({ shards: [], incarnation: 0 }),
+    eventLog(request) {
+      bindings.current(request.type)
+      return service.eventLog(request)
+    },
+  } satisfies Partial<Api>
+}
+
+async function selectedBy(
+  service: ShardService,
+  { address, selector, argument }: Input<'selectWith'>,
+): Promise<unknown> {
+  const result = await selected(root(service, address), selector, argument)
+  try {
+    return normalize(result)
+  } catch (error) {
+    const found = `'${selector}': ${toErrorValue(error).message}`
+    throw new InvalidEventError(address, 'a selector whose result can be encoded', found)
+  }
+}
+
+async function pageOfEntries(
+  service: ShardService,
+  address: Address,
+  after: number,
+  rows: number,
+): Promise<JournalEntry[]> {
+  const entries: JournalEntry[] = []
+  let bytes = 0
+  for await (const entry of service.entries(address, after, rows)) {
+    bytes += encode(entry).length
+    if (entries.push(entry) >= rows || bytes >= service.limits.pageBytesMax) break
+  }
+  return entries
+}
+
+function rowsOf({ limits }: ShardService, limit: number | undefined): number {
+  return Math.min(limit ?? limits.pageRowsMax, limits.pageRowsMax)
+}

@@ -1,0 +1,147 @@
+/** The verbs that summarize many actors of one journal: `problems`, `problemMembers`, `states` and `suggest`. */
+
+import type { Input } from '../../../actors/contract/contract.js'
+import type {
+  ProblemMember,
+  ProblemsReply,
+  StateCount,
+  Suggestions,
+} from '../../../actors/contract/problems.js'
+import { SetupError, type TracedErrorValue } from '../../../actors/errors/errors.js'
+import { typeOf } from '../../../actors/model/address.js'
+import {
+  isInProblem,
+  kindOfProblem,
+  type Occurrence,
+  readMemberPosition,
+} from '../../../actors/model/problem.js'
+import { SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
+import type { Journal, TimeSliced } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
+import { errorOfEntry, retriedTasks } from '../../../journal/index.js'
+import { assertKnownType, type ListingDeps } from './listing.js'
+
+/** The whole error is in the entry or the dead letter. */
+const MESSAGE_CHARS_MAX = 500
+const STACK_CHARS_MAX = 3_000
+/** Members whose errors one time slice reads. */
+const SLICE_MEMBERS = 8
+
+/** A dead letter may be for a type that does not exist. @throws as `listed`, for another unknown type */
+export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps): Promise<ProblemsReply> {
+  const { journal, scan } = deps
+  const { problems, more } = await scan(journal.problems(type))
+  if (problems.length === 0) assertKnownType({ type }, deps)
+  const views = mapped(problems, ({ example, ...group }) => ({
+    ...group,
+    example: memberView(group.id, example, journal, true),
+  }))
+  return { problems: await scan(views), more }
+}
+
+/** @throws InvalidEventError for a malformed id */
+export async function problemMembersOf(
+  { id, type, after, limit }: Input<'problemMembers'>,
+  { journal, scan, limits: { pageRowsMax } }: ListingDeps,
+): Promise<ProblemMember[]> {
+  kindOfProblem(id)
+  const page = { after: readMemberPosition(after), limit: Math.min(limit ?? pageRowsMax, pageRowsMax) }
+  const members = await scan(journal.problemMembers({ problem: id, ...page }))
+  const wanted = members.filter(({ address }) => type === undefined || typeOf(address) === type)
+  return scan(mapped(wanted, member => memberView(id, member, journal, false)))
+}
+
+/** @throws as `listed` */
+export async function statesOf(
+  { type, version, withTags }: Input<'states'>,
+  deps: ListingDeps,
+): Promise<readonly StateCount[]> {
+  assertKnownType({ type }, deps)
+  return deps.scan(deps.journal.states({ type, version, withTags }))
+}
+
+/** @throws as `listed` */
+export async function suggestionsOf(
+  { type, attribute, prefix = '', limit = SUGGESTIONS_DEFAULT }: Input<'suggest'>,
+  deps: ListingDeps,
+): Promise<Suggestions> {
+  assertKnownType({ type, prefix }, deps)
+  return deps.journal.suggestions({
+    type,
+    attribute,
+    prefix,
+    limit: Math.min(limit, deps.limits.pageRowsMax),
+  })
+}
+
+function* mapped<Item, View>(items: readonly Item[], view: (item: Item) => View): TimeSliced<View[]> {
+  const views: View[] = []
+  for (const item of items) if (views.push(view(item)) % SLICE_MEMBERS === 0) yield
+  return views
+}
+
+function memberView(id: string, member: Occurrence, journal: Journal, withStack: boolean): ProblemMember {
+  const { address, lastAt: at, letter, seq } = member
+  const view = { address, at, ...(seq > 0 && { seq }), ...(letter !== '' && { letter }) }
+  try {
+    const { error, ...attempt } = detailsOf(id, member, journal, withStack)
+    if (error === undefined) return view
+    const stack = withStack ? error.stack?.slice(0, STACK_CHARS_MAX) : undefined
+    return { ...view, ...attempt, error: { ...shortened(error, withStack), ...defined({ stack }) } }
+  } catch (error) {
+    // The journal has reported the damage, which must not hide the other members.
+    if (error instanceof SetupError && error.code === 'JournalCorrupt') return view
+    throw error
+  }
+}
+
+/** @param withDetail keeps what the detail of a group is made of */
+function shortened(error: TracedErrorValue, withDetail: boolean): TracedErrorValue {
+  const { name, message, code, cause } = error
+  const short = { name, message: message.slice(0, MESSAGE_CHARS_MAX), ...defined({ code }) }
+  if (!withDetail) return short
+  const statuses = Object.entries(error).filter(
+    ([field, value]) => /^status(Code)?$/.test(field) && typeof value !== 'object',
+  )
+  return {
+    ...short,
+    ...Object.fromEntries(statuses),
+    ...(typeof cause?.message === 'string' && { cause: shortened(cause, true) }),
+  }
+}
+
+function detailsOf(
+  id: string,
+  { address, letter, seq }: Occurrence,
+  journal: Journal,
+  withStack: boolean,
+): Pick<ProblemMember, 'attempt' | 'dueAt'> & { readonly error?: TracedErrorValue } {
+  const kind = kindOfProblem(id)
+  if (kind === 'deadLetter') return { error: errorOfLetter(letter, journal, withStack) }
+  const recorded = () => {
+    const [entry] = seq > 0 ? journal.entries(address, seq - 1, 1) : []
+    return entry?.seq === seq ? errorOfEntry(entry) : undefined
+  }
+  if (kind === 'failed') return { error: recorded() ?? journal.read(address)?.record.failedTask }
+  const record = journal.read(address)?.record
+  const task = record && retriedTasks(record).find(({ cause }) => isInProblem(cause, id))?.task
+  if (task === undefined) return {}
+  const { attempt, state, dueAt, error } = task
+  return { attempt, ...(state === 'waiting' && { dueAt }), error: (withStack && recorded()) || error }
+}
+
+/** Only the entry of the failed step has the stack. It is found by bisection, since positions grow with seqs. */
+function errorOfLetter(id: string, journal: Journal, withStack: boolean): TracedErrorValue | undefined {
+  const letter = journal.deadLetter(id)
+  if (letter === undefined || !withStack) return letter?.error
+  const { target, commandId } = letter.command
+  let [low, high] = [0, journal.read(target)?.record.seq ?? 0]
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    const [entry] = journal.entries(target, middle, 1)
+    if (entry !== undefined && entry.position < letter.position) low = middle + 1
+    else high = middle
+  }
+  const [entry] = journal.entries(target, low, 1)
+  return (entry?.command.commandId === commandId && entry.outcome === 'failed' && entry.error) || letter.error
+}

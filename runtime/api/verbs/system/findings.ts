@@ -1,0 +1,255 @@
+/** The checks of `doctor` that concern actors and versions. They read counts and indexes, so they are cheap on a running system. */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../../actors/contract/contract.js'
+import type { ProblemsReply } from '../../../../actors/contract/problems.js'
+import type { Finding } from '../../../../actors/contract/system.js'
+import type { Pause, TypeView } from '../../../../actors/contract/views.js'
+import type { UnservedQueue } from '../../../../actors/contract/waits.js'
+import { isOfTasks, type ProblemGroup } from '../../../../actors/model/problem.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { ActorCount } from '../../../../actors/ports/journal.js'
+import { unservedText } from '../../../core/views/wait-sentence.js'
+
+/** How many actors a finding names. */
+export const NAMED_MAX = 3
+/** A consumer group that is further behind is probably forgotten or broken. */
+const GROUP_LAG_MS_MAX = 3_600_000
+const BUILT_IN = 'perdure:'
+
+/** The number of actors of some kind, and the first of them. */
+export interface Found {
+  readonly count: number
+  readonly first: readonly string[]
+}
+
+export interface ActorFigures {
+  readonly deadLetters: { readonly count: number; readonly oldest: string } | undefined
+  /** When the next of them is dropped for its age, if that is soon. */
+  readonly lettersExpireAt: number | undefined
+  readonly quarantined: Found
+  readonly retrying: Found
+  readonly failed: Found
+  readonly problems: readonly ProblemGroup<{ readonly address: string }>[]
+}
+
+export const FILES_NOT_CHECKED: Finding = {
+  about: 'journal',
+  verdict: 'note',
+  found: 'its files and the free disk space were not checked',
+  advice: "'perdure doctor --path DIR' reads all files, also while the runtime is running",
+}
+
+/** Never rejects: a cluster with a shard that does not respond gives a finding. */
+export async function findingsOf(
+  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters' | 'problems' | 'system'>,
+  hasDefinitions = true,
+): Promise<Finding[]> {
+  const found = async (filter: Input<'count'>): Promise<Found> => {
+    const count = await api.count(filter)
+    const first = count === 0 ? [] : await api.list({ ...filter, limit: NAMED_MAX })
+    return { count, first: first.map(({ id }) => id) }
+  }
+  try {
+    const unchecked: Finding[] = []
+    const [{ types }, stats, [letter], quarantined, failed, { problems, queues }] = await Promise.all([
+      api.describe(),
+      api.stats(),
+      api.deadLetters({ limit: 1 }),
+      found({ quarantined: true }),
+      found({ status: 'error' }),
+      api.problems({}).catch((error: unknown): ProblemsReply => {
+        // An earlier release cannot list them, so this is no warning.
+        unchecked.push({
+          about: 'problems',
+          verdict: 'note',
+          found: `not checked: ${toErrorValue(error).message}`,
+        })
+        return { problems: [], more: 0 }
+      }),
+    ])
+    const retrying = retryingIn(problems, await found({ retrying: true }))
+    const deadLetters = letter && { count: stats.deadLetters, oldest: new Date(letter.at).toISOString() }
+    return [
+      ...actorFindings({
+        deadLetters,
+        lettersExpireAt: stats.deadLettersExpireAt,
+        quarantined,
+        retrying,
+        failed,
+        problems,
+      }),
+      ...unchecked,
+      ...(queues ?? []).map(queueFinding),
+      ...(await groupFindingsOf(api)),
+      ...versionFindings(stats.actors, hasDefinitions ? types : undefined),
+    ]
+  } catch (error) {
+    return [
+      { about: 'actors', verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` },
+    ]
+  }
+}
+
+export function pauseFindings(pause: Pause | undefined): Finding[] {
+  if (pause === undefined) return []
+  const advice = "no activity, timer, schedule or consumer begins until 'perdure resume'"
+  return [{ about: 'paused', verdict: STORED_NAME.warning, found: formatPause(pause), advice }]
+}
+
+export const REPLICA = 'replica'
+export const VERSIONS = 'versions'
+
+export function replicaFindings(
+  replication: { readonly problem: string | undefined } | undefined,
+): Finding[] {
+  if (replication === undefined) return []
+  const { problem } = replication
+  if (problem === undefined) return [{ about: REPLICA, verdict: 'good', found: 'Litestream is running' }]
+  const advice = "a lost disk would lose commits: check the log, and run 'perdure backup' meanwhile"
+  return [{ about: REPLICA, verdict: 'bad', found: problem, advice }]
+}
+
+export function formatPause({ since, by, reason }: Pause): string {
+  return `since ${new Date(since).toISOString()}${by ? `, by ${by}` : ''}${reason ? `: ${reason}` : ''}`
+}
+
+/**
+ * Counts as `problems` does: also in children, and while the next attempt runs.
+ * @param listed those that wait for their next attempt, in case groups are left out
+ */
+export function retryingIn(problems: ActorFigures['problems'], listed: Found): Found {
+  const groups = problems.filter(({ kind }) => kind === 'retrying')
+  const count = groups.reduce((sum, group) => sum + group.count, 0)
+  if (listed.count >= count) return listed
+  return { count, first: [...new Set(groups.map(({ example }) => example.address))] }
+}
+
+function taskFindings(groups: ActorFigures['problems']): Finding[] {
+  if (groups.length === 0) return []
+  const count = groups.reduce((sum, group) => sum + group.count, 0)
+  const examples = groups.slice(0, NAMED_MAX).map(({ example }) => example.address)
+  const advice = "these workflows still run, and have not seen the error: 'perdure problems' shows it"
+  return [{ about: 'failed tasks', verdict: STORED_NAME.warning, found: named(count, examples), advice }]
+}
+
+export function actorFindings(figures: ActorFigures): Finding[] {
+  const { deadLetters, lettersExpireAt, quarantined, retrying, failed } = figures
+  const actors = (
+    about: string,
+    { count, first }: Found,
+    verdict: Finding['verdict'],
+    advice: string,
+  ): Finding =>
+    count === 0
+      ? { about, verdict: 'good', found: 'none' }
+      : { about, verdict, found: named(count, first), advice }
+  return [
+    deadLetters === undefined
+      ? { about: 'dead letters', verdict: 'good', found: 'none' }
+      : {
+          about: 'dead letters',
+          verdict: STORED_NAME.warning,
+          found: `${deadLetters.count}, the oldest from ${deadLetters.oldest}`,
+          advice:
+            "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
+        },
+    ...(lettersExpireAt === undefined ? [] : [expiryFinding(lettersExpireAt)]),
+    actors(
+      'quarantined actors',
+      quarantined,
+      STORED_NAME.warning,
+      "'perdure list --quarantined' lists them; each waits for 'perdure release'",
+    ),
+    actors(
+      'retrying activities',
+      retrying,
+      STORED_NAME.warning,
+      "'perdure problems' groups them by cause; 'perdure get' shows the last error",
+    ),
+    ...taskFindings(figures.problems.filter(isOfTasks)),
+    actors(
+      'failed actors',
+      failed,
+      'note',
+      "'perdure list --status error' lists them; 'perdure history' shows the error",
+    ),
+  ]
+}
+
+export const QUEUES = 'queues'
+
+/** The text of a finding is not redacted, so it has no name that was computed from an input. */
+function queueFinding(queue: UnservedQueue): Finding {
+  return {
+    about: QUEUES,
+    verdict: STORED_NAME.warning,
+    found: unservedText({ ...queue, computedQueue: '(computed)' }),
+    advice: `start a worker that runs '${queue.activity}'; 'perdure why ${queue.example}' shows an actor that waits`,
+  }
+}
+
+/** Names the consumer groups that hold back retention. Never rejects. */
+export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding[]> {
+  const about = 'consumer groups'
+  try {
+    const { at, groups } = await api.system()
+    return groups.flatMap(({ name, type, pending, lag, syncedAt = at }): Finding[] => {
+      const count = pending + (lag?.unread ?? 0)
+      if (count === 0 && lag?.isPartial !== true) return []
+      const since = Math.min(lag?.oldestAt ?? syncedAt, pending > 0 ? syncedAt : at)
+      return [
+        {
+          about,
+          verdict: at - since > GROUP_LAG_MS_MAX ? STORED_NAME.warning : 'note',
+          found: `'${name}' holds back the retention of '${type}': ${lag?.isPartial ? 'at least ' : ''}${count} unhandled events since ${new Date(since).toISOString()}`,
+          advice: 'check that its consumers run, or call remove() on a group that you no longer need',
+        },
+      ]
+    })
+  } catch (error) {
+    return [{ about, verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` }]
+  }
+}
+
+function expiryFinding(at: number): Finding {
+  return {
+    about: 'old dead letters',
+    verdict: STORED_NAME.warning,
+    found: `will be dropped for their age, the first at ${new Date(at).toISOString()}`,
+    advice: "retry those that you need with 'perdure dead retry', or raise the limit 'deadLetterAgeMsMax'",
+  }
+}
+
+/** @param types undefined when no definitions are available. */
+export function versionFindings(
+  counts: readonly ActorCount[],
+  types: readonly TypeView[] | undefined,
+): Finding[] {
+  const about = VERSIONS
+  const active = counts.filter(
+    one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
+  )
+  const formatCounts = (some: readonly ActorCount[]) =>
+    some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
+  if (active.length === 0) return [{ about, verdict: 'good', found: 'no active actors' }]
+  if (types === undefined) {
+    const advice = 'pass the definitions with --actors, or run this command while the runtime is running'
+    return [
+      { about, verdict: 'note', found: `not compared with definitions: ${formatCounts(active)}`, advice },
+    ]
+  }
+  const missing = active.filter(
+    ({ type, version }) =>
+      !types.some(one => one.type === type && [one.version, ...one.previous].includes(version)),
+  )
+  if (missing.length === 0)
+    return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
+  const advice =
+    "these actors wait until their definition is available: list the older version under 'previous'"
+  return [{ about, verdict: 'bad', found: `no definition of ${formatCounts(missing)}`, advice }]
+}
+
+export function named(count: number, addresses: readonly string[]): string {
+  return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > Math.min(addresses.length, NAMED_MAX) ? ', …' : ''})`
+}

@@ -1,0 +1,73 @@
+/**
+ * Counts the events that consumer groups have not read. One request reads a bounded part of the event log; while a group's offset
+ * stays the same, the next request continues from there.
+ */
+
+import type { GroupView, Lag } from '../../../../actors/contract/system.js'
+import { type EventPage, shardIn } from '../../../../actors/ports/event-log.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { isWanted } from '../../../features/consumer-groups/group-actor.js'
+
+/** A page after an offset, without waiting for new events. */
+export type ReadEvents = (type: string, after: string) => Promise<EventPage>
+
+interface Progress extends Lag {
+  /** The group's offset when counting began. */
+  readonly from: string
+  readonly offset: string
+}
+
+/** For all groups of one request together; each group gets at least one page of each log. */
+const PAGES_MAX = 128
+const COUNTED_MAX = 1_000
+const REMEMBERED_MAX = 20_000
+
+export class LagCounter {
+  readonly #read: ReadEvents
+  readonly #progress = new BoundedMap<string, Progress>(REMEMBERED_MAX)
+
+  constructor(read: ReadEvents) {
+    this.#read = read
+  }
+
+  async withLag(groups: readonly GroupView[]): Promise<GroupView[]> {
+    const pages = Math.ceil(PAGES_MAX / groups.length)
+    const counted: GroupView[] = []
+    for (const group of groups) counted.push({ ...group, lag: await this.#count(group, pages) })
+    return counted
+  }
+
+  async #count(group: GroupView, pages: number): Promise<Lag> {
+    const offsets = group.shards ?? [group.offset]
+    const lags = await Promise.all(
+      offsets.map(from => this.#countLog(group, from, Math.ceil(pages / offsets.length))),
+    )
+    const times = lags.flatMap(({ oldestAt }) => oldestAt ?? [])
+    return {
+      unread: lags.reduce((sum, { unread }) => sum + unread, 0),
+      isPartial: group.behind !== undefined || lags.some(({ isPartial }) => isPartial),
+      ...(times.length > 0 && { oldestAt: Math.min(...times) }),
+    }
+  }
+
+  async #countLog(group: GroupView, from: string, pages: number): Promise<Lag> {
+    const key = JSON.stringify([group.address, group.type, group.events, shardIn(from)])
+    const known = this.#progress.get(key)
+    let { offset, unread, oldestAt }: Omit<Progress, 'from' | 'isPartial'> =
+      known?.from === from ? known : { offset: from, unread: 0 }
+    const limit = unread + COUNTED_MAX
+    let isPartial = true
+    for (let page = 0; isPartial && page < pages && unread < limit; page++) {
+      const read = await this.#read(group.type, offset)
+      const wanted = read.events.filter(({ event }) => isWanted(group, event.type))
+      offset = read.offset
+      unread += wanted.length
+      oldestAt ??= wanted[0]?.at
+      isPartial = !read.isLast
+    }
+    const lag = { unread, isPartial, ...defined({ oldestAt }) }
+    this.#progress.keep(key, { ...lag, from, offset })
+    return lag
+  }
+}

@@ -1,0 +1,105 @@
+/** The verb `system` on one journal, with or without its runtime. It reads the records of schedules and consumer groups, and no others. */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { GroupView, ScheduleView, SystemView } from '../../../../actors/contract/system.js'
+import { type Address, idOf } from '../../../../actors/model/address.js'
+import type { Journal, TimeSliced } from '../../../../actors/ports/journal.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { readableState } from '../../../../machines/index.js'
+import { journalPage } from '../../../core/shard/journal-events.js'
+import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
+import type { GroupState } from '../../../features/consumer-groups/group-state.js'
+import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
+import { nextTickOf } from '../../../features/schedules/ticks.js'
+import type { ScheduleContext } from '../../../features/schedules/types.js'
+import { LagCounter } from './lag.js'
+
+/** Schedules, and consumer groups, that a response has at most. */
+export const LISTED_MAX = 200
+const TICKS_SHOWN = 3
+
+interface SystemDeps {
+  journal(): Journal
+  now(): number
+  scan<Result>(slices: TimeSliced<Result>): Promise<Result>
+}
+
+/** Returns a function that reads the stored part of the response. */
+export function storedSystem({ journal, now, scan }: SystemDeps): () => Promise<SystemView> {
+  const lags = new LagCounter((type, after) => scan(pageSlice(journal, type, after)))
+  return async () => {
+    const schedules = await scan(viewsOf(SCHEDULE_TYPE, journal, scheduleView))
+    const groups = await scan(viewsOf(GROUP_TYPE, journal, groupView))
+    // The groups of a cluster read all its shards.
+    const isOwnLog = journal().logPosition === undefined
+    return {
+      at: now(),
+      schedules: schedules.views,
+      groups: isOwnLog ? await lags.withLag(groups.views) : groups.views,
+      notices: [schedules, groups].flatMap(({ type, isCut }) => (isCut ? cutNotice(type) : [])),
+    }
+  }
+}
+
+export function cutNotice(type: string): string {
+  const what = type === GROUP_TYPE ? 'consumer groups' : 'schedules'
+  return `Only the first ${LISTED_MAX} ${what} are listed. 'perdure list ${type}' lists all of them.`
+}
+
+/** Lets other work run before it reads. */
+function* pageSlice(journal: () => Journal, type: string, after: string) {
+  yield
+  return journalPage(journal(), type, after)
+}
+
+type ViewOf<View> = (address: Address, context: unknown, value: unknown) => View | undefined
+
+function* viewsOf<View>(type: string, journal: () => Journal, viewOf: ViewOf<View>) {
+  const listed = yield* journal().listing({ type, roots: true, status: 'active', limit: LISTED_MAX + 1 })
+  const views: View[] = []
+  for (const { address, value } of listed.slice(0, LISTED_MAX)) {
+    const state = journal().read(address)?.record.state
+    const view = state && viewOf(address, readableState(joined(state), value).context, value)
+    if (view !== undefined) views.push(view)
+    yield
+  }
+  return { type, views, isCut: listed.length > LISTED_MAX }
+}
+
+const scheduleView: ViewOf<ScheduleView> = (address, context, value) => {
+  if ((value as { readonly clock?: unknown }).clock === 'removed') return undefined
+  const { id, plan, next, paused, last, started, skipped, failed, failure } = context as ScheduleContext
+  const ticks: number[] = []
+  const nextTick = nextTickOf(plan.pattern)
+  for (let tick = paused === undefined ? next : undefined; tick !== undefined; tick = nextTick(tick))
+    if (ticks.push(tick) === TICKS_SHOWN) break
+  const { cron, timeZone } = plan.pattern
+  const counts = { started, skipped, failed }
+  return {
+    id,
+    address,
+    type: plan.type,
+    cron,
+    timeZone,
+    ticks,
+    ...counts,
+    ...defined({ paused, last, failure }),
+  }
+}
+
+const groupView: ViewOf<GroupView> = (address, context) => {
+  const { source, offset, handled, deadLettered, pending, syncedAt, shards, isDraining, behind } =
+    context as GroupState
+  if (source === undefined) return undefined
+  return {
+    name: idOf(address).key,
+    address,
+    ...source,
+    offset,
+    handled,
+    deadLettered,
+    pending: pending.length,
+    retrying: pending.filter(event => event.failures !== undefined).length,
+    ...defined({ syncedAt, shards: isDraining ? undefined : shards, behind: behind?.length || undefined }),
+  }
+}

@@ -1,0 +1,199 @@
+/** What one actor waits for by itself, from its record and, where they are at hand, its code and its running shard. */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import { commandAsEvent } from '../../../../actors/contract/command-as-event.js'
+import type { Wait, WaitKind } from '../../../../actors/contract/waits.js'
+import { type Address, addressOf, isKey, typeOf } from '../../../../actors/model/address.js'
+import type { ActorLogic } from '../../../../actors/model/logic.js'
+import type { ActorRecord, Invocation, Task } from '../../../../actors/model/record.js'
+import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { readableState, readerOf, stateNames } from '../../../../machines/index.js'
+import type { ShardHost } from '../../../core/engine/shard-host.js'
+import type { Bindings } from '../../../core/engine/step/bindings.js'
+import { linkedAddress } from '../../../core/engine/step/linked-actors.js'
+import { taskSource } from '../../../core/engine/step/policies.js'
+import { stateLeaves } from '../../../core/views/views.js'
+
+export interface WaitDeps {
+  journal(): Journal
+  /** Undefined without definitions. */
+  readonly bindings: Bindings | undefined
+  readonly isPaused: boolean
+  /** Absent without a runtime. */
+  readonly host?: Pick<ShardHost, 'queues' | 'runner'>
+}
+
+export type Found = Omit<Wait, 'actor' | 'path'> & { readonly step?: string }
+
+interface OwnWaits {
+  readonly waits: readonly Found[]
+  /** The reason if neither it nor a child has another. A machine often takes events, such as a cancellation, that it does not wait for. */
+  readonly otherwise: Found
+  readonly isEach?: boolean
+}
+
+/** How many of an actor's newest dead letters are read. */
+const LETTERS_MAX = 8
+const HELD_BY_PAUSE: ReadonlySet<WaitKind> = new Set(['retry', 'limit', 'queue', 'running', 'timer'])
+const IDLE: Found = { kind: 'idle' }
+
+/** For an active actor. @param linksMax how many of the actors that it waits for are named */
+export function ownWaits(record: ActorRecord, deps: WaitDeps, linksMax: number): OwnWaits {
+  const { address, version, quarantine } = record
+  if (deps.bindings?.hasCode(record) === false)
+    return { waits: [{ kind: 'noCode', names: [`${typeOf(address)}@${version}`] }], otherwise: IDLE }
+  if (quarantine !== undefined) return { waits: [{ kind: 'quarantine' }], otherwise: IDLE }
+  const logic = deps.bindings?.of(record).logic
+  const unlessPaused = (wait: Found): Found =>
+    deps.isPaused && HELD_BY_PAUSE.has(wait.kind) ? { kind: 'pause', step: wait.step } : wait
+  const input = unlessPaused(inputWait(record, logic))
+  const isExplicit = input.kind !== 'idle' && readerOf(joined(record.state)) !== undefined
+  const waits = [
+    ...letterWaits(record, input, deps),
+    ...sampleOfTasks(record, linksMax).map(task =>
+      unlessPaused({ step: task.invocation.src, ...taskWait(task, deps) }),
+    ),
+    ...(isExplicit ? [input] : []),
+  ]
+  return { waits, otherwise: input, isEach: logic?.items !== undefined }
+}
+
+/** For an actor without a record, whose start may be held. */
+export function heldWaits(address: Address, deps: WaitDeps): Found[] {
+  return lettersOf(address, deps).flatMap(({ heldFor: code }) =>
+    code === undefined ? [] : { kind: 'noCode', names: [[code.type, code.version ?? []].flat().join('@')] },
+  )
+}
+
+function lettersOf(address: Address, deps: WaitDeps): StoredDeadLetter[] {
+  return deps
+    .journal()
+    .deadLetters(undefined, LETTERS_MAX, { address })
+    .filter(({ command }) => command.target === address)
+}
+
+/** A dead letter is the reason if it holds a timer, the actor's last command, or an event that it waits for. */
+function letterWaits(record: ActorRecord, { names = [] }: Found, deps: WaitDeps): Found[] {
+  if (record.timers.some(({ dueAt }) => !Number.isFinite(dueAt)))
+    return [{ kind: 'deadLetter', names: ['a timer'] }]
+  return lettersOf(record.address, deps).flatMap(({ command, position, heldFor }) => {
+    if (command.kind !== 'message' || heldFor !== undefined || position < record.incarnation) return []
+    const { type } = commandAsEvent(command)
+    return position === record.position || names.includes(type) ? { kind: 'deadLetter', names: [type] } : []
+  })
+}
+
+function inputWait(record: ActorRecord, logic: ActorLogic | undefined): Found {
+  const state = joined(record.state)
+  const until = record.timers.reduce(
+    (first, { dueAt, to }) => (to === undefined ? Math.min(first, dueAt) : first),
+    Number.POSITIVE_INFINITY,
+  )
+  const deadline = Number.isFinite(until) ? { until } : {}
+  const reader = readerOf(state)
+  const names = reader === undefined ? machineEvents(state, logic) : reader.awaitedEvents(state)
+  if (names === undefined) return { ...agentWait(state), ...deadline }
+  if (names.length > 0) return { kind: 'event', names: [...new Set(names)], ...deadline }
+  if (!Number.isFinite(until)) return IDLE
+  // Only its code says which events a machine takes.
+  if (reader === undefined && logic === undefined)
+    return { kind: 'event', names: ['an event', 'its timer'], until }
+  return { kind: 'timer', until }
+}
+
+/** The events of the states that it is in; those of every state only if there are no others. */
+function machineEvents(state: Uint8Array, logic: ActorLogic | undefined): string[] {
+  const events = logic && stateNames(logic)?.events
+  if (logic === undefined || events === undefined) return []
+  const leaves = stateLeaves(logic.snapshot(logic.decode(state)).value)
+  const isIn = (path: string) => leaves.some(leaf => `${leaf}.`.startsWith(`${path}.`))
+  const named = [...events].filter(([type]) => !type.startsWith('xstate.'))
+  const own = named.filter(([, paths]) => paths.some(isIn))
+  return (own.length > 0 ? own : named.filter(([, paths]) => paths.length === 0)).map(([type]) => type)
+}
+
+/** Reads `waiting` of an agent's public context. */
+function agentWait(state: Uint8Array): Found {
+  const { value, context } = readableState(state, undefined)
+  const calls: readonly { readonly toolName: string; readonly for: string }[] = Object(context).waiting ?? []
+  const tools = (need: string) => [
+    ...new Set(calls.filter(call => call.for === need).map(call => call.toolName)),
+  ]
+  if (tools('approval').length > 0) return { kind: 'approval', names: tools('approval') }
+  if (calls.length > 0) return { kind: 'event', names: tools('output').map(name => `the output of ${name}`) }
+  return value === 'idle' ? { kind: 'event', names: ['MESSAGE'] } : IDLE
+}
+
+interface TaskOf {
+  readonly record: ActorRecord
+  readonly invocation: Invocation
+  readonly index: number
+  readonly task: Task
+}
+
+/** Of the unfinished tasks with one name and state, the first with the most attempts. Those that wait for other actors all differ. */
+function sampleOfTasks(record: ActorRecord, linksMax: number): TaskOf[] {
+  const links: TaskOf[] = []
+  const others = new Map<string, TaskOf>()
+  for (const invocation of record.invocations)
+    itemsOf(invocation.tasks).forEach((task, index) => {
+      const { state, attempt } = task
+      // A queued item waits for the other items of its `each`.
+      if (state === 'done' || state === 'failed' || state === 'queued') return
+      const name = `${state} ${invocation.src}`
+      if (state === 'linked' || state === 'asked') {
+        if (links.length < linksMax) links.push({ record, invocation, index, task })
+      } else if (attempt > (others.get(name)?.task.attempt ?? 0))
+        others.set(name, { record, invocation, index, task })
+    })
+  return [...others.values(), ...links]
+}
+
+function taskWait({ record, invocation, index, task }: TaskOf, { bindings, host }: WaitDeps): Found {
+  const { state, attempt, error, dueAt, lease, input } = task
+  const binding = bindings?.of(record)
+  const retry = error !== undefined && attempt > 1 && { kind: 'retry' as const, failures: attempt - 1 }
+  const until = Number.isFinite(dueAt) ? { until: dueAt } : {}
+  switch (state) {
+    case 'parked':
+      return { kind: 'deadLetter' }
+    case 'linked':
+      return { kind: 'actor', ...defined({ target: linkedAddress(task) }) }
+    case 'asked': {
+      const source = taskSource(binding?.logic.source(invocation.src))
+      const { key } = Object(input)
+      const isKnown = source?.kind === 'ask' && isKey(key)
+      return { kind: 'actor', isAsk: true, ...(isKnown && { target: addressOf(source.actorType, key) }) }
+    }
+    case 'waiting':
+      return { kind: 'timer', ...retry, ...until }
+    case 'offered':
+      return {
+        kind: 'queue',
+        ...(binding && host?.queues.waitOf({ record, binding }, invocation, index)),
+        ...retry,
+      }
+    case 'elsewhere':
+      return retry || (lease === undefined ? { kind: 'token', ...until } : { kind: 'worker' })
+    default: {
+      const { id, epoch } = invocation
+      const token = {
+        actor: record.address,
+        incarnation: record.incarnation,
+        id,
+        epoch,
+        task: index,
+        attempt,
+      }
+      if (host === undefined) return retry || { kind: 'queue', names: ['a runtime'] }
+      return (
+        retry ||
+        (host.runner.waitsForSlot(token)
+          ? { kind: 'limit', names: ['activitiesRunningMax'] }
+          : { kind: 'running' })
+      )
+    }
+  }
+}

@@ -1,0 +1,58 @@
+/** Puts together what the shards know of queues: how many attempts wait ahead of one, and which queues have no worker. */
+
+import type { ProblemsReply } from '../../../../actors/contract/problems.js'
+import type {
+  ActorWaits,
+  QueuePlace,
+  QueueState,
+  UnservedQueue,
+  Wait,
+} from '../../../../actors/contract/waits.js'
+import { PROBLEMS_MAX } from '../../../../actors/model/problem.js'
+
+/** @param statesOf asks each shard once; undefined for one that does not respond */
+export async function withQueues(
+  actors: readonly ActorWaits[],
+  statesOf: (places: readonly QueuePlace[]) => Promise<readonly (QueueState | undefined)[]>,
+): Promise<readonly ActorWaits[]> {
+  const places = actors.flatMap(({ waits }) => waits.flatMap(({ place }) => place ?? []))
+  if (places.length === 0) return actors
+  const states = await statesOf(places)
+  const unserved = unservedIn(states)
+  const resolved = ({ place, ...wait }: Wait): Wait => {
+    if (place === undefined) return wait
+    const forMs = unserved.get(place.group)
+    if (forMs !== undefined) return { ...wait, kind: 'noWorker', forMs }
+    const index = places.indexOf(place)
+    const parts = states.map(state => state?.ahead[index] ?? { count: 0, types: [], isPartial: true })
+    const ahead = {
+      count: parts.reduce((sum, { count }) => sum + count, 0),
+      types: [...new Set(parts.flatMap(({ types }) => types))],
+      isPartial: parts.some(({ isPartial }) => isPartial),
+    }
+    return { ...wait, ahead }
+  }
+  return actors.map(actor => ({ ...actor, waits: actor.waits.map(resolved) }))
+}
+
+/** Largest first. An empty object if there are none. */
+export function queueProblems(
+  states: readonly (QueueState | undefined)[],
+  type: string | undefined,
+): Pick<ProblemsReply, 'queues'> {
+  const unserved = unservedIn(states)
+  const rows = new Map<string, UnservedQueue>()
+  for (const { group, ...row } of states.flatMap(state => state?.backlogs ?? [])) {
+    const forMs = unserved.get(group)
+    if (forMs === undefined || (type ?? row.type) !== row.type) continue
+    const name = JSON.stringify([row.type, row.activity, row.queue, row.computedQueue])
+    const sum = rows.get(name)
+    rows.set(name, { ...sum, ...row, forMs, count: row.count + (sum?.count ?? 0) })
+  }
+  if (rows.size === 0) return {}
+  return { queues: [...rows.values()].sort((a, b) => b.count - a.count).slice(0, PROBLEMS_MAX) }
+}
+
+function unservedIn(states: readonly (QueueState | undefined)[]): ReadonlyMap<string, number> {
+  return new Map(states.flatMap(state => state?.unserved ?? []).map(({ group, forMs }) => [group, forMs]))
+}

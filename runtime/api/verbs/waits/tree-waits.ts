@@ -1,0 +1,90 @@
+/** The verb `waits` on one journal: what actors and their children wait for. It reads a bounded number of records, and wakes no actor. */
+
+import { type ActorWaits, checkedAddresses, rankOf, type Wait } from '../../../../actors/contract/waits.js'
+import { type Address, childAddress, idOf } from '../../../../actors/model/address.js'
+import type { ActorRecord, Child } from '../../../../actors/model/record.js'
+import type { TimeSliced } from '../../../../actors/ports/journal.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { ListingDeps } from '../listing.js'
+import { type Found, heldWaits, ownWaits, type WaitDeps } from './own-waits.js'
+
+/** Records that are read for one actor, and for all actors of a request. */
+const ACTOR_RECORDS_MAX = 200
+const REQUEST_RECORDS_MAX = 1_000
+/** Waits of one actor that may turn out worse once queues and other actors are asked. */
+const OPEN_WAITS_MAX = 20
+
+/** Actors that do not exist are left out. */
+export async function waitsOf(
+  addresses: readonly Address[],
+  deps: WaitDeps,
+  scan: ListingDeps['scan'],
+): Promise<ActorWaits[]> {
+  const recordsMax = Math.min(ACTOR_RECORDS_MAX, REQUEST_RECORDS_MAX / checkedAddresses(addresses).length)
+  const actors: ActorWaits[] = []
+  for (const id of addresses) {
+    const tree = new Tree(deps, recordsMax)
+    const all = await scan(tree.waits(id, []))
+    const isOpen = ({ target, place }: Wait) => (target ?? place) !== undefined
+    const open = [
+      ...new Map(
+        all
+          .filter(isOpen)
+          .reverse()
+          .map(one => [one.target ?? one.place?.group, one]),
+      ).values(),
+    ].reverse()
+    const worst = all.filter(one => !isOpen(one)).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
+    const waits = [...worst.slice(0, 1), ...open.slice(0, OPEN_WAITS_MAX)]
+    if (waits.length > 0)
+      actors.push({ id, waits, isPartial: tree.isPartial || open.length > OPEN_WAITS_MAX })
+  }
+  return actors
+}
+
+class Tree {
+  isPartial = false
+  readonly #deps: WaitDeps
+  #recordsLeft: number
+
+  constructor(deps: WaitDeps, recordsMax: number) {
+    this.#deps = deps
+    this.#recordsLeft = recordsMax
+  }
+
+  *waits(actor: Address, path: readonly string[]): TimeSliced<Wait[]> {
+    yield
+    this.#recordsLeft--
+    const located = ({ step, ...wait }: Found): Wait => ({
+      ...wait,
+      actor,
+      path: step === undefined ? path : [...path, step],
+    })
+    const record = this.#deps.journal().read(actor)?.record
+    if (record === undefined) return heldWaits(actor, this.#deps).map(located)
+    if (record.status !== 'active') return path.length > 0 ? [] : [located({ kind: 'ended' })]
+    const own = ownWaits(record, this.#deps, OPEN_WAITS_MAX + 1)
+    const waits = own.waits.map(located)
+    for (const { id, src } of yield* this.#childrenOf(record)) {
+      this.isPartial ||= this.#recordsLeft <= 0
+      if (this.#recordsLeft <= 0) break
+      // The items of an `each` are children of a child that has its name.
+      const below = yield* this.waits(childAddress(actor, id), own.isEach ? path : [...path, src])
+      waits.push(...below.filter(({ kind }) => kind !== 'idle'))
+    }
+    return waits.length > 0 ? waits : [located(own.otherwise)]
+  }
+
+  /** If not all can be read, one with a failing activity in or below it comes first. */
+  *#childrenOf({ address, children }: ActorRecord): TimeSliced<readonly Child[]> {
+    const all = itemsOf(children)
+    if (all.length <= this.#recordsLeft || this.#recordsLeft <= 0) return all
+    const { type, key: prefix } = idOf(address)
+    const [failing] = yield* this.#deps
+      .journal()
+      .listing({ type, prefix, retrying: true, after: `${address}/`, limit: 1 })
+    const first =
+      failing && all.find(({ id }) => `${failing.address}/`.startsWith(`${childAddress(address, id)}/`))
+    return first === undefined ? all : [first, ...all.filter(child => child !== first)]
+  }
+}

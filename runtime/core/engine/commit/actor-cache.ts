@@ -1,0 +1,194 @@
+/**
+ * Cache of committed actor instances, with approximate LRU eviction. A missing actor is loaded from its record, which
+ * is always current, so eviction writes nothing. The shards of a process share the limit equally; a cache above its
+ * capacity shrinks gradually.
+ */
+
+import { SetupError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import type { Bindings } from '../step/bindings.js'
+import { foldOnto } from '../step/history.js'
+import { withoutCode } from '../step/without-code.js'
+
+interface CacheEntry {
+  readonly address: Address
+  /** Cleared on removal, so that the old tables of a resized map do not retain the instance. */
+  instance: ActorInstance | undefined
+  usedAt: number
+  /** The value of `usedAt` when the entry was last moved to the end of the eviction order. */
+  queuedAt: number
+  earlier: CacheEntry | undefined
+  later: CacheEntry | undefined
+}
+
+export class ActorCache {
+  readonly #entries = new Map<Address, CacheEntry>()
+  /**
+   * The ends of the eviction order. An entry that was used since it was queued gets a second chance. The map's own order would be slow:
+   * each new iterator first passes the places of all deleted entries.
+   */
+  #first: CacheEntry | undefined
+  #last: CacheEntry | undefined
+  readonly #journal: Journal
+  readonly #bindings: Bindings
+  readonly #limits: Limits
+  hits = 0
+  misses = 0
+  /** The number of shards currently running in the process. */
+  readonly #hosts: () => number
+  /** A runtime in event time reads each root again after its commits. */
+  readonly #keepsEndedRoots: boolean
+  /** This cache's capacity, recomputed at each commit. */
+  #capacity: number
+
+  constructor(
+    journal: Journal,
+    bindings: Bindings,
+    limits: Limits,
+    { hosts = () => 1, time }: Pick<ShardOptions, 'hosts' | 'time'> = {},
+  ) {
+    this.#journal = journal
+    this.#bindings = bindings
+    this.#limits = limits
+    this.#hosts = hosts
+    this.#keepsEndedRoots = time === 'event'
+    this.#capacity = this.#currentCapacity()
+  }
+
+  /**
+   * The actor as last committed, or undefined if it does not exist.
+   * @throws UnavailableError if it is active and its version is not registered; SetupError `JournalCorrupt` if it cannot be recovered.
+   */
+  get(address: Address, now: number): ActorInstance | undefined {
+    const cached = this.#entries.get(address)
+    if (cached?.instance !== undefined) {
+      this.hits++
+      cached.usedAt = now
+      return cached.instance
+    }
+    this.misses++
+    const instance = this.#activate(address)
+    if (instance === undefined) return undefined
+    // Ended children are not cached, so retention need not search the cache for the children of a removed root.
+    if (instance.record.status === 'active' || instance.record.child === undefined) this.put(instance, now)
+    return instance
+  }
+
+  /**
+   * Ended actors are evicted, because they are rarely read again and would dominate garbage collection (measured per
+   * command: 35 µs with 20,000 cached, 29 µs with 1,000).
+   */
+  committed(instance: ActorInstance, now: number): void {
+    const { address, status, child } = instance.record
+    if (status === 'active' || (this.#keepsEndedRoots && child === undefined)) this.put(instance, now)
+    else this.forgetState(address)
+  }
+
+  put(instance: ActorInstance, now: number): void {
+    const { address } = instance.record
+    const cached = this.#entries.get(address)
+    if (cached !== undefined) {
+      cached.instance = instance
+      cached.usedAt = now
+      return
+    }
+    const entry = { address, instance, usedAt: now, queuedAt: now, earlier: undefined, later: undefined }
+    this.#entries.set(address, entry)
+    this.#append(entry)
+    // Up to two evictions per insertion, so that an oversized cache shrinks.
+    for (let evictions = 0; evictions < 2 && this.#entries.size > this.#capacity; evictions++) this.#evict()
+  }
+
+  /** Evicts an actor and its descendants. */
+  drop(address: Address): void {
+    for (const cached of [...this.#entries.keys()])
+      if (cached === address || cached.startsWith(`${address}/`)) this.forgetState(cached)
+  }
+
+  /** Evicts one actor, so that its record is read again. */
+  forgetState(address: Address): void {
+    const cached = this.#entries.get(address)
+    if (cached === undefined) return
+    cached.instance = undefined
+    this.#unlink(cached)
+    this.#entries.delete(address)
+  }
+
+  /** Evicts actors that have been idle for `idleMsMax`. */
+  sweep(now: number): void {
+    this.#capacity = this.#currentCapacity()
+    const usedSince = now - this.#limits.idleMsMax
+    for (let first = this.#first; first !== undefined && first.queuedAt < usedSince; first = this.#first)
+      if (first.usedAt >= usedSince) this.#requeue(first)
+      else this.forgetState(first.address)
+  }
+
+  /** Evicts the first entry not used since it was queued, or else the least recently used of those examined. */
+  #evict(): void {
+    let examined = 0
+    let victim: CacheEntry | undefined
+    for (let first = this.#first; first !== undefined; first = this.#first) {
+      if (first.usedAt === first.queuedAt) return this.forgetState(first.address)
+      this.#requeue(first)
+      if (victim === undefined || first.usedAt < victim.usedAt) victim = first
+      if (++examined >= this.#limits.evictionLooksMax) break
+    }
+    if (victim !== undefined) this.forgetState(victim.address)
+  }
+
+  #currentCapacity(): number {
+    return Math.max(1, Math.floor(this.#limits.activeActorsMax / Math.max(1, this.#hosts())))
+  }
+
+  #requeue(entry: CacheEntry): void {
+    entry.queuedAt = entry.usedAt
+    this.#unlink(entry)
+    this.#append(entry)
+  }
+
+  #append(entry: CacheEntry): void {
+    entry.earlier = this.#last
+    if (this.#last === undefined) this.#first = entry
+    else this.#last.later = entry
+    this.#last = entry
+  }
+
+  #unlink(entry: CacheEntry): void {
+    const { earlier, later } = entry
+    if (earlier === undefined) this.#first = later
+    else earlier.later = later
+    if (later === undefined) this.#last = earlier
+    else later.earlier = earlier
+    entry.earlier = undefined
+    entry.later = undefined
+  }
+
+  get size(): number {
+    return this.#entries.size
+  }
+
+  #activate(address: Address): ActorInstance | undefined {
+    const stored = this.#journal.read(address)
+    if (stored === undefined) return undefined
+    if (
+      stored.record.status !== 'active' &&
+      stored.stale === undefined &&
+      !this.#bindings.hasCode(stored.record)
+    )
+      return withoutCode(stored.record, this.#journal, this.#bindings)
+    const instance = revive(stored.record, this.#bindings.of(stored.record))
+    if (stored.stale === undefined) return instance
+    const folded = foldOnto(instance, stored.stale.seq, this.#journal, this.#bindings, this.#limits)
+    if (folded.record.seq !== stored.stale.seq)
+      throw new SetupError(
+        'JournalCorrupt',
+        `${address}: its record is damaged (${stored.stale.reason}) and its history ends at ${folded.record.seq}, expected ${stored.stale.seq}`,
+        { address },
+      )
+    return folded
+  }
+}

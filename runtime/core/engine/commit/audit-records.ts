@@ -1,0 +1,129 @@
+/** Decides which commands the audit log records, and what it says about them. */
+
+import { type Address, rootOf, typeOf } from '../../../../actors/model/address.js'
+import { type AuditRecord, approvalsIn, auditKeyOf, ERASED } from '../../../../actors/model/audit.js'
+import { CALLER_CHARS_MAX, CALLER_REASON_CHARS_MAX, type Caller } from '../../../../actors/model/caller.js'
+import type { Command, Operation } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { rulesOf } from '../step/apply-operation.js'
+import type { Extension } from './extension.js'
+
+const PROGRAM: Caller = { via: 'program' }
+const DETAIL_CHARS_MAX = 200
+
+interface Action {
+  readonly operation: string
+  readonly reason?: string | undefined
+  readonly detail?: string | undefined
+  /** Who the program says has decided. */
+  readonly by?: string
+}
+
+export const auditLog: Extension = {
+  tookEffect(command, seq, open) {
+    if (open.format < FORMAT_OF.audit) return
+    const isApplied = seq === undefined || open.entries.at(-1)?.outcome === 'applied'
+    for (const record of auditRecordsOf(command, open.now, seq, isApplied))
+      if (!isSameRetry(open.audit.at(-1), record)) open.audit.push(record)
+  },
+}
+
+/** The records of a command that has taken effect: one for each decision in it, or else one at most. */
+export function auditRecordsOf(command: Command, at: number, seq?: number, isApplied = true): AuditRecord[] {
+  // The redrive of a dead letter has its own record.
+  if (command.redriven !== undefined) return []
+  const { target, caller } = command
+  const actions = decisionsIn(command, isApplied)
+  if (actions.length === 0 && (caller !== undefined || isIntervention(command)))
+    actions.push(actionOf(command))
+  return actions.map(action => ({
+    ...recordOf(target, action, caller ?? { ...PROGRAM, ...defined({ name: action.by }) }, at),
+    address: target,
+    ...defined({ seq }),
+  }))
+}
+
+function decisionsIn(command: Command, isApplied: boolean): Action[] {
+  if (command.kind !== 'message') return []
+  const { event, sender, target } = command
+  // An agent passes on to its sub-agent what has a record already.
+  if (sender !== undefined && rootOf(sender) === rootOf(target)) return []
+  // The outcome of a message says nothing about each of its responses.
+  const condition = event.type === 'MESSAGE' ? ', if the call was waiting' : ''
+  return approvalsIn(event).map(({ approved, reason, by }) => ({
+    operation: 'send',
+    detail: `${event.type}: ${approved ? 'approved' : 'denied'}${isApplied ? condition : ', without effect'}`,
+    ...(typeof reason === 'string' && { reason }),
+    ...(typeof by === 'string' && by !== '' && { by: by.slice(0, CALLER_CHARS_MAX).toWellFormed() }),
+  }))
+}
+
+/** Names the type of the actor, but not its key. */
+export function erasureRecord(root: Address, caller: Caller | undefined, at: number): AuditRecord {
+  return recordOf(root, { operation: 'erase' }, caller ?? PROGRAM, at)
+}
+
+/** Whether both belong to one retry by hand, which begins an attempt of each failed task. */
+function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): boolean {
+  const isRetry = next.operation === 'retry' && one?.operation === 'retry'
+  return isRetry && one.address === next.address && one.caller === next.caller && one.via === next.via
+}
+
+function isIntervention(command: Command): boolean {
+  if (command.kind !== 'operator' || command.sender !== undefined) return false
+  const { order: operation } = command
+  return (
+    rulesOf(operation).isAudited === true && !(operation.type === 'terminate' && operation.reason === ERASED)
+  )
+}
+
+function recordOf(address: Address, action: Action, caller: Caller, at: number): AuditRecord {
+  const reason = (action.reason ?? caller.reason)?.slice(0, CALLER_REASON_CHARS_MAX).toWellFormed()
+  const detail = action.detail?.slice(0, DETAIL_CHARS_MAX).toWellFormed()
+  return {
+    at,
+    operation: action.operation,
+    via: caller.via,
+    actor: auditKeyOf(address),
+    type: typeOf(address),
+    ...defined({ caller: caller.name, reason, detail }),
+  }
+}
+
+function actionOf(command: Command): Action {
+  const isBuiltIn = command.target.startsWith('perdure:')
+  if (command.kind === 'start') return { operation: 'start', ...(isBuiltIn && planIn(command.input)) }
+  if (command.kind === 'message') {
+    const { type, reason } = command.event
+    return { operation: 'send', detail: type, ...(isBuiltIn && typeof reason === 'string' && { reason }) }
+  }
+  return command.kind === 'operator' ? operationOf(command.order) : { operation: command.kind }
+}
+
+function operationOf(operation: Operation): Action {
+  const reason = 'reason' in operation ? operation.reason : undefined
+  switch (operation.type) {
+    case 'attempt':
+      return { operation: 'retry' }
+    case 'redrive':
+      return { operation: 'retryDeadLetter', detail: `dead letter ${operation.letter}` }
+    case 'drop':
+      return { operation: 'dropDeadLetter', reason, detail: `dead letter ${operation.letter}` }
+    case 'reset':
+      return { operation: 'reset', reason, detail: `to entry ${operation.toSeq}` }
+    case 'upgrade':
+      return { operation: 'upgrade', detail: `to version ${operation.version}` }
+    default:
+      return { operation: operation.type, reason }
+  }
+}
+
+/** What a batch or a schedule is going to do. */
+function planIn(input: unknown): Omit<Action, 'operation'> {
+  const { query, order, plan } = Object(input) as Record<string, Record<string, unknown> | undefined>
+  if (order === undefined) return plan === undefined ? {} : { detail: `starts ${plan.type}` }
+  const what = order.send === undefined ? Object.keys(order)[0] : `send ${Object(order.send).type}`
+  const reason = [order.cancel, order.terminate].find(one => typeof one === 'string')
+  return { detail: `${what} on ${query?.type}`, reason }
+}

@@ -1,0 +1,95 @@
+/** Checks what a sender has asked for (`onlyIf`, `until`) against the actor as it is immediately before the step. */
+
+import { NotStartedError, PerdureError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../../actors/model/address.js'
+import { type Attributes, storedAttributes } from '../../../../actors/model/attributes.js'
+import { type Command, isIfActive } from '../../../../actors/model/command.js'
+import { listedActor, matches } from '../../../../journal/index.js'
+import { runDeterministically } from '../../../../machines/index.js'
+import { type ActorInstance, copiedSnapshot } from '../step/actor-instance.js'
+import { repetition } from '../step/recent-commands.js'
+import { assertKnownState, versionedChild } from '../step/until.js'
+import type { Extension } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { indexOf } from './open-commit.js'
+import { refuse, refusedBy } from './unapplied.js'
+
+export const conditions: Extension = {
+  intercept(command, delivery, { open }) {
+    const unknown =
+      delivery?.until === undefined ? undefined : unknownState(open, command.target, delivery.until)
+    const refusal = unknown ?? (command.onlyIf && unmetCondition(open, command, command.onlyIf))
+    // A batch skips such an actor, but an event that was held may have been acknowledged.
+    const needsLetter = unknown !== undefined || isIfActive(command)
+    if (refusal !== undefined) refuse(open, command, delivery, refusal, needsLetter)
+    return refusal !== undefined
+  },
+}
+
+export class ConditionNotMetError extends PerdureError {
+  constructor(actorId: string) {
+    super('NotHandled', `${actorId} no longer matches the query`, { actorId })
+  }
+}
+
+export function hasEnded(actorId: Address): PerdureError {
+  return new PerdureError('NotHandled', `${actorId} has ended`, { actorId })
+}
+
+/**
+ * The refusal of a command whose condition does not hold. A repeated command gets its first outcome instead, since that may be
+ * why the actor no longer matches.
+ */
+function unmetCondition(
+  open: OpenCommit,
+  command: Command,
+  onlyIf: NonNullable<Command['onlyIf']>,
+): PerdureError | undefined {
+  const { target } = command
+  try {
+    const actor = open.actor(target)
+    if (actor === undefined) return new NotStartedError(target)
+    if (repetition(actor, command, open.olderId) !== undefined) return undefined
+    const listed = listedActor(actor.record, indexOf(actor))
+    const current =
+      onlyIf.where === undefined
+        ? listed
+        : { ...listed, attributes: attributesOf(actor, open.options.limits) }
+    if (matches(onlyIf, current)) return undefined
+    return isIfActive(command) ? hasEnded(target) : new ConditionNotMetError(target)
+  } catch (error) {
+    return refusedBy(error, target).error
+  }
+}
+
+/** The refusal of an `until` that names no state of the target child. Only its shard knows a child's states. */
+function unknownState(open: OpenCommit, target: Address, until: string): PerdureError | undefined {
+  const child = parentOf(target) === undefined ? undefined : open.tryActor(target)
+  try {
+    if (child !== undefined) assertKnownState(target, until, versionedChild(child))
+    return undefined
+  } catch (error) {
+    return error as PerdureError
+  }
+}
+
+/** As the definition computes them now. The record has those of its last step, which may have run under other code. */
+function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attributes | undefined {
+  const { logic, behavior } = binding
+  const { attributes } = behavior
+  if (attributes === undefined) return record.attributes
+  try {
+    const snapshot = copiedSnapshot(logic, record.state)
+    const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
+    return storedAttributes(computed, limits)
+  } catch {
+    // The index keeps these too.
+    return record.attributes
+  }
+}
+
+/** The command as it is stepped and recorded. */
+export function withoutCondition({ onlyIf: _, ...command }: Command): Command {
+  return command
+}

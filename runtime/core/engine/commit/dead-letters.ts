@@ -1,0 +1,106 @@
+/**
+ * The operations `redrive` and `drop`, which concern a dead letter and need no actor.
+ *
+ * Invariant: a letter is removed once, by the commit that records its outcome.
+ */
+
+import { DeadLetterNotFoundError } from '../../../../actors/errors/errors.js'
+import { stepFailed } from '../../../../actors/errors/wire-error.js'
+import type {
+  Command,
+  DeadLetterOperation,
+  InvocationToken,
+  OperatorCommand,
+} from '../../../../actors/model/command.js'
+import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
+import { defined } from '../../../../actors/util/defined.js'
+import type { Application } from '../step/application.js'
+import { isDeadLetterOperation } from '../step/apply-operation.js'
+import { awaits } from '../step/apply-result.js'
+import { repetition } from '../step/recent-commands.js'
+import type { Extension, Steps } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { orHeld, refusedBy } from './unapplied.js'
+
+interface DeadLetterCommand extends OperatorCommand {
+  readonly order: DeadLetterOperation
+}
+
+export const redrives: Extension = {
+  intercept(command, delivery, stepper) {
+    if (!isDeadLetterCommand(command)) return false
+    stepper.prepare(command)
+    stepper.open.reply(delivery, resolveDeadLetter(command, stepper))
+    return true
+  },
+}
+
+export function isDeadLetterCommand(command: Command): command is DeadLetterCommand {
+  return command.kind === 'operator' && isDeadLetterOperation(command.order)
+}
+
+/** Drops or redrives a dead letter, and returns the reply. If the redriven command is refused, the letter stays. */
+function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandOutcome {
+  const { open } = stepper
+  const { order: operation, target, commandId } = request
+  const { letter: id } = operation
+  const letter = open.resolvedLetters.has(id) ? undefined : open.base.state.letter(id)
+  if (letter?.command.target !== target) return { ok: false, error: new DeadLetterNotFoundError(id) }
+  if (operation.type === 'drop') {
+    open.resolvedLetters.set(id, { id, how: 'dropped', ...defined({ reason: operation.reason }) })
+    stepper.tookEffect(request)
+    return { ok: true, letter: { commandId, position: open.position, handled: true } }
+  }
+  // Its count of crashes begins again.
+  const { attempts: _, unheard: __, callerVersion: ___, ...original } = letter.command
+  if (wasAppliedSince(original, open)) {
+    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    stepper.tookEffect(request)
+    return { ok: true, letter: { commandId, position: open.position, handled: true } }
+  }
+  const command = stepper.observe({ ...original, redriven: letter.id })
+  const stepped = stepAgain(command, stepper)
+  const application = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
+  if (application.kind === 'refused') {
+    open.observer?.stepped(command, application)
+    return { ok: false, error: application.error }
+  }
+  open.resolvedLetters.set(id, { id, how: 'redriven' })
+  stepper.tookEffect(request)
+  stepper.record(application, command)
+  if (application.kind === 'startFailed')
+    return { ok: false, error: stepFailed(target, 1, application.error) }
+  if (application.kind === 'applied' && application.thrown !== undefined)
+    return { ok: false, error: stepFailed(target, application.entry.seq, application.thrown) }
+  const handled = application.kind === 'applied' && application.entry.outcome === 'applied'
+  return { ok: true, letter: { commandId, position: open.position, handled } }
+}
+
+/** A refused event leaves its id free, so its sender may have repeated it with success. */
+function wasAppliedSince({ redriven: _, ...command }: Command, open: OpenCommit): boolean {
+  const actor = command.kind === 'message' ? open.tryActor(command.target) : undefined
+  const repeated = actor && repetition(actor, command, open.olderId)
+  return repeated?.kind === 'repeated' && repeated.recent.handled && repeated.recent.error === undefined
+}
+
+function stepAgain(command: Command, stepper: Steps): Application {
+  const token = awaitingToken(command)
+  if (token === undefined) return stepper.step(command)
+  try {
+    const asker = stepper.open.actor(token.actor)
+    const isAwaited = asker !== undefined && awaits(asker, { token })
+    return isAwaited ? stepper.step(command) : { kind: 'dropped' }
+  } catch (error) {
+    return refusedBy(error, token.actor)
+  }
+}
+
+/**
+ * The token under which another actor waits for this command: an ask, or the start of a child or linked actor. If that
+ * actor has already handled the failure, a redrive would contradict what it has done since.
+ */
+function awaitingToken(command: Command): InvocationToken | undefined {
+  if (command.kind === 'message') return command.ask?.replyTo
+  if (command.kind === 'start') return command.link
+  return command.kind === 'operator' && command.order.type === 'spawn' ? command.order.token : undefined
+}

@@ -1,0 +1,133 @@
+/**
+ * How a feature attaches to a shard. `ShardHost` lists the extensions; loop, stepper and dispatcher call them in that
+ * order. The members are in the order in which a command meets them.
+ */
+
+import type { ErrorValue, PerdureError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { invariant } from '../../../../actors/util/invariant.js'
+import type { CommandSources, Taken } from '../inbox/command-sources.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import type { Application } from '../step/application.js'
+import type { OpenCommit } from './open-commit.js'
+
+export interface Extension {
+  /** Whether `advance` would make progress. */
+  readonly canAdvance?: boolean
+  /** Does a little work at the beginning of each turn, unless the shard is stopping. @param isQuiet whether no internal command waits */
+  advance?(isQuiet: boolean): void
+  /** Chooses the commands of each turn in place of the loop, as `PoisonDetector` does after a kill. At most one extension has it. */
+  readonly chooser?: Chooser
+
+  /** Returns true if it has held or refused the command, which then is not stepped. */
+  hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
+  /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
+  release?(heldAs: string, open: OpenCommit): boolean
+  /** Returns true if it has dealt with the command in place of a step. Called only for operations, and with `onlyIf` or `until`. */
+  intercept?(command: Command, delivery: Delivery | undefined, steps: Steps): boolean
+  /** A command that the target must get before this one. */
+  beforeStep?(command: Command, open: OpenCommit): Command | undefined
+  /** Refuses a command whose actor does not exist. It has a dead letter already, and gets no other. */
+  refuseStart?(command: Command): PerdureError | undefined
+  /** Called only for operations, approvals and commands with a caller. @param seq of its entry, if it has one */
+  tookEffect?(command: Command, seq: number | undefined, open: OpenCommit): void
+  /** Called with the index of the first entry that this turn has added. Returns true if the commit should wait for one more turn. */
+  afterSteps?(open: OpenCommit, from: number): boolean
+
+  /** Whether it needs a commit even without commands, also while the shard is stopping. */
+  readonly wantsCommit?: boolean
+  /** From when it needs a commit even without commands, unless the shard is stopping. */
+  readonly commitDueAt?: number
+  /** May add to the commit. No other commit is being written. */
+  beforeCommit?(open: OpenCommit): void
+  /** The commit is durable and the cache has its actors. It is dispatched next. */
+  committed?(commit: Commit, open: OpenCommit): void
+  /** Called after `committed`, if the commit has added or removed dead letters. */
+  lettersChanged?(commit: Commit): void
+  /** The replies of the commit are sent. Its custom actions and attempts come next. */
+  dispatch?(durable: OpenCommit): void
+  /** The disk is full, so everything after that position was discarded. The loop goes on later. */
+  rolledBack?(position: number, error: Error): void
+
+  /** A pause has ended, so what has waited because of `Host.isPaused` may go on. */
+  resumed?(): void
+  /** The shard has stopped or failed. */
+  stop?(): void
+}
+
+/** For each member that loop and stepper use, the extensions that have it. Asking all the others would slow down every command. */
+export type ExtensionsWith = Readonly<
+  Record<Exclude<keyof Extension, 'dispatch' | 'resumed'>, readonly Extension[]>
+>
+
+export function byMember(extensions: readonly Extension[]): ExtensionsWith {
+  const having = (member: keyof Extension) => extensions.filter(one => member in one)
+  return {
+    canAdvance: having('canAdvance'),
+    advance: having('advance'),
+    chooser: having('chooser'),
+    hold: having('hold'),
+    release: having('release'),
+    intercept: having('intercept'),
+    beforeStep: having('beforeStep'),
+    refuseStart: having('refuseStart'),
+    tookEffect: having('tookEffect'),
+    afterSteps: having('afterSteps'),
+    wantsCommit: having('wantsCommit'),
+    commitDueAt: having('commitDueAt'),
+    beforeCommit: having('beforeCommit'),
+    committed: having('committed'),
+    lettersChanged: having('lettersChanged'),
+    rolledBack: having('rolledBack'),
+    stop: having('stop'),
+  }
+}
+
+export interface Chooser {
+  readonly isActive: boolean
+  /** Whether it must wait. If so, it calls `wake` afterwards. */
+  isBlocked(wake: () => void): boolean
+  /** Fills a new commit, which is sent at once. No other commit is being written. */
+  fill(steps: Steps, sources: CommandSources): void
+}
+
+export function chooserOf(extensions: readonly Extension[]): Chooser | undefined {
+  const [chooser, other] = extensions.flatMap(one => one.chooser ?? [])
+  invariant(other === undefined, 'at most one extension chooses commands')
+  return chooser
+}
+
+/** What extensions may ask of `Stepper`, which explains each member. */
+export interface Steps {
+  readonly open: OpenCommit
+  released: Command[] | undefined
+  readonly isPostponed: boolean
+  takePending(max: number): void
+  forward(taken: Taken): boolean
+  take(command: Command, delivery?: Delivery): void
+  hold(command: Command, delivery: Delivery | undefined): boolean
+  reject(delivery: Delivery, error: PerdureError): void
+  abandon(command: Command, error: ErrorValue): void
+  prepare(command: Command): void
+  observe(command: Command): Command
+  step(command: Command): Application
+  record(application: Application, command: Command): void
+  tookEffect(command: Command): void
+}
+
+/** What extensions and the dispatch may ask of their shard. */
+export interface Host {
+  /** Queues an internal command. It is never refused. */
+  submit(command: Command): void
+  /** Schedules a turn of the loop. */
+  wake(): void
+  /** The actor as last committed; undefined if it does not exist or cannot be loaded. */
+  read(address: Address): ActorInstance | undefined
+  /** While this holds, nothing may begin or be deleted unless a command asks for it. */
+  readonly isPaused: boolean
+  /** The number of internal commands that wait. */
+  readonly waiting: { readonly internal: number }
+}

@@ -1,0 +1,108 @@
+/** Describes failures for the log and for `onActorError`. Each is reported once, when its commit is durable. */
+
+import { commandAsEvent } from '../../../../actors/contract/command-as-event.js'
+import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, ResultCommand } from '../../../../actors/model/command.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { ActorErrorReport } from '../ports/hooks.js'
+import type { Applied, CustomAction, FailedAttempt } from '../step/application.js'
+import { policyOf } from '../step/lost-attempts.js'
+
+export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'> {
+  readonly address: Address
+  readonly error: TracedErrorValue
+  /** The log line. Absent for refused commands, which are logged as counts. */
+  readonly message?: string
+  readonly fields?: object
+}
+
+const NONE: readonly never[] = []
+
+export function startFailure(command: Command, error: ErrorValue): FailureReport {
+  const report = deadLetterFailure(command, error)
+  return {
+    ...report,
+    message: 'an actor could not be started: its code failed',
+    fields: { event: report.event },
+  }
+}
+
+/** The failures of an activity whose result was stepped, and of the step itself. */
+export function stepFailures(command: Command, application: Applied): readonly FailureReport[] {
+  const { entry, thrown, endedIn } = application
+  // A command held in quarantine is reported when it is stepped.
+  if (entry.outcome === 'held') return NONE
+  const ofActivity = command.kind === 'result' ? activityFailure(command, application) : undefined
+  const error = thrown ?? endedIn
+  if (error === undefined) return ofActivity === undefined ? NONE : [ofActivity]
+  const { address, seq } = entry
+  const event = commandAsEvent(command).type
+  const ofStep: FailureReport = {
+    address,
+    seq,
+    event,
+    error,
+    fields: { entry: seq, event, ...attemptIn(command) },
+    ...(thrown === undefined
+      ? { kind: 'actor', message: 'an actor ended with an error' }
+      : { kind: 'deadLetter', message: "an actor's code failed: its state is unchanged" }),
+  }
+  return ofActivity === undefined ? [ofStep] : [ofActivity, ofStep]
+}
+
+export function deadLetterFailure(command: Command, error: ErrorValue): FailureReport {
+  return { kind: 'deadLetter', address: command.target, event: commandAsEvent(command).type, error }
+}
+
+export function actionFailure(address: Address, action: string, error: TracedErrorValue): FailureReport {
+  return { kind: 'action', address, action, error, message: 'a custom action failed', fields: { action } }
+}
+
+/** The id of an event that a custom action sends. */
+export function actionCommandId(
+  { address, incarnation, seq }: Omit<CustomAction, 'run'>,
+  count: number,
+): string {
+  return `${address}.${incarnation}.${seq}.a${count}`
+}
+
+export function isOfAction({ kind, sender, commandId }: Command): boolean {
+  return kind === 'message' && sender !== undefined && /\.a\d+$/.test(commandId)
+}
+
+export function undeliveredFailure(command: Command): FailureReport {
+  const event = commandAsEvent(command).type
+  const message = `'${event}' was not delivered: the child ${command.target} no longer exists`
+  const error = { name: 'Error', message }
+  return { kind: 'action', address: command.sender!, event, error, message: 'a custom action failed' }
+}
+
+function activityFailure(command: ResultCommand, applied: Applied): FailureReport | undefined {
+  const { outcome, redriven, token } = command
+  if (outcome.status !== 'error' || outcome.ends !== undefined || redriven !== undefined) return undefined
+  const failed = applied.failedAttempt ?? parkedAttempt(command, applied)
+  if (failed === undefined) return undefined
+  const { address, seq } = applied.entry
+  return {
+    kind: failed.retry ? 'attempt' : 'activity',
+    address,
+    seq,
+    activity: failed.activity,
+    attempt: token.attempt,
+    error: { ...outcome.error, ...defined({ stack: outcome.stack }) },
+    message: 'an activity failed',
+    fields: { entry: seq, ...attemptIn(command), ...failed },
+  }
+}
+
+/** If the actor's code threw on the activity's error, the invocation is still in the record. */
+function parkedAttempt({ token }: ResultCommand, { instance, thrown }: Applied): FailedAttempt | undefined {
+  const invocation = thrown && itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)
+  return invocation && policyOf(instance, invocation) && { activity: invocation.src, retry: false }
+}
+
+function attemptIn(command: Command): { readonly invocation?: string; readonly attempt?: number } {
+  return command.kind === 'result' ? { invocation: command.token.id, attempt: command.token.attempt } : {}
+}

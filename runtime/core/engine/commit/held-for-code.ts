@@ -1,0 +1,551 @@
+/**
+ * Commands that are held because the shard's owner lacks the code of their actor.
+ *
+ * In a cluster each is stored once, like a dead letter but with `heldFor`, so it moves with the shard and is part of checkpoints, backups
+ * and erasures. This class is the index of them, and the inbox that delivers them again: when a host with the code starts, or when they
+ * have waited too long. An embedded runtime holds only the pending commands that it finds at its start; they stay in that list.
+ *
+ * Invariants:
+ * - The commands for a root actor and its children are stepped in the order in which they came.
+ * - The commit that steps a held command removes its letter.
+ * - While commands are being released, nothing else is taken from the inbox.
+ * - The index includes the commits that are not durable yet, and is read again if they are rolled back.
+ */
+
+import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  CommandHeldError,
+  OverloadedError,
+  type PerdureError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import { type Address, rootOf, typeOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit, DeadLetter, MissingCode } from '../../../../actors/model/commit.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import {
+  type CommandOutcome,
+  type Delivery,
+  type Inbox,
+  isAcknowledged,
+} from '../../../../actors/ports/inbox.js'
+import type { StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { Queue } from '../../util/queue.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { mayReopen } from '../step/create-actor.js'
+import { commandHash } from '../step/recent-commands.js'
+import { isDeadLetterCommand } from './dead-letters.js'
+import type { Extension } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { withoutDeployFields } from './stepper.js'
+import { isInRecord, refuse, refusedBy } from './unapplied.js'
+
+interface Held {
+  /** Of its letter, once that is durable. */
+  id?: string
+  readonly target: Address
+  readonly commandId: string
+  /** Recognizes a repetition of a command from outside. */
+  readonly key: string | undefined
+  /** Whether it was sent within the root's own tree of actors. */
+  readonly isInternal: boolean
+  readonly code: MissingCode
+  readonly at: number
+  readonly position: number
+  readonly bytes: number
+}
+
+/** The commands that wait for one type or version. */
+export interface HeldSummary extends MissingCode {
+  readonly commands: number
+  /** When the oldest stops waiting, in ms since 1970. */
+  readonly until: number
+}
+
+type HeldLetter = StoredDeadLetter & { readonly heldFor: MissingCode }
+
+interface Target {
+  readonly record: ActorRecord | undefined
+  /** Whether it is known to have its code. */
+  readonly isLoaded: boolean
+}
+
+const RELEASE_COMMANDS_MAX = 256
+const RELEASE_BYTES_MAX = 4 * 1024 * 1024
+const OUTCOMES_MAX = 10_000
+
+export class HeldForCode implements Extension, Inbox {
+  readonly #options: ShardOptions
+  /** Those that every commit stores as pending, until a runtime with their version starts. */
+  #inPending: readonly Command[] = []
+  /** By root: its commands, oldest first, and how many of them are internal. */
+  readonly #queues = new Map<Address, { readonly commands: Set<Held>; internal: number }>()
+  readonly #byKey = new Map<string, Held>()
+  /** The letters that the journal has, oldest first. */
+  readonly #stored = new Map<string, Held>()
+  readonly #uncommitted = new Queue<Held>()
+  #size = 0
+  #bytes = 0
+  #lastRead: string | undefined
+  /** Roots whose oldest command may be released. */
+  readonly #candidates = new Set<Address>()
+  /** Ids of the letters that were released and are not removed yet. A rollback replaces the set. */
+  #released = new Set<string>()
+  readonly #ready = new Queue<Delivery>()
+  /** For senders that repeat a released command. Its actor may have forgotten the id by then, after all the others. */
+  #outcomes: BoundedMap<string, CommandOutcome> | undefined
+  readonly #hasActorsWithoutCode: boolean
+  #cancelTimer = () => {}
+  #wake = () => {}
+  #isOver = false
+
+  constructor(options: ShardOptions) {
+    const { journal, bindings, deploy } = options
+    this.#options = options
+    this.#hasActorsWithoutCode =
+      deploy !== undefined &&
+      journal
+        .counts()
+        .some(
+          ({ type, version, status }) =>
+            status === 'active' &&
+            (!bindings.hasVersion(type, version) ||
+              bindings.stateOf(type, version)?.missingActors !== undefined),
+        )
+    this.#load()
+  }
+
+  /** Holds those of the journal's pending commands that cannot be held when they are stepped, and returns the others. Call it once, at the start. */
+  sortPending(): readonly Command[] {
+    const { journal, logger, deploy, format = () => CURRENT_FORMAT } = this.#options
+    const pending = journal.pending()
+    if (deploy !== undefined && format() >= FORMAT_OF.heldForCode) return pending
+    const held = new Set(pending.filter(command => this.#lacksVersion(command)))
+    this.#inPending = [...held]
+    if (held.size > 0)
+      logger.warn(
+        { commands: held.size },
+        "commands wait for a version that is not registered: list it under 'previous' in the definition",
+      )
+    return pending.filter(command => !held.has(command))
+  }
+
+  /** Asks are not held: their senders get an error immediately. */
+  #lacksVersion(command: Command): boolean {
+    if (command.kind === 'message' && command.ask !== undefined) return false
+    const version =
+      command.kind === 'operator' && command.order.type === 'spawn'
+        ? command.order.version
+        : this.#targetOf(command.target).record?.version
+    return version !== undefined && !this.#options.bindings.hasVersion(typeOf(command.target), version)
+  }
+
+  /** False if it holds nothing and never will, so that it need not be attached. */
+  get isNeeded(): boolean {
+    return this.#options.deploy !== undefined || this.total > 0
+  }
+
+  /** Reads the index from the journal. */
+  #load(): void {
+    for (const { commands } of this.#queues.values()) for (const held of commands) this.#remove(held)
+    this.#stored.clear()
+    this.#uncommitted.replace([])
+    this.#ready.replace([])
+    this.#released = new Set()
+    this.#lastRead = undefined
+    for (const letter of this.#newLetters()) this.#store(this.#add(letter, letter.heldFor), letter.id)
+    this.#deliverNext()
+  }
+
+  /** The number of the journal's letters that are held commands. */
+  get count(): number {
+    return this.#stored.size
+  }
+
+  /** Also counts those that are stored as pending. */
+  get total(): number {
+    return this.#stored.size + this.#inPending.length
+  }
+
+  isHeld(letterId: string): boolean {
+    return this.#stored.has(letterId)
+  }
+
+  hasCommandsFor(root: Address): boolean {
+    return this.#queues.has(root)
+  }
+
+  summary(): readonly HeldSummary[] {
+    const byCode = new Map<string, HeldSummary>()
+    for (const { code, at } of this.#stored.values()) {
+      const { commands = 0, until = at + this.#options.limits.deployWaitMsMax } =
+        byCode.get(nameOf(code)) ?? {}
+      byCode.set(nameOf(code), { ...code, commands: commands + 1, until })
+    }
+    return [...byCode.values()]
+  }
+
+  /** The error for a request that cannot be served until the actor's code arrives. */
+  waitError(address: Address): PerdureError | undefined {
+    if (!this.isActive) return undefined
+    const oldest = this.#oldest(address)
+    const code = oldest?.code ?? this.#missingCode({ target: address }, this.#targetOf(address))
+    if (code === undefined || (oldest === undefined && !this.#isExpected(code))) return undefined
+    // Without an `actorId`, clients repeat the request as for a shard that has no owner.
+    return new UnavailableError(
+      `${address} waits for a member that has ${nameOf(code)}: try again after the deploy`,
+    )
+  }
+
+  /** False outside of deploys, so that commands need not be examined. */
+  get isActive(): boolean {
+    return (
+      this.#size > 0 ||
+      this.#hasActorsWithoutCode ||
+      this.#outcomes !== undefined ||
+      this.#options.deploy?.isUnderWay === true
+    )
+  }
+
+  hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    if (!this.isActive || open.format < FORMAT_OF.heldForCode || !mayWait(command, delivery)) return false
+    const key = this.#size > 0 || this.#outcomes !== undefined ? keyOf(command) : undefined
+    const repeated = key === undefined ? undefined : this.#repeatedOutcome(key)
+    if (repeated !== undefined) {
+      open.reply(delivery, repeated)
+      return true
+    }
+    const target = this.#targetOf(command.target, open)
+    const missing = this.#missingCode(command, target)
+    const isAwaited = delivery !== undefined && delivery.wantsNoReply !== true
+    // The code of an existing actor has run before, so it may come back although no member has it now.
+    const mayCome =
+      missing !== undefined && (this.#isExpected(missing) || (!isAwaited && target.record !== undefined))
+    const code = mayCome ? missing : this.#codeAhead(command)
+    if (code !== undefined) this.#holdOrRefuse(command, delivery, code, open)
+    return code !== undefined
+  }
+
+  #holdOrRefuse(command: Command, delivery: Delivery | undefined, code: MissingCode, open: OpenCommit): void {
+    const { position, now: at } = open
+    const { deployCommandsMax, deployBytesMax } = this.#options.limits
+    if (this.#size >= deployCommandsMax || this.#bytes >= deployBytesMax) {
+      const [unit, max] =
+        this.#size >= deployCommandsMax ? ['', deployCommandsMax] : [' (bytes)', deployBytesMax]
+      const queue = `the queue of commands that wait for a member with ${nameOf(code)}${unit}`
+      return refuse(
+        open,
+        withoutDeployFields(command),
+        delivery,
+        new OverloadedError(queue, max, command.target),
+      )
+    }
+    const { attempts: _, ...original } = command
+    const error = new CommandHeldError(
+      command.target,
+      nameOf(code),
+      position,
+      !this.hasCommandsFor(rootOf(command.target)),
+    )
+    const letter = { position, at, command: original, error: toErrorValue(error), heldFor: code }
+    this.#uncommitted.push(this.#add(letter, code))
+    open.deadLetters.push(letter)
+    open.reply(delivery, { ok: false, error })
+  }
+
+  /** Removes the letter of a released command. False if the command is a second copy, or was erased meanwhile. */
+  release(id: string, open: OpenCommit): boolean {
+    const held = this.#stored.get(id)
+    if (held === undefined || !this.#released.has(id) || !this.#remove(held)) return false
+    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    return true
+  }
+
+  beforeCommit(open: OpenCommit): void {
+    open.heldPending = notRemovedBy(open.removals, this.#inPending)
+  }
+
+  rolledBack(): void {
+    this.#load()
+  }
+
+  committed({ deadLetters, settledLetters, removals }: Commit): void {
+    this.#inPending = notRemovedBy(removals, this.#inPending)
+    if (this.#stored.size === 0 && this.#uncommitted.size === 0) return
+    const added = deadLetters.filter(({ heldFor }) => heldFor !== undefined).length
+    const letters = added === 0 ? [] : [...this.#newLetters()]
+    for (let index = 0, next = 0; index < added; index++) {
+      const held = required(this.#uncommitted.shift(), 'each held command of a commit is in the index')
+      const letter = letters[next]
+      if (letter?.command.target === held.target && letter.command.commandId === held.commandId) {
+        this.#store(held, letter.id)
+        next++
+      }
+      // The same commit has erased its actor.
+      else this.#remove(held)
+    }
+    for (const { id } of settledLetters) this.#forget(id)
+    if (removals?.isErasure)
+      for (const [id, { target }] of this.#stored)
+        if (removals.roots.includes(rootOf(target))) this.#forget(id)
+    this.#deliverNext()
+  }
+
+  shift(): Delivery | undefined {
+    return this.#released.size > 0 ? this.#ready.shift() : this.#options.inbox.shift()
+  }
+
+  get size(): number {
+    return this.#released.size > 0 ? this.#ready.size : this.#options.inbox.size
+  }
+
+  onArrival(listener: () => void): void {
+    this.#wake = listener
+    this.#options.inbox.onArrival(listener)
+  }
+
+  stop(): void {
+    this.#isOver = true
+    this.#cancelTimer()
+    this.#released = new Set()
+  }
+
+  #repeatedOutcome(key: string): CommandOutcome | undefined {
+    const held = this.#byKey.get(key)
+    if (held === undefined) return this.#outcomes?.get(key)
+    const isFirst = held === this.#oldest(held.target)
+    return { ok: false, error: new CommandHeldError(held.target, nameOf(held.code), held.position, isFirst) }
+  }
+
+  /** Of the commands for that actor's tree. */
+  #oldest(address: Address): Held | undefined {
+    const [oldest] = this.#queues.get(rootOf(address))?.commands ?? []
+    return oldest
+  }
+
+  /** The code that this host would need for the command, and lacks. */
+  #missingCode(
+    command: Command | Pick<Command, 'target'>,
+    { record, isLoaded }: Target,
+  ): MissingCode | undefined {
+    const { bindings, deploy } = this.#options
+    const type = typeOf(command.target)
+    if (record?.status === 'active')
+      return isLoaded || bindings.hasCode(record) ? undefined : { type, version: record.version }
+    if (!bindings.has(type)) return record === undefined ? { type } : undefined
+    if (!('kind' in command)) return undefined
+    if (command.kind === 'operator' && command.order.type === 'spawn')
+      return bindings.hasVersion(type, command.order.version)
+        ? undefined
+        : { type, version: command.order.version }
+    const version = command.callerVersion
+    if (version === undefined || bindings.hasVersion(type, version) || !deploy?.isNewer(type, version))
+      return undefined
+    return record === undefined || mayReopen(record, { bindings, format: Number.POSITIVE_INFINITY })
+      ? { type, version }
+      : undefined
+  }
+
+  /** A version that is registered lacks only an activity, which a member has added. */
+  #isExpected({ type, version }: MissingCode): boolean {
+    const { bindings, deploy } = this.#options
+    return (
+      deploy?.isAnnounced(type, version) === true ||
+      (version !== undefined && bindings.hasVersion(type, version))
+    )
+  }
+
+  /** The actor after the steps of `open`; without that, as it is durable. */
+  #targetOf(address: Address, open?: OpenCommit): Target {
+    const loaded = open?.tryActor(address)
+    if (loaded !== undefined) return { record: loaded.record, isLoaded: true }
+    try {
+      const record = open ? open.base.state.record(address) : this.#options.journal.read(address)?.record
+      return { record, isLoaded: false }
+    } catch {
+      // The record is damaged, which the step will report.
+      return { record: undefined, isLoaded: false }
+    }
+  }
+
+  /** What the earlier commands wait for that this one must not overtake. Within a tree of actors, those from outside do not count. */
+  #codeAhead(command: Command): MissingCode | undefined {
+    if (isInternal(command) && !this.#queues.get(rootOf(command.target))?.internal) return undefined
+    return this.#oldest(command.target)?.code
+  }
+
+  #add({ command, at, position }: DeadLetter, code: MissingCode): Held {
+    const { target, commandId } = command
+    const key = keyOf(command)
+    const bytes = encodedLength(command)
+    const held = { target, commandId, key, isInternal: isInternal(command), code, at, position, bytes }
+    const queue = this.#queues.get(rootOf(target)) ?? { commands: new Set(), internal: 0 }
+    this.#queues.set(rootOf(target), queue)
+    queue.commands.add(held)
+    if (held.isInternal) queue.internal++
+    if (key !== undefined) this.#byKey.set(key, held)
+    this.#size++
+    this.#bytes += bytes
+    return held
+  }
+
+  /** False if it was removed before. */
+  #remove(held: Held): boolean {
+    const root = rootOf(held.target)
+    const queue = this.#queues.get(root)
+    if (queue?.commands.delete(held) !== true) return false
+    if (queue.commands.size === 0) this.#queues.delete(root)
+    if (held.isInternal) queue.internal--
+    if (held.key !== undefined) this.#byKey.delete(held.key)
+    this.#size--
+    this.#bytes -= held.bytes
+    return true
+  }
+
+  #store(held: Held, id: string): void {
+    held.id = id
+    this.#stored.set(id, held)
+    this.#candidates.add(rootOf(held.target))
+  }
+
+  #forget(id: string): void {
+    const held = this.#stored.get(id)
+    if (held === undefined) return
+    this.#remove(held)
+    this.#stored.delete(id)
+    this.#released.delete(id)
+    this.#candidates.add(rootOf(held.target))
+  }
+
+  *#newLetters(): Generator<HeldLetter> {
+    for (;;) {
+      const page = this.#options.journal.deadLetters(this.#lastRead, RELEASE_COMMANDS_MAX, 'rare')
+      this.#lastRead = page.at(-1)?.id ?? this.#lastRead
+      yield* page.filter((letter): letter is HeldLetter => letter.heldFor !== undefined)
+      if (page.length < RELEASE_COMMANDS_MAX) return
+    }
+  }
+
+  /** Delivers the next commands that can be stepped, once those before are committed. */
+  #deliverNext(): void {
+    if (this.#released.size > 0 || this.#isOver) return
+    this.#ready.replace([])
+    const letters = this.#releasable()
+    if (letters.length === 0) return this.#awaitExpiry()
+    const released = new Set(letters.map(({ id }) => id))
+    this.#released = released
+    this.#outcomes ??= new BoundedMap(OUTCOMES_MAX)
+    void Promise.all(letters.map(({ command }) => this.#validate(command))).then(refusals => {
+      if (this.#released !== released) return
+      for (const [index, letter] of letters.entries())
+        this.#ready.push(this.#deliveryOf(letter, refusals[index]))
+      this.#wake()
+    })
+  }
+
+  /** The host that held the command could not validate it. */
+  async #validate(command: Command): Promise<PerdureError | undefined> {
+    try {
+      return command.sender === undefined ? await this.#options.deploy?.validate(command) : undefined
+    } catch (error) {
+      return refusedBy(error, command.target).error
+    }
+  }
+
+  #releasable(): StoredDeadLetter[] {
+    const { journal, clock, limits } = this.#options
+    const expiredUntil = clock.now() - limits.deployWaitMsMax
+    const letters: StoredDeadLetter[] = []
+    let bytes = 0
+    for (const root of this.#candidates) {
+      for (const held of this.#queues.get(root)?.commands ?? []) {
+        if (letters.length >= RELEASE_COMMANDS_MAX || bytes >= RELEASE_BYTES_MAX) return letters
+        if (held.id === undefined) break
+        const letter = journal.deadLetter(held.id)
+        if (letter === undefined) {
+          this.#forget(held.id)
+          continue
+        }
+        if (
+          held.at > expiredUntil &&
+          this.#missingCode(letter.command, this.#targetOf(held.target)) !== undefined
+        )
+          break
+        letters.push(letter)
+        bytes += held.bytes
+      }
+      this.#candidates.delete(root)
+    }
+    return letters
+  }
+
+  #deliveryOf({ id, command }: StoredDeadLetter, refusal: PerdureError | undefined): Delivery {
+    const key = keyOf(command)
+    return {
+      command: { ...command, heldAs: id },
+      bytes: this.#stored.get(id)?.bytes ?? 0,
+      wantsNoReply: true,
+      ...(refusal && { refusal }),
+      settle: outcome => {
+        // If the letter is still there, the commit has failed.
+        if (key === undefined || this.#stored.has(id)) return
+        this.#outcomes?.keep(
+          key,
+          outcome.ok && 'applied' in outcome
+            ? { ok: true, applied: { ...outcome.applied, duplicate: true } }
+            : outcome,
+        )
+      },
+    }
+  }
+
+  /** Wakes up when the oldest command has waited too long. Without any, outcomes are kept while their senders may repeat them. */
+  #awaitExpiry(): void {
+    const { clock, limits } = this.#options
+    this.#cancelTimer()
+    if (this.#stored.size === 0 && this.#outcomes === undefined) return
+    const [oldest] = this.#stored.values()
+    const waitMs =
+      oldest === undefined ? limits.askTimeoutMs : oldest.at + limits.deployWaitMsMax - clock.now()
+    this.#cancelTimer = (clock.inBackground ?? clock.after).call(clock, Math.max(1, waitMs), () => {
+      if (oldest === undefined) this.#outcomes = undefined
+      if (this.#stored.size === 0) return
+      for (const { target, at } of this.#stored.values()) {
+        if (at + limits.deployWaitMsMax > clock.now()) break
+        this.#candidates.add(rootOf(target))
+      }
+      this.#deliverNext()
+    })
+  }
+}
+
+/** Not what the engine derives from records, operations that were requested of this owner, and what is wrong with any code. */
+function mayWait(command: Command, delivery: Delivery | undefined): boolean {
+  if (command.heldAs !== undefined || isInRecord(command) || isDeadLetterCommand(command)) return false
+  if (delivery === undefined) return true
+  const isUnreadable = command.kind === 'message' && command.event.type.startsWith('$')
+  return isAcknowledged(delivery) && !isUnreadable && delivery.refusal?.details?.blob === undefined
+}
+
+function keyOf(command: Command): string | undefined {
+  return command.sender === undefined
+    ? `${command.target} ${command.commandId} ${commandHash(command)}`
+    : undefined
+}
+
+function isInternal({ sender, target }: Command): boolean {
+  return sender !== undefined && rootOf(sender) === rootOf(target)
+}
+
+function nameOf({ type, version }: MissingCode): string {
+  return version === undefined ? `the type '${type}'` : `${type}@${version}`
+}
+
+function notRemovedBy(removals: Commit['removals'], commands: readonly Command[]): readonly Command[] {
+  return removals === undefined
+    ? commands
+    : commands.filter(({ target }) => !removals.roots.includes(rootOf(target)))
+}

@@ -1,0 +1,53 @@
+/**
+ * The replies to commands whose commit will not be dispatched: it has failed or was never sent, or it completed after this host
+ * had stopped or lost the shard.
+ */
+import { JournalFullError, OutcomeUnknownError, UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import type { OpenCommit } from './open-commit.js'
+
+/** The reason given for a command that may be durable but got no reply. */
+export const ENDED = 'the runtime ended before it replied'
+
+/** Discards a commit that was never sent to the journal, so none of it is applied. */
+export function abandon(open: OpenCommit | undefined, reason: string): void {
+  open?.observer?.lost(reason)
+  refuseAll(deliveriesOf(open), reason)
+}
+
+/**
+ * Discards a commit that is or may be durable. Even after a failed fsync it may be on disk, and SQLite then
+ * recovers it when the journal is reopened.
+ * @param next the unsent commit that was built on it. Of its commands, only repeats of those in `sent` may be applied.
+ */
+export function abandonSent(sent: OpenCommit, reason: string, next?: OpenCommit): void {
+  const ids = new Set(sent.taken.map(({ command }) => command.commandId))
+  sent.observer?.lost(reason)
+  failWithUnknownOutcome(deliveriesOf(sent), reason)
+  next?.observer?.lost(reason)
+  for (const delivery of deliveriesOf(next))
+    (ids.has(delivery.command.commandId) ? failWithUnknownOutcome : refuseAll)([delivery], reason)
+}
+
+export function deliveriesOf(open: OpenCommit | undefined): readonly Delivery[] {
+  return open?.taken.flatMap(one => one.delivery ?? []) ?? []
+}
+
+export function refuseAll(deliveries: readonly Delivery[], reason: string): void {
+  for (const delivery of deliveries)
+    delivery.settle({ ok: false, error: new UnavailableError(reason, delivery.command.target) })
+}
+
+/** Fails commands that may still be applied, now or when the journal is reopened. */
+export function failWithUnknownOutcome(deliveries: readonly Delivery[], reason: string): void {
+  for (const { command, settle } of deliveries)
+    settle({ ok: false, error: new OutcomeUnknownError(command.target, reason, command.commandId) })
+}
+
+/** @param areKept whether the commands will be committed once there is space; if not, they may be sent again later */
+export function replyJournalFull(deliveries: readonly Delivery[], reason: string, areKept: boolean): void {
+  for (const { command, settle } of deliveries) {
+    const error = new JournalFullError(command.target, reason, areKept ? command.commandId : undefined)
+    settle({ ok: false, error })
+  }
+}

@@ -1,0 +1,444 @@
+/**
+ * A commit that is being built: it collects what steps have made, and shows the actors as they are after those steps. Nothing in it is
+ * visible to others before it is durable. If it cannot be written it is discarded without any effect, and so is the commit built on it.
+ */
+
+import { encodedLength } from '../../../../actors/codec/codec.js'
+import { type Address, rootOf } from '../../../../actors/model/address.js'
+import type { AuditRecord } from '../../../../actors/model/audit.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { type IdIndex, IdMap } from '../../../../actors/model/command-id.js'
+import type {
+  Commit,
+  DeadLetter,
+  InboxPosition,
+  JournalEntry,
+  PublishedEvent,
+  RecordChange,
+  RecordIndex,
+  ResolvedLetter,
+} from '../../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import {
+  type ActorRecord,
+  areLong,
+  dueAtOf,
+  earliestTasks,
+  type Invocation,
+} from '../../../../actors/model/record.js'
+import type { CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
+import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import { type ById, SharedList } from '../../../../actors/util/shared-list.js'
+import { Queue } from '../../util/queue.js'
+import type { Taken } from '../inbox/command-sources.js'
+import type { CommitObserver } from '../ports/observer.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
+import type { Act, Applied, OlderIds, StepDeps, Writable } from '../step/application.js'
+import { rulesOf } from '../step/apply-operation.js'
+import { callerVersionFor } from '../step/create-actor.js'
+import { indexedIdsOf, olderIdsIn } from '../step/recent-commands.js'
+import type { FailureReport } from './failure-report.js'
+
+/** What a commit is built on: the durable state, or the state after the commit that is being written. */
+export interface Base {
+  /** Position of the last entry before the commit. */
+  readonly position: number
+  /** The commands that the commit before has left pending. */
+  readonly pending: readonly Command[]
+  readonly state: ShardState
+}
+
+export interface ShardState {
+  /** @throws if the actor's record is damaged or its code is missing */
+  actor(address: Address, now: number): ActorInstance | undefined
+  /** Also for an actor that cannot be loaded. */
+  record(address: Address): ActorRecord | undefined
+  /** Undefined once it is redriven or dropped. */
+  letter(id: string): StoredDeadLetter | undefined
+  readonly indexedId: IdIndex
+}
+
+/** `journal` has the histories that the repeated calls of actors need. */
+type CommitOptions = Pick<ShardOptions, 'bindings' | 'limits' | 'storeId' | 'isHere' | 'deploy' | 'time'> &
+  Partial<Pick<ShardOptions, 'journal'>>
+
+/** A reply to send once the commit is durable. */
+export interface DueReply {
+  readonly delivery: Delivery
+  readonly outcome: CommandOutcome
+  /** For a duplicate command: the entry whose state the original reply contained. */
+  readonly repeatOf?: { readonly address: Address; readonly seq: number } | undefined
+}
+
+/**
+ * Every commit stores all pending commands. It therefore steps at least one in this many, so that each command is
+ * stored only a few times on average, however many a step has sent.
+ */
+const PENDING_RATIO = 4
+
+const NONE: readonly never[] = []
+
+export class OpenCommit {
+  readonly options: CommitOptions
+  readonly base: Base
+  readonly observer: CommitObserver | undefined
+  /** The time, and the newest format that may be written. The loop updates both at each turn. */
+  now: number
+  format: number
+  /** Finds a command that is no longer in its actor's record. */
+  readonly olderId: OlderIds
+
+  /** The commands that it has taken from the shard's sources. */
+  readonly taken: Taken[] = []
+  /** Commands processed, whether applied or not. */
+  size = 0
+  sizeMax: number
+  /** Size so far, slightly overestimated. */
+  bytes = 0
+
+  // What is stored
+  readonly entries: JournalEntry[] = []
+  /** The actors that it has changed, after their last entries. */
+  readonly instances = new Map<Address, ActorInstance>()
+  readonly pending: PendingCommands
+  /** Whether the pending commands must be stored although nothing was stepped. */
+  changesPending = false
+  /** Pending commands that cannot be stepped here, and are only stored again. */
+  heldPending: readonly Command[] = NONE
+  readonly published: PublishedEvent[] = []
+  readonly deadLetters: DeadLetter[] = []
+  /** The dead letters that it removes, by id. */
+  readonly resolvedLetters = new Map<string, ResolvedLetter>()
+  readonly audit: AuditRecord[] = []
+  losses: Commit['losses']
+  removals: Commit['removals']
+  /** The ids that its steps have moved out of records. */
+  readonly #ids = new IdMap()
+  /** Commands for actors in other shards. */
+  readonly #sent: Command[] = []
+  readonly #offsets = new Map<InboxPosition['inbox'], InboxPosition>()
+  readonly #snapshots = new Set<Address>()
+
+  // What is only dispatched
+  readonly replies: DueReply[] = []
+  readonly acts: Act[] = []
+  readonly failures: FailureReport[] = []
+  /** The instance after each entry, for subscribers. */
+  readonly stepped: ActorInstance[] = []
+  /** For actors with long lists: the instance before the commit, so that only their changes are written and dispatched. */
+  readonly predecessors = new Map<Address, ActorInstance>()
+  /** When it was begun, by `clock.elapsed()`. */
+  openedAt = 0
+
+  constructor(options: CommitOptions, base: Base, now: number, format: number, observer?: CommitObserver) {
+    this.options = options
+    this.base = base
+    this.observer = observer
+    this.now = now
+    this.format = format
+    this.olderId = olderIdsIn((of, id) => this.#ids.get(of, id) ?? base.state.indexedId(of, id), now)
+    this.pending = new PendingCommands(base.pending)
+    this.sizeMax = Math.max(options.limits.commitCommandsMax, Math.floor(this.pending.size / PENDING_RATIO))
+  }
+
+  /** Position of its last entry. */
+  get position(): number {
+    return this.base.position + this.entries.length
+  }
+
+  /** Whether its commands have left nothing to store. */
+  get isEmpty(): boolean {
+    const letters = this.deadLetters.length + this.resolvedLetters.size
+    return (
+      !this.changesPending && this.entries.length + letters + this.#sent.length + this.#offsets.size === 0
+    )
+  }
+
+  get isFull(): boolean {
+    // Always step at least one command, however many are pending.
+    if (this.size === 0) return false
+    const { commitBytesMax, commitMessagesMax } = this.options.limits
+    const messages = this.published.length + this.#sent.length
+    const bytes = this.bytes + this.pending.bytes
+    return this.size >= this.sizeMax || bytes >= commitBytesMax || messages >= commitMessagesMax
+  }
+
+  /** Whether it would store far more pending commands than it has stepped. */
+  get isMostlyPending(): boolean {
+    return this.pending.size > PENDING_RATIO * this.size
+  }
+
+  /** The actor after the steps so far. @throws as `ShardState.actor` */
+  actor(address: Address): ActorInstance | undefined {
+    return this.instances.get(address) ?? this.base.state.actor(address, this.now)
+  }
+
+  /** As `actor`, but undefined if it cannot be loaded, which its step will report. */
+  tryActor(address: Address): ActorInstance | undefined {
+    try {
+      return this.actor(address)
+    } catch {
+      return undefined
+    }
+  }
+
+  /** The context of the next step. @param started the start of its actor, which is not added yet */
+  stepDeps(started?: Applied): StepDeps {
+    const { bindings, limits, storeId, time } = this.options
+    return {
+      position: this.position + (started === undefined ? 1 : 2),
+      // In event time, a command without a time gets that of its actor.
+      now: time === 'event' ? Number.NEGATIVE_INFINITY : this.now,
+      limits,
+      bindings,
+      format: this.format,
+      olderId: this.olderId,
+      storeId,
+      isJustStarted: started !== undefined,
+      sendsMax: limits.pendingCommandsMax - this.pending.size - (started?.sends.length ?? 0),
+      sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.outgoingBytes ?? 0),
+    }
+  }
+
+  /** Adds an entry with its effects. */
+  add(applied: Applied): void {
+    const { instance, entry, sends, published, acts, outgoingBytes, deadLetter } = applied
+    const { address } = entry
+    if (this.#changesCode(applied) || isSnapshotDue(instance)) this.#snapshots.add(address)
+    const before = this.instances.get(address)
+    if (before === undefined && areLong(instance.record)) this.#keepPredecessor(instance.record)
+    this.instances.set(address, instance)
+    this.bytes +=
+      (before === undefined ? instance.weight : addedBytes(before, instance, entry)) + outgoingBytes
+    this.entries.push(entry)
+    this.stepped.push(instance)
+    for (const send of sends) this.send(send)
+    for (const event of published) this.published.push(event)
+    for (const act of acts) this.acts.push(act)
+    if (applied.movedIds.length > 0) for (const id of indexedIdsOf(applied, this.now)) this.#ids.add(id)
+    if (deadLetter !== undefined) this.deadLetters.push(deadLetter)
+  }
+
+  /** Such an entry gets a snapshot, from which later states can be folded without the code of the version before. */
+  #changesCode({ instance: { record }, entry }: Applied): boolean {
+    const { command, upgrade } = entry
+    if ((command.kind === 'operator' && rulesOf(command.order).revise) || upgrade !== undefined) return true
+    const isSuccessor = record.incarnation === entry.position && entry.seq > 1
+    const replaced = isSuccessor ? this.tryActor(entry.address)?.record : record
+    return replaced?.version !== record.version || replaced.generation !== record.generation
+  }
+
+  #keepPredecessor({ address, incarnation }: ActorRecord): void {
+    const before = this.tryActor(address)
+    if (before?.record.incarnation === incarnation) this.predecessors.set(address, before)
+  }
+
+  /** Makes a command pending, or sends it to its shard. */
+  send(command: Command): void {
+    const { isHere, bindings, deploy } = this.options
+    if (isHere?.(command.target) !== false) return this.pending.pushSent(command)
+    // The owner of the other shard may start actors on another version.
+    const callerVersion =
+      deploy && this.format >= FORMAT_OF.callerVersions
+        ? callerVersionFor(command, bindings, deploy)
+        : undefined
+    this.#sent.push(callerVersion === undefined ? command : { callerVersion, ...command })
+  }
+
+  reply(delivery: Delivery | undefined, outcome: CommandOutcome, repeatOf?: DueReply['repeatOf']): void {
+    if (delivery !== undefined) this.replies.push({ delivery, outcome, repeatOf })
+  }
+
+  /** Records that the delivery's inbox was read up to its offset. */
+  consume({ place }: Delivery): void {
+    if (place !== undefined) this.#offsets.set(place.inbox, place)
+  }
+
+  /** What the journal stores of it. */
+  toCommit(): Commit {
+    const pending = this.pending.toArray()
+    return {
+      first: this.base.position + 1,
+      at: this.now,
+      entries: this.entries,
+      records: [...this.instances.values()].map(instance => this.#changeOf(instance)),
+      pending: this.heldPending.length === 0 ? pending : [...this.heldPending, ...pending],
+      published: this.published,
+      deadLetters: this.deadLetters,
+      settledLetters: [...this.resolvedLetters.values()],
+      ...(this.audit.length === 0 ? {} : { audit: this.audit }),
+      ...(this.#ids.isEmpty ? {} : { ids: this.#ids.all() }),
+      ...(this.#sent.length === 0 ? {} : { sent: this.#sent }),
+      ...(this.#offsets.size === 0 ? {} : { taken: [...this.#offsets.values()].map(plainPosition) }),
+      ...(this.losses && { losses: this.losses }),
+      ...(this.removals && { removals: this.removals }),
+    }
+  }
+
+  #changeOf(instance: ActorInstance): RecordChange {
+    const { record } = instance
+    const change = { record, index: indexOf(instance), persistSnapshot: this.#snapshots.has(record.address) }
+    const before = this.predecessors.get(record.address)?.record
+    return before === undefined || this.format < FORMAT_OF.listChanges ? change : { before, ...change }
+  }
+
+  /**
+   * The state on which the next commit is built while this one is written. The roots that this one removes are hidden, with their children
+   * and dead letters. It must not refer to `this`, whose base would keep the whole chain of earlier commits in memory.
+   */
+  stateAfter(durable: ShardState): ShardState {
+    const { instances, resolvedLetters } = this
+    const ids = this.#ids
+    const removed = this.removals && new Set(this.removals.roots)
+    const isRemoved = (address: Address) => removed?.has(rootOf(address)) === true
+    return {
+      actor: (of, now) => (isRemoved(of) ? undefined : (instances.get(of) ?? durable.actor(of, now))),
+      record: of => (isRemoved(of) ? undefined : (instances.get(of)?.record ?? durable.record(of))),
+      indexedId: (of, id) => (isRemoved(of) ? undefined : (ids.get(of, id) ?? durable.indexedId(of, id))),
+      letter: id => {
+        const letter = resolvedLetters.has(id) ? undefined : durable.letter(id)
+        return letter === undefined || isRemoved(letter.command.target) ? undefined : letter
+      },
+    }
+  }
+}
+
+/** The state that a journal holds. */
+export function durableState(journal: Journal, actor: ShardState['actor']): ShardState {
+  return {
+    actor,
+    record: address => journal.read(address)?.record,
+    letter: id => journal.deadLetter(id),
+    indexedId: (address, id) => journal.indexedId(address, id),
+  }
+}
+
+/** An inbox may compute these fields lazily, so they are read only for the offsets that are committed. */
+function plainPosition({ inbox, sequence, hash, index }: InboxPosition): InboxPosition {
+  return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
+}
+
+/** Encoded sizes of the commands in each array returned by `toArray`. */
+const weights = new WeakMap<readonly Command[], readonly number[]>()
+
+/**
+ * The commands that actors have sent and that are not stepped yet. Every commit stores all of them, so their number and size are
+ * bounded before each step. Those that are carried over to the next commit are not measured again.
+ */
+class PendingCommands {
+  readonly #commands = new Queue<Command>()
+  readonly #weights = new Queue<number>()
+  #bytes = 0
+
+  /** @param carried the previous commit's `toArray()`, or the journal's pending commands. */
+  constructor(carried: readonly Command[]) {
+    this.replace(carried)
+  }
+
+  get size(): number {
+    return this.#commands.size
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** For a command that a step has sent. Most are alone here and are stepped at once; such a one is not measured, and counts no bytes. */
+  pushSent(command: Command): void {
+    this.push(command, this.size === 0 ? 0 : encodedLength(command))
+  }
+
+  push(command: Command, weight = encodedLength(command)): void {
+    this.#commands.push(command)
+    this.#weights.push(weight)
+    this.#bytes += weight
+  }
+
+  shift(): Command | undefined {
+    this.#bytes -= this.#weights.shift() ?? 0
+    return this.#commands.shift()
+  }
+
+  replace(commands: readonly Command[]): void {
+    const known = weights.get(commands) ?? commands.map(command => encodedLength(command))
+    this.#commands.replace(commands)
+    this.#weights.replace(known)
+    this.#bytes = known.reduce((sum, weight) => sum + weight, 0)
+  }
+
+  /** Oldest first. Does not empty the queue. */
+  toArray(): readonly Command[] {
+    const commands = this.#commands.toArray()
+    if (commands.length > 0) weights.set(commands, this.#weights.toArray())
+    return commands
+  }
+}
+
+/** The fields by which a journal indexes the actor's record. */
+export function indexOf(instance: ActorInstance): RecordIndex {
+  const { record, state, binding } = instance
+  const snapshot = binding.logic.snapshot(state)
+  const { hasWork, isRetrying, retryDueAt } = workIn(record.invocations)
+  const index: Writable<RecordIndex> = {
+    value: snapshot.value,
+    tags: listOf(snapshot.tags),
+    hasWork,
+  }
+  if (record.attributes !== undefined) index.attributes = record.attributes
+  if (record.failedTask !== undefined) index.hasFailedTask = true
+  if (record.quarantine !== undefined) {
+    index.quarantined = true
+    return index
+  }
+  if (isRetrying) index.retrying = true
+  const timerDueAt = earliestTimer(record)
+  if (Number.isFinite(timerDueAt)) index.timerDueAt = timerDueAt
+  if (Number.isFinite(retryDueAt)) index.retryDueAt = retryDueAt
+  return index
+}
+
+interface Work {
+  readonly hasWork: boolean
+  readonly isRetrying: boolean
+  readonly retryDueAt: number
+}
+
+function workIn(invocations: ById<Invocation>): Work {
+  if (!(invocations instanceof SharedList)) return workOf(invocations)
+  const groups = invocations.byKey.mapGroups(workOf)
+  return {
+    hasWork: groups.some(({ hasWork }) => hasWork),
+    isRetrying: groups.some(({ isRetrying }) => isRetrying),
+    retryDueAt: Math.min(...groups.map(({ retryDueAt }) => retryDueAt)),
+  }
+}
+
+function workOf(invocations: readonly Invocation[]): Work {
+  let hasWork = false
+  let isRetrying = false
+  let retryDueAt = Number.POSITIVE_INFINITY
+  for (const invocation of invocations) {
+    const tasks = earliestTasks(invocation)
+    hasWork ||= tasks.length === 0
+    for (const task of tasks) {
+      // A linked actor reports its own end, so waiting for it is not pending work.
+      hasWork ||= task.state !== 'linked'
+      isRetrying ||= task.state === 'waiting'
+      retryDueAt = Math.min(retryDueAt, dueAtOf(task, invocation) ?? retryDueAt)
+    }
+  }
+  return { hasWork, isRetrying, retryDueAt }
+}
+
+const NO_TAGS: readonly string[] = []
+
+function listOf(tags: ReadonlySet<string>): readonly string[] {
+  return tags.size === 0 ? NO_TAGS : [...tags]
+}
+
+function earliestTimer({ timers }: ActorRecord): number {
+  let earliest = Number.POSITIVE_INFINITY
+  for (const { dueAt } of timers) if (dueAt < earliest) earliest = dueAt
+  return earliest
+}

@@ -1,0 +1,272 @@
+/**
+ * The pace of a shard, by the engine's clock: when a commit is sent, with how many commands, and which pauses are offered to the journal for
+ * materialization. What the writer's thread does with a pause is decided in journal/sqlite/writer/pacing.ts.
+ */
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { patchedBytesOf } from '../step/actor-instance.js'
+
+/** When a shard commits: `CommitOverlap` if it is alone in its process, `CommitSlot` in a member. */
+export interface CommitPace {
+  /** Whether the open commit waits for those of other shards. */
+  readonly isWaiting?: boolean
+  /** Steps up to `max` of the waiting commands, while no commit is being written. Absent: `max` are stepped. @param step steps that many */
+  fill?(waiting: number, max: number, step: (count: number) => void): void
+  /** Whether the shard may commit now. If not, it is called later. Absent: it always may. */
+  ask?(): boolean
+  sent(commands: number): void
+  /** The commit is durable or has failed. */
+  completed(): void
+  close?(): void
+}
+
+/** For fewer commands, a second commit costs more than it saves. */
+const COMMANDS_MIN = 48
+/** Encoding and dispatching a command take about as long as stepping it, so all commands take that many times the steps of half. */
+const WHOLE_PER_HALF = 4
+/** The weight of the latest commit in the average. */
+const WEIGHT = 1 / 8
+
+/**
+ * Decides whether to commit half of the waiting commands while the other half is stepped. Senders that wait for their replies
+ * otherwise all end up in one commit, and stepping and writing alternate instead of overlapping.
+ *
+ * Two commits take longer than one if the disk is slow, so the halves are committed apart only while a commit takes less time than
+ * this thread needs for all those commands.
+ */
+export class CommitOverlap implements CommitPace {
+  readonly #clock: Clock
+  #commitMs: number | undefined
+  #sentAt = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  fill(waiting: number, max: number, step: (count: number) => void): void {
+    const half = Math.ceil(waiting / 2)
+    if (waiting < COMMANDS_MIN || half >= max || this.#commitMs === undefined) return step(max)
+    const began = this.#clock.elapsed()
+    step(half)
+    if (WHOLE_PER_HALF * (this.#clock.elapsed() - began) <= this.#commitMs) step(max - half)
+  }
+
+  sent(): void {
+    this.#sentAt = this.#clock.elapsed()
+  }
+
+  completed(): void {
+    const ms = this.#clock.elapsed() - this.#sentAt
+    const average = this.#commitMs ?? ms
+    // A single pause, such as a WAL checkpoint, says little about the next commit.
+    this.#commitMs = average + WEIGHT * (Math.min(ms, 2 * average + 1) - average)
+  }
+}
+
+/** A shard whose last commit had at most this many commands commits without waiting for others. */
+const IMMEDIATE_COMMIT_COMMANDS_MAX = 1
+
+type SchedulerLimits = Pick<Limits, 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'>
+
+/**
+ * Waiting continues only while a turn grows the open commits by more than one part in this many. Waiting for slower growth
+ * could leave the process idle.
+ */
+const GROWTH_PARTS = 8
+
+/** A shard, as the scheduler sees it. It sends one commit at a time. */
+export interface WaitingCommit {
+  /** Called on the shard's turn. If it sends a commit, it must call `sent` on its slot. */
+  sendCommit(): void
+  /** Number of commands in the open commit. */
+  gathered(): number
+}
+
+/** Commits that were sent together. */
+interface CommitGroup {
+  /** Number of commits that have not completed. */
+  left: number
+  cancelTimer: () => void
+}
+
+/**
+ * Group commit across the shards of a member. The cost of a commit hardly depends on its size, so busy shards wait for
+ * each other. A group of commits is sent once the previous group has completed and the open commits have nearly stopped
+ * growing. The other shards follow in turn and keep filling their commits meanwhile. A shard whose last commit was very
+ * small commits immediately, unless a group is forming or being written.
+ *
+ * This adapts to load: the busier the log and the process, the larger the commits. When both are idle, a group is sent
+ * without delay.
+ *
+ * Invariant: a group waits at most `departGatherMsMax` for more steps, and at most `departWaitMsMax` for the previous
+ * group.
+ */
+export class CommitScheduler {
+  readonly #clock: Clock
+  readonly #limits: SchedulerLimits
+  #waiting: CommitSlot[] = []
+  /** The group that the next one waits for. */
+  #group: CommitGroup | undefined
+  #isDue = false
+
+  constructor(clock: Clock, limits: SchedulerLimits) {
+    this.#clock = clock
+    this.#limits = limits
+  }
+
+  slot(waitingCommit: WaitingCommit): CommitSlot {
+    return new CommitSlot(this, waitingCommit)
+  }
+
+  get isIdle(): boolean {
+    return !this.#isDue && this.#group === undefined
+  }
+
+  wait(commitSlot: CommitSlot): void {
+    this.#waiting.push(commitSlot)
+    this.#prepare()
+  }
+
+  forget(commitSlot: CommitSlot): void {
+    this.#waiting = this.#waiting.filter(one => one !== commitSlot)
+  }
+
+  completed(group: CommitGroup): void {
+    group.left--
+    if (group.left === 0) this.#end(group)
+  }
+
+  #end(group: CommitGroup): void {
+    group.cancelTimer()
+    if (this.#group !== group) return
+    this.#group = undefined
+    if (this.#waiting.length > 0) this.#prepare()
+  }
+
+  /** Waits while the open commits keep growing, so that commands caused by the previous group join this one. */
+  #prepare(): void {
+    if (this.#isDue || this.#group !== undefined) return
+    this.#isDue = true
+    const began = this.#clock.elapsed()
+    const check = (before: number): void =>
+      this.#clock.soon(() => {
+        const gathered = this.#gathered
+        const isOver = this.#clock.elapsed() - began >= this.#limits.departGatherMsMax
+        if (gathered - before > before / GROWTH_PARTS && !isOver) return check(gathered)
+        this.#isDue = false
+        this.#sendGroup()
+      })
+    // Skip one turn: shards that were just woken have not run yet.
+    this.#clock.soon(() => check(this.#gathered))
+  }
+
+  get #gathered(): number {
+    return this.#waiting.reduce((sum, commitSlot) => sum + commitSlot.gathered, 0)
+  }
+
+  #sendGroup(): void {
+    const slots = this.#waiting.splice(0, this.#limits.departTogetherMax)
+    // Starts at 1, so that the group cannot complete before all its slots are called.
+    const group: CommitGroup = { left: 1, cancelTimer: () => {} }
+    this.#group = group
+    for (const commitSlot of slots) if (commitSlot.call(group)) group.left++
+    if (group.left > 1)
+      group.cancelTimer = this.#clock.after(this.#limits.departWaitMsMax, () => this.#end(group))
+    this.completed(group)
+  }
+}
+
+/** One shard's handle on the scheduler. It needs no overlap of its own: the shards overlap with each other. */
+class CommitSlot implements CommitPace {
+  readonly #commitScheduler: CommitScheduler
+  readonly #waitingCommit: WaitingCommit
+  /** Number of commands in the last commit. */
+  #lastCommitSize = 0
+  /** The group being sent, during this slot's turn. */
+  #called: CommitGroup | undefined
+  /** The group of the commit that is being written. */
+  #group: CommitGroup | undefined
+  #isWaiting = false
+
+  constructor(commitScheduler: CommitScheduler, waitingCommit: WaitingCommit) {
+    this.#commitScheduler = commitScheduler
+    this.#waitingCommit = waitingCommit
+  }
+
+  get isWaiting(): boolean {
+    return this.#isWaiting
+  }
+
+  get gathered(): number {
+    return this.#waitingCommit.gathered()
+  }
+
+  ask(): boolean {
+    if (this.#called !== undefined) return true
+    if (this.#lastCommitSize <= IMMEDIATE_COMMIT_COMMANDS_MAX && this.#commitScheduler.isIdle) return true
+    if (!this.#isWaiting) {
+      this.#isWaiting = true
+      this.#commitScheduler.wait(this)
+    }
+    return false
+  }
+
+  /** Returns whether the shard sent a commit with the group. */
+  call(group: CommitGroup): boolean {
+    this.#isWaiting = false
+    this.#called = group
+    this.#waitingCommit.sendCommit()
+    this.#called = undefined
+    return this.#group === group
+  }
+
+  /** Call for every commit that is sent, in a group or not. */
+  sent(commands: number): void {
+    this.#lastCommitSize = commands
+    this.#group = this.#called
+    this.close()
+  }
+
+  completed(): void {
+    const group = this.#group
+    this.#group = undefined
+    if (group !== undefined) this.#commitScheduler.completed(group)
+  }
+
+  /** Leaves the queue. */
+  close(): void {
+    if (!this.#isWaiting) return
+    this.#isWaiting = false
+    this.#commitScheduler.forget(this)
+  }
+}
+
+const RECORD_BYTES_MIN = 4 * 1024
+const RECORD_BYTES_PER_MS = 64
+const INTERVAL_MS_MAX = 2_000
+
+/**
+ * Decides how long a pause must be for commits to be materialized in it. A commit holds only what has changed in a large
+ * record, but all of it is compared with the tables. So the larger the records, the more time must pass between two materializations.
+ */
+export class MaterializationPace {
+  #lastAt = Number.NEGATIVE_INFINITY
+  /** Of the largest record since then. */
+  #bytes = 0
+
+  committed({ records }: Commit): void {
+    for (const { record } of records) this.#bytes = Math.max(this.#bytes, patchedBytesOf(record))
+  }
+
+  materialized(now: number): void {
+    this.#lastAt = now
+    this.#bytes = 0
+  }
+
+  /** How much longer the next materialization must wait; 0 or less if it need not. */
+  leftMs(now: number): number {
+    if (this.#bytes < RECORD_BYTES_MIN) return 0
+    return this.#lastAt + Math.min(INTERVAL_MS_MAX, this.#bytes / RECORD_BYTES_PER_MS) - now
+  }
+}

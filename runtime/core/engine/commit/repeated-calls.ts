@@ -1,0 +1,44 @@
+/** The result for an actor that repeats a call which the workflow remembers, but whose reply has left its state. The history has it. */
+
+import { NoReplyError } from '../../../../actors/errors/errors.js'
+import type { Outcome } from '../../../../actors/model/command.js'
+import type { CallOutcome } from '../step/call-outcome.js'
+import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.js'
+import { entriesOf, foldTowards } from '../step/history.js'
+import type { OpenCommit } from './open-commit.js'
+
+/** Entries after a call in which its reply is looked for. The loop waits meanwhile. */
+const ENTRIES_MAX = 10_000
+
+/** @param seq of the entry that has applied the call */
+export function earlierResult(open: OpenCommit, call: ActorCall, seq: number): Outcome {
+  const { target, commandId } = call
+  const lost = (cause?: unknown) => {
+    const why = 'it was applied before, but its outcome is no longer kept'
+    const status = open.tryActor(target)?.record.status
+    return { error: new NoReplyError(target, commandId, why, { status, outcome: 'unknown' }, cause) }
+  }
+  try {
+    return resultOfCall(outcomeInHistory(open, call, seq) ?? lost())
+  } catch (error) {
+    // The code of an earlier version may be gone.
+    return resultOfCall(lost(error))
+  }
+}
+
+function outcomeInHistory(open: OpenCommit, call: ActorCall, seq: number): CallOutcome | undefined {
+  const { journal, bindings, limits } = open.options
+  const { target, commandId } = call
+  if (journal === undefined) return undefined
+  const fold = foldTowards(target, seq - 1, journal, bindings, limits)
+  let failure: CallOutcome | undefined
+  for (const entry of entriesOf(journal, target, fold.seq, limits, seq + ENTRIES_MAX)) {
+    if (!fold.take(entry) || fold.instance === undefined) return undefined
+    const outcome = entry.seq < seq ? undefined : outcomeIn(fold.instance, commandId)
+    // A retry may have resumed the workflow after its failure.
+    if (outcome !== undefined && 'error' in outcome && outcome.error.details?.status === 'error')
+      failure = outcome
+    else if (outcome !== undefined) return outcome
+  }
+  return failure
+}

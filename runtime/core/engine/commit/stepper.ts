@@ -1,0 +1,335 @@
+/**
+ * Steps commands into an open commit. `fill` chooses the next command, `take` lets extensions hold it, `#checkAndStep` lets them
+ * intercept it, `#stepOrReopen` starts its actor if need be, `#apply` calls the pure `applyCommand`, and `record` adds the result to the commit.
+ */
+
+import { encodedLength, toTracedError } from '../../../../actors/codec/codec.js'
+import type { ErrorValue, PerdureError } from '../../../../actors/errors/errors.js'
+import { stepFailed } from '../../../../actors/errors/wire-error.js'
+import { approvalsIn } from '../../../../actors/model/audit.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { droppingBaggage } from '../../../../actors/model/trace-context.js'
+import type { CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
+import type { CommandSources, Taken } from '../inbox/command-sources.js'
+import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../step/actor-instance.js'
+import type { Application, Applied } from '../step/application.js'
+import { applyCommand, failCommand } from '../step/apply-command.js'
+import { implicitStartFor, NotStarted } from '../step/create-actor.js'
+import { repetition } from '../step/recent-commands.js'
+import { withoutCondition } from './conditions.js'
+import { isDeadLetterCommand } from './dead-letters.js'
+import type { ExtensionsWith, Steps } from './extension.js'
+import { isOfAction, stepFailures } from './failure-report.js'
+import { withoutCaller } from './legacy.js'
+import type { OpenCommit } from './open-commit.js'
+import { addDeadLetter, orHeld, recordUnapplied, refuse, refusedBy } from './unapplied.js'
+
+/**
+ * Messages between actors that are stepped after each command before the next is taken. Without this bound, actors that
+ * message each other endlessly would use all but two commands of each slice.
+ */
+const PENDING_AT_ONCE_MAX = 8
+
+export class Stepper implements Steps {
+  readonly open: OpenCommit
+  readonly #extensions: ExtensionsWith
+  /** If set, collects the commands that an actor has held and a step releases, instead of stepping them at once. */
+  released: Command[] | undefined
+  /** With `released`: a message has only reopened its actor, and must be taken again after those commands. */
+  isPostponed = false
+
+  constructor(open: OpenCommit, extensions: ExtensionsWith) {
+    this.open = open
+    this.#extensions = extensions
+  }
+
+  /**
+   * Steps a slice of up to `max` commands. To keep endless messages and activities from starving other work, commands that were
+   * pending before get at most the first half, and external commands have priority in the last quarter. This applies to each
+   * slice, because the commit may be sent after any of them.
+   */
+  fill(sources: CommandSources, max: number): void {
+    const { open } = this
+    const end = Math.min(open.sizeMax, open.size + max)
+    const count = end - open.size
+    const threeQuarters = end - count / 4
+    this.takePending(end - count / 2)
+    while (open.size < end && !open.isFull) {
+      const isLastQuarter = open.size >= threeQuarters
+      const next = this.#next(sources, isLastQuarter)
+      if (next === undefined) break
+      open.taken.push(next)
+      if (!this.forward(next)) this.take(next.command, next.delivery)
+      this.takePending(Math.min(open.size + PENDING_AT_ONCE_MAX, isLastQuarter ? end : threeQuarters))
+    }
+    this.takePending(end)
+  }
+
+  #next(sources: CommandSources, isLastQuarter: boolean): Taken | undefined {
+    const { pending, options } = this.open
+    const { pendingCommandsMax, pendingBytesMax } = options.limits
+    // Backpressure: external commands wait while many messages between actors are pending.
+    if (pending.size >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2)
+      return sources.takeInternal()
+    if (!isLastQuarter) return sources.take()
+    // If two timers are due at the same time, the second must not overtake messages sent by the first.
+    return sources.takeExternal() ?? (pending.size === 0 ? sources.takeInternal() : undefined)
+  }
+
+  /** Steps pending commands until the commit has `max` commands. */
+  takePending(max: number): void {
+    const { open } = this
+    while (open.size < max && !open.isFull) {
+      const next = open.pending.shift()
+      if (next === undefined) return
+      // Even a command without effect must be removed from the stored list.
+      if (open.base.pending.length > 0) open.changesPending = true
+      this.take(next)
+    }
+  }
+
+  /**
+   * Routes an event that a custom action has sent like the messages of a step, since it must arrive after those and its target may be in
+   * another shard. Returns false for any other command.
+   */
+  forward({ command, delivery }: Taken): boolean {
+    if (delivery !== undefined || !isOfAction(command)) return false
+    const { open } = this
+    open.size++
+    open.bytes += encodedLength(command)
+    open.changesPending = true
+    open.send(command)
+    return true
+  }
+
+  /** Steps one command, unless an extension holds it or a check refuses it. */
+  take(sent: Command, delivery?: Delivery): void {
+    const { open } = this
+    const command = this.#inFormat(sent)
+    open.size++
+    if (delivery !== undefined) {
+      open.bytes += delivery.bytes
+      open.consume(delivery)
+    }
+    if (this.hold(command, delivery) || !this.#releaseIfHeld(command)) return
+    this.#checkAndStep(withoutDeployFields(command), delivery, open.options.deploy?.startVersionOf(command))
+  }
+
+  /** @param version on which it starts its actor; default: the newest */
+  #checkAndStep(given: Command, delivery?: Delivery, version?: string): void {
+    const { open } = this
+    if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery, delivery.refusal)
+    if (given.kind === 'operator' || given.onlyIf !== undefined || delivery?.until !== undefined)
+      for (const extension of this.#extensions.intercept)
+        if (extension.intercept?.(given, delivery, this)) return
+    this.prepare(given)
+    const command = this.observe(given.onlyIf ? withoutCondition(given) : given)
+    const { position } = open
+    const stepped = this.#stepOrReopen(command, version)
+    if ('held' in stepped && this.released !== undefined) {
+      this.released.push(...stepped.held)
+      this.isPostponed = true
+      return
+    }
+    const application = 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
+    const isCreated = open.position > position
+    const isHandled = application.kind === 'applied' && application.entry.outcome === 'applied'
+    // A command that is held in quarantine keeps its condition, which is checked again at the release.
+    const toHold = application.kind === 'refused' && given.onlyIf ? given : command
+    const result = isHandled ? application : orHeld(open, application, toHold, delivery)
+    this.record(result, command, delivery, isCreated)
+  }
+
+  /** Applies a command for an extension. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
+  step(command: Command): Application {
+    const stepped = this.#stepOrReopen(command, undefined)
+    return 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
+  }
+
+  /** If a message reopens an actor that has held events, only the start is applied, and those are returned. */
+  #stepOrReopen(command: Command, version: string | undefined): Application | { held: readonly Command[] } {
+    const { open } = this
+    const application = this.#apply(
+      version !== undefined && command.kind === 'start' ? { ...command, version } : command,
+    )
+    if (!(application instanceof NotStarted)) return application
+    const start = this.#startImplicitly(command, version) ?? application
+    // The dead letter holds the original message, not the start derived from it.
+    if (start.kind === 'startFailed') return { ...start, deadLetter: { ...start.deadLetter, command } }
+    // A postponed message has reopened its actor already, and the held events have ended that again.
+    if (start.kind === 'repeated' && command.attempts !== undefined) return this.#stepAfter([], command)
+    if (start.kind !== 'applied') return start
+    const result = this.#apply(command, open.stepDeps(start), start.instance)
+    // A refused message does not create its actor.
+    if (result.kind === 'refused') return result
+    if (start.released.length === 0) {
+      this.record(start, start.entry.command)
+      return result
+    }
+    // The events that the ended actor has held come first, so the message is stepped again after them. The state is decoded anew, since
+    // the discarded step may have changed it in place.
+    const { record, binding } = start.instance
+    this.record({ ...start, instance: revive(record, binding), released: [] }, start.entry.command)
+    return { held: start.released }
+  }
+
+  #stepAfter(held: readonly Command[], command: Command): Application {
+    this.#takeReleased(held)
+    return this.#apply(command, { ...this.open.stepDeps(), isJustStarted: true })
+  }
+
+  /** Undefined if neither message nor definition provides an input. */
+  #startImplicitly(command: Command, version: string | undefined): Application | undefined {
+    try {
+      const start = implicitStartFor(command, this.open.options, version)
+      return start && this.#apply(start)
+    } catch (error) {
+      return { kind: 'refused', error: stepFailed(command.target, 1, toTracedError(error)) }
+    }
+  }
+
+  /** @param started the actor after a start that is not recorded yet */
+  #apply(command: Command, deps = this.open.stepDeps(), started?: ActorInstance): Application {
+    try {
+      const before = started ?? this.open.actor(command.target)
+      if (before === undefined)
+        for (const extension of this.#extensions.refuseStart) {
+          const error = extension.refuseStart?.(command)
+          if (error !== undefined) return { kind: 'refused', error, needsNoLetter: true }
+        }
+      return applyCommand(before, command, deps)
+    } catch (error) {
+      return refusedBy(error, command.target)
+    }
+  }
+
+  /** Adds the result of a step to the commit, with its reply. @param isCreated whether the command has just started its actor */
+  record(application: Application, command: Command, delivery?: Delivery, isCreated = false): void {
+    const { open } = this
+    open.observer?.stepped(command, application)
+    if (application.kind !== 'applied') return recordUnapplied(open, application, command, delivery)
+    if (command.kind === 'result' || (application.thrown ?? application.endedIn) !== undefined)
+      open.failures.push(...stepFailures(command, application))
+    open.add(application)
+    const { entry } = application
+    if (entry.outcome !== 'held') this.tookEffect(entry.command, entry.seq)
+    if (delivery !== undefined) open.reply(delivery, appliedOutcome(application, isCreated))
+    if (this.released !== undefined) this.released.push(...application.released)
+    else this.#takeReleased(application.released)
+  }
+
+  tookEffect(command: Command, seq?: number): void {
+    const isApproval = command.kind === 'message' && approvalsIn(command.event).length > 0
+    if (command.kind === 'operator' || command.caller !== undefined || isApproval)
+      for (const extension of this.#extensions.tookEffect) extension.tookEffect?.(command, seq, this.open)
+  }
+
+  /** Commands that an actor has held go before anything that was sent later. */
+  #takeReleased(released: readonly Command[]): void {
+    for (const held of released) {
+      this.open.size++
+      this.#checkAndStep(held)
+    }
+  }
+
+  /** Whether an extension has held or refused the command. */
+  hold(command: Command, delivery: Delivery | undefined): boolean {
+    for (const extension of this.#extensions.hold)
+      if (extension.hold?.(command, delivery, this.open)) return true
+    return false
+  }
+
+  /** Asks the extension that has held this command to release it. False if none does: then it must not be stepped. */
+  #releaseIfHeld({ heldAs }: Command): boolean {
+    return heldAs === undefined || this.#extensions.release.some(one => one.release?.(heldAs, this.open))
+  }
+
+  /** Steps the commands that extensions need the target to get before this one. */
+  prepare(command: Command): void {
+    for (const extension of this.#extensions.beforeStep) {
+      const given = extension.beforeStep?.(command, this.open)
+      if (given === undefined) continue
+      const earlier = this.observe(given)
+      this.record(this.#apply(earlier), earlier)
+    }
+  }
+
+  /** The command as it is stepped and stored: the observer may give it a trace context. */
+  observe(given: Command): Command {
+    const { observer, format } = this.open
+    const keepsBaggage = observer?.isTracing === true && format >= FORMAT_OF.baggage
+    const command = given.trace === undefined || keepsBaggage ? given : droppingBaggage(given)
+    return observer === undefined ? command : observer.stepping(command, this.open.tryActor(command.target))
+  }
+
+  /** Refuses a command that failed validation, without stepping it. */
+  reject(delivery: Delivery, error: PerdureError): void {
+    if (this.#releaseIfHeld(delivery.command))
+      this.#refuseUnlessRepeated(withoutDeployFields(this.#inFormat(delivery.command)), delivery, error)
+  }
+
+  /** A schema may refuse today what it has accepted before. */
+  #refuseUnlessRepeated(command: Command, delivery: Delivery, error: PerdureError): void {
+    const before = this.open.tryActor(command.target)
+    const repeated = before && repetition(before, command, this.open.olderId)
+    if (repeated?.kind === 'repeated') this.record(repeated, command, delivery)
+    else refuse(this.open, command, delivery, error)
+  }
+
+  /** Fails a poison command without running its step. */
+  abandon(given: Command, error: ErrorValue): void {
+    const { open } = this
+    // The dead letter that the operation refers to stays unchanged.
+    if (isDeadLetterCommand(given) || !this.#releaseIfHeld(given)) return
+    this.prepare(given)
+    const command = this.observe(withoutDeployFields(given))
+    let application: Application
+    try {
+      application = failCommand(open.actor(command.target), command, open.stepDeps(), error)
+    } catch (thrown) {
+      application = refusedBy(thrown, command.target)
+    }
+    if (application.kind === 'refused' && command.sender === undefined) addDeadLetter(open, command, error)
+    this.record(application, command)
+  }
+
+  #inFormat(command: Command): Command {
+    return this.open.format < FORMAT_OF.audit ? withoutCaller(command) : command
+  }
+}
+
+/** The command as it is stepped and recorded. */
+export function withoutDeployFields(command: Command): Command {
+  if (command.heldAs === undefined && command.callerVersion === undefined) return command
+  const { heldAs: _, callerVersion: __, ...rest } = command
+  return rest
+}
+
+/**
+ * The reply to an applied command.
+ * @param isCreated whether the command created the actor
+ */
+function appliedOutcome(application: Applied, isCreated: boolean): CommandOutcome {
+  const { entry, instance, thrown } = application
+  if (thrown !== undefined) return { ok: false, error: stepFailed(entry.address, entry.seq, thrown) }
+  return {
+    ok: true,
+    applied: withState(
+      {
+        commandId: entry.command.commandId,
+        position: entry.position,
+        seq: entry.seq,
+        version: instance.record.version,
+        at: entry.at,
+        state: NO_STATE,
+        logic: instance.binding.logic,
+        duplicate: false,
+        handled: entry.outcome === 'applied',
+        created: isCreated || entry.command.kind === 'start',
+        snapshot: snapshotOf(instance),
+      },
+      instance,
+    ),
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * What becomes of a command whose step has made no entry: it is a repeat, obsolete or refused. Its sender gets a reply; a refused one that
+ * nobody waits for is held or becomes a dead letter.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  AttemptOverError,
+  type ErrorValue,
+  NotStartedError,
+  PerdureError,
+  QuarantinedError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import { stepFailed } from '../../../../actors/errors/wire-error.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, InvocationToken, Outcome } from '../../../../actors/model/command.js'
+import { implicitStartIdOf } from '../../../../actors/model/command-id.js'
+import type { RecentCommand } from '../../../../actors/model/record.js'
+import { carried } from '../../../../actors/model/trace-context.js'
+import type { AppliedCommand, CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
+import type { Application, Applied, OlderIds } from '../step/application.js'
+import { rulesOf } from '../step/apply-operation.js'
+import { isActorCall } from '../step/callers.js'
+import { holdInstead, mayHold } from '../step/held-commands.js'
+import { findId } from '../step/recent-commands.js'
+import { deadLetterFailure, isOfAction, startFailure, undeliveredFailure } from './failure-report.js'
+import type { OpenCommit } from './open-commit.js'
+import { earlierResult } from './repeated-calls.js'
+
+export function recordUnapplied(
+  open: OpenCommit,
+  application: Exclude<Application, Applied>,
+  command: Command,
+  delivery: Delivery | undefined,
+): void {
+  const { target } = command
+  switch (application.kind) {
+    case 'repeated': {
+      const { recent } = application
+      if (isActorCall(command))
+        sendResult(open, command, 'repeated', earlierResult(open, command, recent.seq))
+      if (delivery === undefined) return
+      return open.reply(delivery, replyToRepeat(open, command, recent), { address: target, seq: recent.seq })
+    }
+    case 'existing':
+      if (delivery !== undefined)
+        open.reply(delivery, { ok: true, applied: unchangedResult(command, existing(open, target)) })
+      return
+    case 'dropped':
+      if (isOfAction(command)) open.failures.push(undeliveredFailure(command))
+      if (delivery !== undefined) open.reply(delivery, replyToDropped(command, open.tryActor(target)))
+      return
+    case 'startFailed':
+      open.failures.push(startFailure(command, application.error))
+      open.deadLetters.push(application.deadLetter)
+      for (const send of application.sends) open.send(send)
+      return refuse(open, command, delivery, stepFailed(target, 1, application.error), false)
+    case 'refused': {
+      const { error, needsNoLetter } = application
+      // The sender of a call, or of an ask to a quarantined actor, gets the error and continues.
+      const isAnswered =
+        isActorCall(command) ||
+        (error instanceof QuarantinedError && command.kind === 'message' && command.ask !== undefined)
+      return refuse(open, command, delivery, error, needsNoLetter !== true && !isAnswered)
+    }
+  }
+}
+
+/** Notifies the sender. @param keep whether the command becomes a dead letter if no client waits for the reply */
+export function refuse(
+  open: OpenCommit,
+  command: Command,
+  delivery: Delivery | undefined,
+  error: PerdureError,
+  keep = true,
+): void {
+  const value = toErrorValue(error)
+  open.reply(delivery, { ok: false, error })
+  sendResult(open, command, 'refused', { status: 'error', error: value, retry: false })
+  if (keep && wantsNoReply(command, delivery) && !isInRecord(command)) addDeadLetter(open, command, value)
+}
+
+/** To the actor that waits for the command, if there is one. */
+function sendResult(open: OpenCommit, command: Command, why: 'refused' | 'repeated', outcome: Outcome): void {
+  const result = resultFor(command, why, outcome)
+  if (result !== undefined) open.send(result)
+}
+
+/** For a command that is erased with its target: the error for the actor that waits for it, if there is one. */
+export function refusalOfErased(command: Command): Command | undefined {
+  const error = toErrorValue(new NotStartedError(command.target))
+  return resultFor(command, 'refused', { status: 'error', error, retry: false })
+}
+
+function resultFor(command: Command, why: 'refused' | 'repeated', outcome: Outcome): Command | undefined {
+  const token = waitingToken(command)
+  return (
+    token && {
+      kind: 'result',
+      commandId: `${command.commandId}.${why}`,
+      sender: command.target,
+      target: token.actor,
+      ...(command.at === undefined ? {} : { at: command.at }),
+      ...carried(command.trace),
+      token,
+      outcome,
+    }
+  )
+}
+
+export function addDeadLetter(open: OpenCommit, command: Command, error: ErrorValue): void {
+  open.failures.push(deadLetterFailure(command, error))
+  open.deadLetters.push({ position: open.position, at: open.now, command, error })
+}
+
+/** The entry that holds the command in its actor's record, if that is quarantined or has failed. Otherwise the application as it is. */
+export function orHeld(
+  open: OpenCommit,
+  application: Application,
+  command: Command,
+  delivery?: Delivery,
+): Application {
+  const isIgnored =
+    application.kind === 'applied'
+      ? application.entry.outcome === 'unhandled'
+      : application.kind === 'dropped'
+  const isQuarantined = application.kind === 'refused' && application.error instanceof QuarantinedError
+  const before = isIgnored || isQuarantined ? open.tryActor(command.target) : undefined
+  if (before === undefined || (isIgnored && !mayHold(before.record))) return application
+  return holdInstead(application, before, command, delivery, open.stepDeps())
+}
+
+/** A refusal, not a failed step: the actor's definition or record is unavailable. */
+export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
+  const refusal =
+    error instanceof PerdureError ? error : new UnavailableError(toErrorValue(error).message, address, false)
+  return { kind: 'refused', error: refusal }
+}
+
+/** Whether the engine regenerates this command from the record, so that it needs no dead letter. */
+export function isInRecord(command: Command): boolean {
+  if (command.kind === 'timer') return true
+  return command.kind === 'operator' && rulesOf(command.order).needsNoLetter === true
+}
+
+/**
+ * Whether no client would receive a refusal. A command marked before a crash had a waiting client unless it has
+ * `unheard` set.
+ */
+function wantsNoReply(command: Command, delivery: Delivery | undefined): boolean {
+  if (command.sender !== undefined) return true
+  if (delivery !== undefined) return delivery.wantsNoReply === true
+  return command.attempts === undefined || command.unheard === true
+}
+
+/** The first outcome, with the actor's current state. The dispatcher replaces that with the state of then, if it can. */
+function replyToRepeat(open: OpenCommit, command: Command, recent: RecentCommand): CommandOutcome {
+  const { seq, position, handled, error } = recent
+  if (error !== undefined) return { ok: false, error: stepFailed(command.target, seq, error) }
+  const actor = existing(open, command.target)
+  const created = wasCreatedBy(recent, actor, open.olderId)
+  return {
+    ok: true,
+    applied: { ...unchangedResult(command, actor), seq, position, handled, created, duplicate: true },
+  }
+}
+
+function existing(open: OpenCommit, address: Address): ActorInstance {
+  return required(open.actor(address), 'an actor that has recognized a command exists')
+}
+
+/** Whether a remembered command created its actor, as a start or as a message with an implicit start. */
+function wasCreatedBy(
+  { commandId, seq, position, created }: RecentCommand,
+  instance: ActorInstance,
+  olderId: OlderIds,
+): boolean {
+  if (created !== undefined) return created
+  const start = findId(instance.record, implicitStartIdOf(commandId), olderId)
+  if (start?.created !== true) return false
+  // After a start that reopens an actor, the events that it has held come first.
+  const distance = start.seq > 1 ? seq - start.seq : 1
+  return distance > 0 && position === start.position + distance
+}
+
+/** The reply to a command that changed nothing: the actor's current state. */
+function unchangedResult({ commandId }: Command, instance: ActorInstance): AppliedCommand {
+  const { position, seq, version, at } = instance.record
+  return withState(
+    {
+      commandId,
+      position,
+      seq,
+      version,
+      at,
+      state: NO_STATE,
+      logic: instance.binding.logic,
+      duplicate: false,
+      handled: true,
+      created: false,
+      snapshot: snapshotOf(instance),
+    },
+    instance,
+  )
+}
+
+/** The reply to a dropped command. An external result or heartbeat for an obsolete attempt gets an error. */
+function replyToDropped(command: Command, instance: ActorInstance | undefined): CommandOutcome {
+  if (instance === undefined) return { ok: false, error: new NotStartedError(command.target) }
+  const token = attemptOf(command)
+  if (token !== undefined) return { ok: false, error: new AttemptOverError(command.target, token.attempt) }
+  return { ok: true, applied: unchangedResult(command, instance) }
+}
+
+function attemptOf(command: Command): InvocationToken | undefined {
+  if (command.kind === 'result') return command.token
+  return command.kind === 'operator' && command.order.type === 'beat' ? command.order.token : undefined
+}
+
+/** The token of the invocation that waits for this ask, watch, linked start or resumed actor. */
+function waitingToken(command: Command): InvocationToken | undefined {
+  if (command.kind === 'message') return command.ask?.replyTo
+  if (command.kind === 'operator' && (command.order.type === 'watch' || command.order.type === 'resume'))
+    return command.order.token
+  return command.kind === 'start' ? command.link : undefined
+}

@@ -1,0 +1,176 @@
+/**
+ * Events that custom actions send with `ref.send()`, at once or from callbacks that they have begun. An action runs after its commit,
+ * so its event is a message of a later one.
+ *
+ * Invariant: a command gets its reply only when the events are durable that the actions of its root have sent before they returned.
+ * An event that cannot be queued is reported as a failure of its action.
+ */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { takePayload, toTracedError } from '../../../../actors/codec/codec.js'
+import {
+  InvalidEventError,
+  OutcomeUnknownError,
+  OverloadedError,
+  UnavailableError,
+  ValueTooLargeError,
+} from '../../../../actors/errors/errors.js'
+import {
+  type Address,
+  cannotSend,
+  type Reference,
+  rootOf,
+  type Sender,
+  senders,
+} from '../../../../actors/model/address.js'
+import type { ActorEvent, Command, MessageCommand } from '../../../../actors/model/command.js'
+import type { CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { isInWindow, isReservedType } from '../../../../machines/index.js'
+import { actionCommandId, actionFailure, type FailureReport } from '../commit/failure-report.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { CustomAction } from '../step/application.js'
+
+const running = new AsyncLocalStorage<Sender>()
+senders.ofAction = () => running.getStore()
+
+interface ActionSendsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'time'> {
+  submit(command: Command): void
+  report(failure: FailureReport): void
+}
+
+/** The replies of one commit for one root. */
+interface Replies {
+  /** Events that are not durable, and one more until the actions have run. */
+  open: number
+  /** Why the events may never be durable. */
+  problem?: string
+  readonly waiting: (() => void)[]
+  cancelTimer?: () => void
+}
+
+export class ActionSends {
+  readonly #deps: ActionSendsDeps
+  readonly #queued = new Map<Command, { readonly action: string; readonly replies: Replies | undefined }>()
+  /** By root, while a commit is dispatched. */
+  readonly #replies = new Map<Address, Replies>()
+  #count = 0
+  #isOver = false
+
+  constructor(deps: ActionSendsDeps) {
+    this.#deps = deps
+  }
+
+  /** Call before the replies of a durable commit. Sends the earlier replies that have waited for its commands. */
+  begin({ taken, acts }: OpenCommit): void {
+    if (this.#queued.size > 0)
+      for (const { command } of taken) {
+        const replies = this.#queued.get(command)?.replies
+        this.#queued.delete(command)
+        if (replies !== undefined && --replies.open === 0) release(replies)
+      }
+    for (const act of acts) if ('run' in act) this.#replies.set(rootOf(act.address), { open: 1, waiting: [] })
+  }
+
+  /** The delivery to reply through. */
+  delayed(delivery: Delivery): Delivery {
+    const replies = this.#replies.size === 0 ? undefined : this.#replies.get(rootOf(delivery.command.target))
+    if (replies === undefined) return delivery
+    const { command, bytes, until, settle } = delivery
+    const reply = (outcome: CommandOutcome) => {
+      if (replies.problem === undefined) return settle(outcome)
+      settle({
+        ok: false,
+        error: new OutcomeUnknownError(command.target, replies.problem, command.commandId),
+      })
+    }
+    return {
+      command,
+      bytes,
+      ...defined({ until }),
+      settle: outcome =>
+        replies.open > 0 ? void replies.waiting.push(() => reply(outcome)) : reply(outcome),
+    }
+  }
+
+  run({ run, ...action }: CustomAction): unknown {
+    return running.run({ send: (to, event) => this.#send(action, to, event) }, run)
+  }
+
+  /** Call after the actions of a commit. */
+  finish(): void {
+    if (this.#replies.size === 0) return
+    const { clock, limits } = this.#deps
+    const all = [...this.#replies.values()]
+    this.#replies.clear()
+    for (const replies of all)
+      if (--replies.open <= 0) release(replies)
+      else
+        replies.cancelTimer = clock.after(limits.askTimeoutMs, () =>
+          release(replies, 'it was applied, but the events that its actions have sent are not stored yet'),
+        )
+  }
+
+  end(): void {
+    this.#isOver = true
+    for (const [{ sender, target }, { action, replies }] of this.#queued) {
+      const problem = `the runtime ended before the event of the action '${action}' to ${target} was stored`
+      this.#deps.report(actionFailure(sender!, action, toTracedError(new UnavailableError(problem))))
+      if (replies !== undefined) release(replies, problem)
+    }
+    this.#queued.clear()
+  }
+
+  /** Reports instead of throwing: the caller may be a timer, whose error would end the process. */
+  #send(action: Omit<CustomAction, 'run'>, to: Reference, event: unknown): void {
+    // Such code runs again in a replay.
+    if (isInWindow()) throw cannotSend(to)
+    try {
+      this.#queue(action, this.#message(action, to, event))
+    } catch (error) {
+      this.#deps.report(actionFailure(action.address, action.name, toTracedError(error)))
+    }
+  }
+
+  #queue({ address, name }: Omit<CustomAction, 'run'>, message: MessageCommand): void {
+    const { limits, submit } = this.#deps
+    if (this.#isOver) {
+      const why = `'${message.event.type}' was not sent: the runtime has ended, or the actor has moved to another member`
+      throw new UnavailableError(why, message.target)
+    }
+    if (this.#queued.size >= limits.pendingCommandsMax)
+      throw new OverloadedError('the queue of events sent by actions', this.#queued.size, message.target)
+    const replies = this.#replies.get(rootOf(address))
+    if (replies !== undefined) replies.open++
+    this.#queued.set(message, { action: name, replies })
+    submit(message)
+  }
+
+  #message(action: Omit<CustomAction, 'run'>, to: Reference, given: unknown): MessageCommand {
+    const { limits, time } = this.#deps
+    const { address: target, instance } = to
+    const type = (given as Partial<ActorEvent> | null | undefined)?.type
+    if (typeof type !== 'string') throw new InvalidEventError(target, "an event with a 'type'", typeof given)
+    if (isReservedType(type))
+      throw new InvalidEventError(target, 'an application event type', `'${type}', which is reserved`)
+    const { value, bytes } = takePayload(given)
+    if (bytes > limits.payloadBytesMax)
+      throw new ValueTooLargeError(target, `the event '${type}'`, bytes, limits.payloadBytesMax)
+    return {
+      kind: 'message',
+      commandId: actionCommandId(action, this.#count++),
+      sender: action.address,
+      target,
+      event: value as ActorEvent,
+      ...defined({ instance, trace: action.trace, at: time === 'event' ? action.at : undefined }),
+    }
+  }
+}
+
+function release(replies: Replies, problem?: string): void {
+  replies.open = 0
+  if (problem !== undefined) replies.problem = problem
+  replies.cancelTimer?.()
+  for (const reply of replies.waiting.splice(0)) reply()
+}

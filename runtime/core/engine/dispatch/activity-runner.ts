@@ -1,0 +1,608 @@
+/**
+ * Runs the attempts that committed records ask for. After each commit of an actor, starts the attempts that its record
+ * contains and cancels those that it no longer contains. When all slots are taken, attempts wait in a bounded queue; when
+ * that is full, they are found again by a scan of the records. Of a long list of tasks, only those that the commit has
+ * changed are looked at.
+ *
+ * Holds no state of its own that matters: a new runner continues from the records. Invariant: an attempt that has ended is
+ * not started again while its outcome is being committed, though the record still contains it.
+ */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, InvocationToken, MemberSession, Outcome } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActivitySource } from '../../../../actors/model/logic.js'
+import {
+  type ActorRecord,
+  type Invocation,
+  type InvocationChange,
+  indexesIn,
+  invocationChanges,
+  invocationIn,
+  type Task,
+  taskAt,
+} from '../../../../actors/model/record.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { itemIn } from '../../../../actors/util/shared-list.js'
+import { ByTask } from '../../util/by-task.js'
+import type { Host } from '../commit/extension.js'
+import type { Queues } from '../ports/queues.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { LostAttempts } from '../recovery/lost-attempts.js'
+import { PoisonLock } from '../recovery/poison-lock.js'
+import type { ShardPause } from '../recovery/shard-pause.js'
+import {
+  type AttemptReport,
+  type AttemptRequest,
+  detachCommand,
+  idempotencyKeyOf,
+  memberGoneCommand,
+  nameOf,
+  type PoolKind,
+  reportCommand,
+  resultOf,
+  STOPPED,
+  TOO_LATE,
+} from '../step/attempt-commands.js'
+import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
+import { taskSource } from '../step/policies.js'
+import { Attempt, type AttemptDeps } from './attempt.js'
+import type { Followers } from './followers.js'
+import { NO_GRACE } from './grace.js'
+import { type SlotPool, SlotPools } from './slot-pools.js'
+import { Suspects } from './suspects.js'
+
+export interface RunnerOptions extends ShardOptions {
+  readonly followers: Followers
+  /** Serializes, among the shards of a process, the restart of activities suspected of crashes. Absent for a single shard. */
+  readonly suspectsLock?: PoisonLock
+  readonly poisonLock?: PoisonLock
+}
+
+const OBSOLETE = 'the actor no longer waits for this activity'
+
+/** The next owner of a journal, for the attempts that go on after this process has closed it. */
+export interface Successor {
+  readonly at: MemberSession
+  readonly blobs: BlobStore
+  submit(command: Command): void
+}
+
+/** What a record says about an attempt that runs elsewhere: it is awaited, awaited after a stop of its step, or no longer awaited. */
+export type AttemptStanding = 'awaited' | 'stopping' | 'obsolete'
+
+export function standingOf(record: ActorRecord | undefined, token: InvocationToken): AttemptStanding {
+  const invocation =
+    record?.incarnation === token.incarnation ? invocationIn(record.invocations, token) : undefined
+  const task = invocation && taskAt(invocation, token.task)
+  if (task === undefined || !isDispatchable(task, token)) return 'obsolete'
+  return invocation?.isStopping === true ? 'stopping' : 'awaited'
+}
+
+type RunnerHost = Host & { readonly queues: Queues; readonly pause: Pick<ShardPause, 'delays'> }
+
+/** A task has one attempt at a time: that of an earlier record is removed before another is queued. */
+type Attempts = ByTask<Attempt>
+
+/** A class, since V8 would allocate a literal in the old generation once many attempts have run at the same time. */
+class Request implements AttemptRequest {
+  readonly token: InvocationToken
+  readonly task: Task
+  readonly idempotencyKey: string
+  readonly source: ActivitySource
+  readonly src: string
+  readonly deadlineAt: number
+  readonly trace: string | undefined
+
+  constructor(
+    invocation: Invocation,
+    token: InvocationToken,
+    source: ActivitySource,
+    { time }: ShardOptions,
+  ) {
+    this.token = token
+    this.task = required(taskAt(invocation, token.task), 'an attempt has a task')
+    const actor = { address: token.actor, incarnation: token.incarnation }
+    this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
+    this.source = source
+    this.src = invocation.src
+    // In event time the deadline is not in the clock's time.
+    this.deadlineAt = time === 'event' ? Number.POSITIVE_INFINITY : invocation.deadlineAt
+    this.trace = invocation.trace
+  }
+}
+
+export class ActivityRunner {
+  readonly #options: RunnerOptions
+  readonly #host: RunnerHost
+  readonly #lostAttempts: LostAttempts
+  /** Called for each live event of an attempt. */
+  onEmit: ((actor: Address) => void) | undefined
+  readonly #attemptDeps: AttemptDeps
+  /** Attempts that run, and those that have ended but are still in the committed record. */
+  readonly #attempts = new Map<Address, Attempts>()
+  /** Records with long lists of which every task was dispatched. */
+  readonly #reconciled = new WeakSet<ActorRecord>()
+  readonly #pools: SlotPools
+  /** Pools whose queue was too short for an attempt, which is now only in its actor's record. */
+  readonly #overflowed = new Set<SlotPool>()
+  readonly #suspects: Suspects
+  /** Ids of the operations already submitted for lost attempts; at most one for each attempt of another member. */
+  readonly #lossOperations = new Set<string>()
+  #runningCount = 0
+  #stopping = false
+  #isStopped = false
+  /** Whether its attempts are detached, so that no later commit reaches it. */
+  #hasLeft = false
+  /** Actors whose attempts were interrupted by a stop. */
+  readonly #interrupted = new Set<Address>()
+  #idleListener: (() => void) | undefined
+
+  constructor(options: RunnerOptions, host: RunnerHost, lostAttempts: LostAttempts) {
+    const { clock, limits, logger, hooks, followers, journal } = options
+    this.#options = options
+    this.#host = host
+    this.#lostAttempts = lostAttempts
+    this.#pools = new SlotPools(limits)
+    this.#suspects = new Suspects({
+      clock,
+      limits,
+      logger,
+      lock: options.suspectsLock ?? new PoisonLock(),
+      submit: command => host.submit(command),
+      isPending: token => this.#findCurrent(token) !== undefined,
+      isQueued: token => this.waitsForSlot(token),
+    })
+    this.#attemptDeps = {
+      clock,
+      limits,
+      logger,
+      hooks,
+      blobs: options.blobs ?? journal.blobs,
+      emit: ({ request: { token } }, event) => {
+        this.onEmit?.(token.actor)
+        followers.notifyLive(token.actor, event)
+      },
+      storedState: address => {
+        const state = host.read(address)?.record.state
+        return state && joined(state)
+      },
+      ended: (attempt, outcome) => this.#ended(attempt, outcome),
+      beat: ({ request: { token, trace } }, details) =>
+        this.#submitOperation({ type: 'beat', token, details }, trace),
+      handedOff: attempt => this.#handedOff(attempt),
+    }
+  }
+
+  get running(): number {
+    return this.#runningCount
+  }
+
+  /** Names of the attempts that run now. */
+  runningKeys(): string[] {
+    return this.#unended().map(attempt => nameOf(attempt.request.token))
+  }
+
+  /** The longest time that one of the running attempts may take. */
+  get longestAttemptMs(): number {
+    return this.#unended().reduce((ms, { request }) => Math.max(ms, request.source.policy.attemptMs), 0)
+  }
+
+  /** Of attempts that are reading or storing blobs. */
+  transfers(): Promise<unknown>[] {
+    return this.#unended().flatMap(({ transfer }) => transfer ?? [])
+  }
+
+  /** Attempts waiting for a slot. */
+  get waiting(): number {
+    return this.#pools.all().reduce((sum, pool) => sum + pool.waiting, 0)
+  }
+
+  waitsForSlot(token: InvocationToken): boolean {
+    return this.#pools.of(token.actor).isQueued(token)
+  }
+
+  /** Whether the runner accepts attempts of further actors. Results that wait to be stepped are bounded too. */
+  hasSpace(kind: PoolKind): boolean {
+    return (
+      this.#pools.hasSpace(kind, this.#suspects.size) &&
+      this.#host.waiting.internal < this.#options.limits.dispatchQueueMax
+    )
+  }
+
+  /** Whether a queue overflowed and is empty again, so that the records must be scanned. */
+  wantsMore(kind: PoolKind): boolean {
+    return this.#drained(kind) !== undefined
+  }
+
+  /** As `wantsMore`, but resets the overflow. */
+  takeOverflow(kind: PoolKind): boolean {
+    const pool = this.#drained(kind)
+    return pool !== undefined && this.#overflowed.delete(pool)
+  }
+
+  #drained(kind: PoolKind): SlotPool | undefined {
+    if (this.#stopping || this.#overflowed.size === 0) return undefined
+    for (const pool of this.#overflowed)
+      if (pool.waiting === 0 && (pool === this.#pools.users) === (kind === 'users')) return pool
+    return undefined
+  }
+
+  /**
+   * Starts and cancels attempts so that they match the actor's committed record.
+   * @param before the actor before the commit, if its lists are long
+   */
+  reconcile(committed: ActorWork, now: number, before?: ActorWork): void {
+    const counted = this.#lostAttempts.counted(committed)
+    const isOrdinary =
+      before !== undefined && counted === committed && committed.record.quarantine === undefined
+    const changes = isOrdinary ? this.#changesSince(before, committed) : undefined
+    if (changes === undefined) this.run(counted, now)
+    else this.#runChanged(committed, changes, now)
+    if (isOrdinary) this.#reconciled.add(committed.record)
+    this.#host.queues.note(committed, changes)
+  }
+
+  /** Undefined if the unchanged tasks may need attention too. */
+  #changesSince(before: ActorWork, after: ActorWork): readonly InvocationChange[] | undefined {
+    if (!this.#reconciled.has(before.record) || before.binding !== after.binding) return undefined
+    return invocationChanges(before.record.invocations, after.record.invocations)
+  }
+
+  /** As `reconcile`, for an actor whose lost attempts are already counted. */
+  run(instance: ActorWork, now = this.#options.clock.now()): void {
+    const { address, invocations, quarantine } = instance.record
+    const attempts = this.#attempts.get(address)
+    if (attempts === undefined && invocations.length === 0) return
+    if (attempts !== undefined)
+      for (const attempt of attempts.all().reverse())
+        this.#cancelIfObsolete(instance, attempts, attempt, invocationIn(invocations, attempt.request.token))
+    // In quarantine, running attempts may end and their results are held, but none begins.
+    if (quarantine === undefined)
+      for (const invocation of invocations) this.#dispatch(instance, invocation, undefined, attempts, now)
+    this.#finishRun(address, attempts)
+  }
+
+  #runChanged(instance: ActorWork, changes: readonly InvocationChange[], now: number): void {
+    const { record } = instance
+    const attempts = this.#attempts.get(record.address)
+    const { invocations } = record
+    for (const change of changes) {
+      const { before } = change
+      if (attempts === undefined || before === undefined) continue
+      const named = itemIn(invocations, before.id)
+      const invocation = named?.epoch === before.epoch ? named : undefined
+      for (const index of indexesIn(before, change)) {
+        const attempt = attempts.get(before.epoch, index)
+        if (attempt !== undefined) this.#cancelIfObsolete(instance, attempts, attempt, invocation)
+      }
+    }
+    for (const { after, indexes } of changes)
+      if (after !== undefined) this.#dispatch(instance, after, indexes, attempts, now)
+    this.#finishRun(record.address, attempts)
+  }
+
+  #finishRun(address: Address, attempts: Attempts | undefined): void {
+    // The map is removed only now, since the next attempt of the actor would need it again.
+    if (attempts?.isEmpty === true) this.#attempts.delete(address)
+    this.#fill(this.#pools.of(address))
+  }
+
+  /** @param invocation that of the attempt, if the record still has it */
+  #cancelIfObsolete(
+    instance: ActorWork,
+    attempts: Attempts,
+    attempt: Attempt,
+    invocation: Invocation | undefined,
+  ): void {
+    const { token } = attempt.request
+    const current = instance.record.incarnation === token.incarnation ? invocation : undefined
+    const task = current && taskAt(current, token.task)
+    if (current !== undefined && task !== undefined && isDispatchable(task, token)) {
+      const source = this.#activityOf(instance, current)
+      if (source !== undefined && !(task.state === 'ready' && source.policy.once)) return
+    }
+    attempts.delete(token)
+    attempt.unpinBlobs()
+    if (attempt.isOver) return
+    // An attempt that continues on an external worker does not have its signal aborted.
+    if (task?.state === 'elsewhere' && task.attempt === token.attempt) attempt.leave()
+    else attempt.cancel(OBSOLETE)
+    this.#release(attempt)
+  }
+
+  /** @param indexes of the tasks to look at; default: all */
+  #dispatch(
+    instance: ActorWork,
+    invocation: Invocation,
+    indexes: readonly number[] | undefined,
+    attempts: Attempts | undefined,
+    now: number,
+  ): void {
+    const source = this.#activityOf(instance, invocation)
+    if (source === undefined) return
+    const { record } = instance
+    const isStopping = invocation.isStopping === true
+    const count = indexes?.length ?? invocation.tasks.length
+    for (let at = 0; at < count; at++) {
+      const index = indexes?.[at] ?? at
+      const task = taskAt(invocation, index)!
+      const { state, away } = task
+      if (state === 'offered' && !isStopping) this.#host.queues.activate()
+      if (state !== 'ready' && state !== 'started' && !(state === 'offered' && isStopping)) continue
+      const begun = attempts?.get(invocation.epoch, index)
+      if (begun !== undefined) {
+        if (isStopping) begun.requestStop()
+      } else if (away !== undefined) this.#loseIfGone(record.address, away)
+      else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
+      else if (!this.#host.pause.delays(record, invocation.src))
+        this.#begin(invocation, task, source, tokenOf(record, invocation, index, task), now)
+    }
+  }
+
+  /** A stopped invocation waits for the outcomes of its attempts, also of those that run nowhere. */
+  #endUnbegun(token: InvocationToken, trace: string | undefined): void {
+    if (!this.#stopping && this.#mayBegin) this.#host.submit(resultOf(token, STOPPED, trace))
+  }
+
+  #begin(
+    invocation: Invocation,
+    task: Task,
+    source: ActivitySource,
+    token: InvocationToken,
+    now: number,
+  ): void {
+    const { src, trace } = invocation
+    const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
+    if (type !== undefined) this.#submitOperation({ type, token }, trace)
+    else if (!isSuspect(task) || !this.#suspects.delays({ token, src, task, trace }))
+      this.#enqueue(invocation, task, source, token, now)
+  }
+
+  /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
+  #operationBefore({ policy }: ActivitySource, { input }: Task): 'unclaim' | 'attempt' | undefined {
+    if (this.#host.queues.isElsewhere(policy, input)) return 'unclaim'
+    return policy.once ? 'attempt' : undefined
+  }
+
+  /** The activity of an invocation; undefined when it invokes something else. */
+  #activityOf(instance: ActorWork, invocation: Invocation): ActivitySource | undefined {
+    const of = taskSource(instance.binding.logic.source(invocation.src))
+    return of?.kind === 'activity' ? of : undefined
+  }
+
+  /** Submits the operation that counts the attempts of that member as lost, if its session has ended. */
+  #loseIfGone(target: Address, at: MemberSession): void {
+    // A shard without a cluster has no other members, so their sessions have ended.
+    if (this.#stopping || this.#options.isGone?.(at) === false) return
+    const operation = memberGoneCommand(target, at)
+    if (this.#lossOperations.has(operation.commandId)) return
+    this.#lossOperations.add(operation.commandId)
+    if (this.#options.onGone === undefined) this.#host.submit(operation)
+    else this.#options.onGone(operation)
+  }
+
+  /** Submits an operation about an attempt: that it begins, has a heartbeat or is handed off. */
+  #submitOperation(report: AttemptReport, trace: string | undefined): void {
+    if (!this.#stopping || report.type === 'beat' || report.type === 'handOff')
+      this.#host.submit(reportCommand(report, trace))
+  }
+
+  /** Starts the attempt if a slot is free and no other attempt waits; otherwise queues it. */
+  #enqueue(
+    invocation: Invocation,
+    task: Task,
+    source: ActivitySource,
+    token: InvocationToken,
+    now: number,
+  ): void {
+    // An attempt that is committed as started is still run during a drain, since the next owner would count it as lost.
+    // After a stop, nothing begins.
+    if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
+    const pool = this.#pools.of(token.actor)
+    if (pool.waiting === 0 && pool.hasFreeSlot && (this.#stopping || !this.#isDelayed()))
+      this.#startUnlessLate(new Request(invocation, token, source, this.#options), now)
+    else if (!pool.push(token)) this.#overflowed.add(pool)
+  }
+
+  #isDelayed(): boolean {
+    return this.#options.poisonLock?.delaysActivities(this.#afterDelay) === true
+  }
+
+  readonly #afterDelay = (): void =>
+    void this.#options.clock.soon(() => {
+      for (const pool of this.#pools.all()) this.#fill(pool)
+      this.#host.wake()
+    })
+
+  #fill(pool: SlotPool): void {
+    while (!this.#stopping && pool.hasFreeSlot && !this.#isDelayed()) {
+      const token = pool.shift()
+      if (token === undefined) return
+      const request = this.#findCurrent(token)
+      if (request !== undefined) this.#startUnlessLate(request, this.#options.clock.now())
+    }
+  }
+
+  /** The attempt as the record has it now. It may have been cancelled while it was queued. */
+  #findCurrent(token: InvocationToken): AttemptRequest | undefined {
+    const committed = this.#host.read(token.actor)
+    const instance = committed && this.#lostAttempts.counted(committed)
+    if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
+    if (instance.record.quarantine !== undefined) return undefined
+    const invocation = invocationIn(instance.record.invocations, token)
+    const task = invocation && taskAt(invocation, token.task)
+    if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
+    if (invocation.isStopping === true || this.#host.pause.delays(instance.record, invocation.src))
+      return undefined
+    const source = this.#activityOf(instance, invocation)
+    return source && new Request(invocation, token, source, this.#options)
+  }
+
+  /** Only the owner of a shard begins its attempts. */
+  get #mayBegin(): boolean {
+    return this.#options.isStillOwned?.() !== false
+  }
+
+  #startUnlessLate(request: AttemptRequest, now: number): void {
+    if (!this.#mayBegin) return
+    if (now < request.deadlineAt) this.#start(request, now)
+    else {
+      this.#host.submit(resultOf(request.token, TOO_LATE, request.trace))
+      this.#suspects.ended(request.token)
+    }
+  }
+
+  #start(request: AttemptRequest, now: number): void {
+    const { actor } = request.token
+    const attempt = new Attempt(request, this.#attemptDeps, this.#options.observer?.attempt(request))
+    const attempts = this.#attempts.get(actor) ?? new ByTask<Attempt>()
+    attempts.set(request.token, attempt)
+    this.#attempts.set(actor, attempts)
+    this.#runningCount++
+    this.#pools.of(actor).running++
+    this.#options.onAttempt?.(request)
+    attempt.start(now)
+  }
+
+  #ended(attempt: Attempt, outcome: Outcome | undefined): void {
+    const { token } = attempt.request
+    if (outcome === undefined) this.#interrupted.add(token.actor)
+    else this.#host.submit(resultOf(token, this.#withMember(outcome), attempt.observer?.trace))
+    this.#release(attempt)
+    this.#fill(this.#pools.of(token.actor))
+  }
+
+  #handedOff(attempt: Attempt): void {
+    const { token, trace } = attempt.request
+    this.#submitOperation({ type: 'handOff', token }, trace)
+    if (!this.#hasLeft) return
+    attempt.leave()
+    this.#release(attempt)
+  }
+
+  /** Successes are stored without it: they are most of what is written. */
+  #withMember(outcome: Outcome): Outcome {
+    if (outcome.status !== 'error') return outcome
+    const { member: worker, format } = this.#options
+    return worker === undefined || (format?.() ?? 0) < FORMAT_OF.workerNames
+      ? outcome
+      : { ...outcome, worker }
+  }
+
+  #release({ request }: Attempt): void {
+    this.#runningCount--
+    this.#pools.of(request.token.actor).running--
+    this.#suspects.ended(request.token)
+    if (this.#runningCount === 0) this.#idleListener?.()
+  }
+
+  /** Starts no further attempts, except those committed as started. */
+  close(): void {
+    this.#stopping = true
+    this.#suspects.end()
+  }
+
+  /**
+   * Operations that detach the running attempts from the shard, so that they continue here, and return the queued ones to its
+   * new owner. Requires `close`. @param blobs where they read and store blobs from now on
+   */
+  leaving(at: MemberSession, blobs = this.#attemptDeps.blobs): readonly Command[] {
+    this.#hasLeft = true
+    this.#attemptDeps.blobs = blobs
+    const running = new Map<Address, InvocationToken[]>()
+    for (const { actor } of this.#pools.all().flatMap(pool => pool.queued())) running.set(actor, [])
+    for (const [actor, attempts] of this.#attempts)
+      running.set(
+        actor,
+        attempts.all().flatMap(({ isOver, request }) => (isOver ? [] : [request.token])),
+      )
+    return [...running].map(([target, tokens]) => detachCommand(target, at, tokens))
+  }
+
+  /** For detached attempts, in place of `reconcile`. @param ask gives the standing of each token, as the new owner has it */
+  async reconcileDetached(
+    ask: (tokens: readonly InvocationToken[]) => Promise<readonly AttemptStanding[]>,
+  ): Promise<void> {
+    const attempts = this.#unended()
+    if (attempts.length === 0) return
+    const standings = await ask(attempts.map(({ request }) => request.token))
+    for (const [index, attempt] of attempts.entries()) {
+      if (standings[index] === 'stopping') attempt.requestStop()
+      if (standings[index] !== 'obsolete' || attempt.isOver) continue
+      attempt.cancel(OBSOLETE)
+      this.#release(attempt)
+    }
+  }
+
+  /**
+   * Aborts the signals of running attempts because the process stops. They still have time to end. Returns whether any
+   * attempt was spared because the grace period covers it.
+   */
+  interrupt(reason: string, grace = NO_GRACE): boolean {
+    let isAnySpared = false
+    for (const attempt of this.#unended())
+      if (grace.covers(attempt.request)) isAnySpared = true
+      else attempt.interrupt(reason)
+    return isAnySpared
+  }
+
+  /** As `interrupt`, and starts nothing more, not even attempts committed as started. */
+  stop(reason: string, grace = NO_GRACE): boolean {
+    this.close()
+    this.#isStopped = true
+    return this.interrupt(reason, grace)
+  }
+
+  /**
+   * Ends the attempts that did not end in time. The next process repeats them, except activities that run at most once:
+   * their outcome is unknown.
+   */
+  abandon(except = NO_GRACE): void {
+    for (const attempt of this.#unended()) if (!except.covers(attempt.request)) attempt.abandon()
+  }
+
+  /** For a shard that has a new owner: operations that return the interrupted attempts to it. */
+  returning(at: MemberSession): readonly Command[] {
+    return [...this.#interrupted].map(target => memberGoneCommand(target, at, true))
+  }
+
+  #unended(): Attempt[] {
+    return [...this.#attempts.values()].flatMap(attempts => attempts.all().filter(one => !one.isOver))
+  }
+
+  /** Starts no further attempts; resolves when the running ones have ended. */
+  drain(): Promise<void> {
+    this.close()
+    if (this.#runningCount === 0) return Promise.resolve()
+    return new Promise(resolve => {
+      this.#idleListener = resolve
+    })
+  }
+
+  /** Cancels all running attempts. */
+  abort(reason: string): void {
+    this.close()
+    for (const attempts of this.#attempts.values())
+      for (const attempt of attempts.all()) attempt.cancel(reason)
+    this.#attempts.clear()
+    this.#runningCount = 0
+    for (const pool of this.#pools.all()) pool.running = 0
+    this.#idleListener?.()
+  }
+}
+
+function tokenOf(
+  record: ActorRecord,
+  { id, epoch }: Invocation,
+  index: number,
+  { attempt }: Task,
+): InvocationToken {
+  return { actor: record.address, incarnation: record.incarnation, id, epoch, task: index, attempt }
+}
+
+function isDispatchable(task: Task, token: InvocationToken): boolean {
+  return task.attempt === token.attempt && (task.state === 'ready' || task.state === 'started')
+}

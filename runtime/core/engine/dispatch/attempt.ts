@@ -1,0 +1,492 @@
+/**
+ * One running attempt of an activity: its deadline, heartbeat, cancellation, and its outcome as it is recorded. It ends
+ * exactly once, whatever the user's function does. Also holds the argument of that function and the store of heartbeat details.
+ */
+
+import { isDeepStrictEqual } from 'node:util'
+import {
+  copyKnown,
+  type PayloadCopy,
+  takeIncoming,
+  takePayload,
+  toErrorValue,
+} from '../../../../actors/codec/codec.js'
+import { stackOf } from '../../../../actors/codec/error-value.js'
+import { PerdureError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
+import { withStorableErrors } from '../../../../actors/errors/returned-errors.js'
+import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
+import { type Address, identityOf, isBuiltIn } from '../../../../actors/model/address.js'
+import { attemptToken } from '../../../../actors/model/attempt-token.js'
+import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
+import { childLogger, type Logger } from '../../../../actors/model/logger.js'
+import type { ActivityCall, Services } from '../../../../actors/model/logic.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { NO_SERVICES } from '../../../../machines/index.js'
+import { inEmptyContext } from '../../util/async-context.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { BlobUpload, blobsIn, withLoadedBlobs } from '../inbox/blobs.js'
+import type { ActivityHooks, ActivityInterceptor } from '../ports/hooks.js'
+import type { AttemptObserver } from '../ports/observer.js'
+import { type AttemptRequest, STOPPED } from '../step/attempt-commands.js'
+import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
+import { failureOf, isAbortError } from './thrown-failure.js'
+
+/** Shared by all attempts of a runner. */
+export interface AttemptDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+  /** Changes when the attempts are detached from their journal. */
+  blobs: BlobStore
+  readonly logger: HostLogger
+  readonly hooks?: ActivityHooks | undefined
+  /** Sends an event to the current subscribers of the actor. */
+  emit(attempt: Attempt, event: ActorEvent): void
+  /** Without an outcome, the process stopped during the attempt, and the same attempt must be repeated. */
+  ended(attempt: Attempt, outcome: Outcome | undefined): void
+  /** Stores the details of a heartbeat. */
+  beat(attempt: Attempt, details: unknown): void
+  /** The attempt continues on an external worker. */
+  handedOff(attempt: Attempt): void
+  storedState?: ActivityCall['storedState']
+}
+
+const nothing = () => {}
+
+const UNKNOWN: Outcome = { status: 'error', error: OUTCOME_UNKNOWN, retry: false }
+
+export class Attempt {
+  readonly request: AttemptRequest
+  readonly idempotencyKey: string
+  readonly observer: AttemptObserver | undefined
+  readonly #deps: AttemptDeps
+  /** Created on first use: most functions do not read the signal, and creating one is expensive. */
+  #abort: AbortController | undefined
+  #aborted: Error | undefined
+  #cancelDeadline: () => void = nothing
+  /** Created at the first heartbeat with details: most attempts have none. */
+  #heartbeat: HeartbeatStore | undefined
+  #cancelHeartbeat: () => void = nothing
+  #upload: BlobUpload | undefined
+  /** Settles when the blobs of its input are read, or those of its result are stored. Undefined while neither is in progress. */
+  transfer: Promise<unknown> | undefined
+  /** While an interceptor waits for the function: ends that wait for a hand-off. */
+  #onHandOff: (() => void) | undefined
+  #ended = false
+  #isInterrupted = false
+  #isStopRequested = false
+
+  constructor(request: AttemptRequest, deps: AttemptDeps, observer: AttemptObserver | undefined) {
+    this.request = request
+    this.idempotencyKey = request.idempotencyKey
+    this.observer = observer
+    this.#deps = deps
+  }
+
+  /** Whether the attempt has ended or was cancelled. */
+  get isOver(): boolean {
+    return this.#ended
+  }
+
+  /** A slot may be freed by another attempt or by a request, whose context this one must not inherit. */
+  start(now: number): void {
+    inEmptyContext(() => this.#start(now))
+  }
+
+  #start(now: number): void {
+    const { policy } = this.request.source
+    const left = this.request.deadlineAt - now
+    const attemptMs = Math.min(policy.attemptMs, left)
+    this.#cancelDeadline = this.#deps.clock.after(attemptMs, () =>
+      this.#expire(`no result within ${attemptMs} ms`, left > policy.attemptMs),
+    )
+    this.#watchHeartbeat()
+    this.#running().then(
+      output => this.#returned(output),
+      thrown => this.#threw(thrown),
+    )
+  }
+
+  /** Returns the function's own promise. An async method would add a promise and three microtasks. */
+  #running(): Promise<unknown> {
+    try {
+      const { token, task } = this.request
+      // Built-in actors only pass blobs on.
+      if (blobsIn(task.input).length > 0 && !isBuiltIn(token.actor)) return this.#runWithBlobs()
+      return Promise.resolve(this.#run(copyKnown(task.input)))
+    } catch (thrown) {
+      return Promise.reject(thrown)
+    }
+  }
+
+  async #runWithBlobs(): Promise<unknown> {
+    this.#cancelHeartbeat()
+    const input = await this.#retried(() => withLoadedBlobs(this.request.task.input, this.#deps.blobs))
+    if (this.#ended) return undefined
+    this.#watchHeartbeat()
+    return this.#run(input)
+  }
+
+  /** Waits while the store of blobs is full or cannot be reached. That is no failure of the activity, which must not run again for it. */
+  async #retried<Result>(transfer: () => Promise<Result>): Promise<Result> {
+    for (let waitMs = RECONNECT_INITIAL_MS; ; waitMs = Math.min(2 * waitMs, RECONNECT_MS_MAX)) {
+      try {
+        const transferring = transfer()
+        this.transfer = transferring.catch(nothing)
+        return await transferring
+      } catch (error) {
+        if (!(error instanceof PerdureError && error.retryable) || this.#ended) throw error
+        const fields = {
+          actor: this.request.token.actor,
+          activity: this.request.src,
+          error: toErrorValue(error),
+        }
+        if (waitMs === RECONNECT_INITIAL_MS)
+          this.#deps.logger.warn(fields, 'a blob could not be read or stored: retrying')
+      } finally {
+        this.transfer = undefined
+      }
+      await new Promise<void>(resolve => this.#deps.clock.after(waitMs, resolve))
+    }
+  }
+
+  /** Call once the outcome is committed, or never will be. */
+  unpinBlobs(): void {
+    this.#upload?.release()
+  }
+
+  #threw(thrown: unknown): void {
+    // It did what it was asked to, so there is no failure to report.
+    if (this.#isStopRequested && isAbortError(thrown, this.#aborted)) return this.#end(STOPPED)
+    const { policy } = this.request.source
+    // The activity may have done its work before it was interrupted.
+    const isUnknown = policy.once && this.#isInterrupted && isAbortError(thrown, this.#aborted)
+    this.#end(isUnknown ? UNKNOWN : failureOf(thrown, policy, this.#heartbeat?.latest))
+  }
+
+  /** Aborts the function's signal and ignores its result, since the actor no longer waits for it. */
+  cancel(reason: string): void {
+    this.leave()
+    this.#abortSignal(new Error(reason))
+  }
+
+  /** Aborts the function's signal because its step was stopped. The actor waits for the end of the function. */
+  requestStop(): void {
+    if (this.#ended || this.#isStopRequested) return
+    this.#isStopRequested = true
+    this.#abortSignal(new Error('the step was stopped'))
+  }
+
+  /** Ignores what the function still does, without aborting its signal: the attempt continues on an external worker. */
+  leave(): void {
+    if (!this.#ended) this.observer?.ended('cancelled')
+    this.#finish()
+  }
+
+  /** Aborts the function's signal because the process stops. The function still has time to return. */
+  interrupt(reason: string): void {
+    if (this.#ended) return
+    this.#isInterrupted = true
+    this.#abortSignal(new Error(reason))
+  }
+
+  /** Ends the attempt because it did not return in time after the interruption. */
+  abandon(): void {
+    if (!this.#ended) this.#end(this.request.source.policy.once ? UNKNOWN : undefined)
+  }
+
+  #run(input: unknown): Promise<unknown> {
+    const { source, token } = this.request
+    const { services = NO_SERVICES, aroundActivity } = this.#deps.hooks ?? {}
+    const call = new Call(this, services, input)
+    const run =
+      aroundActivity === undefined || isBuiltIn(token.actor)
+        ? () => source.run(call)
+        : () => this.#intercepted(call, aroundActivity)
+    return this.observer === undefined ? run() : this.observer.within(run)
+  }
+
+  /** A hand-off ends `next()`, and takes effect when the interceptor has returned: its transaction may still fail. */
+  async #intercepted(call: Call, interceptor: ActivityInterceptor): Promise<unknown> {
+    let last: Promise<unknown> | undefined
+    let isHandedOff = false
+    const run = async (changes: object | undefined) => {
+      // The attempt may have timed out or been cancelled while the interceptor waited.
+      if (this.#ended) throw this.#aborted ?? new Error('the attempt has ended')
+      isHandedOff = false
+      try {
+        return await new Promise((resolve, reject) => {
+          this.#onHandOff = () => {
+            isHandedOff = true
+            resolve(undefined)
+          }
+          Promise.resolve(this.request.source.run(Object.assign(call, changes))).then(resolve, reject)
+        })
+      } finally {
+        this.#onHandOff = undefined
+      }
+    }
+    const returned = await interceptor(call, changes => {
+      last = run(changes)
+      // The interceptor need not await it.
+      last.catch(nothing)
+      return last
+    })
+    const output = returned === undefined ? await last : returned
+    return isHandedOff ? this.#handOffNow() : output
+  }
+
+  createLogger(): Logger {
+    const { token, src } = this.request
+    return childLogger(this.#deps.logger, { actor: token.actor, activity: src, attempt: token.attempt })
+  }
+
+  emit(event: ActorEvent): void {
+    if (!this.#ended) this.#deps.emit(this, event)
+  }
+
+  handOff(): Promise<never> {
+    if (this.#onHandOff === undefined) return this.#handOffNow()
+    this.#onHandOff()
+    return new Promise(() => {})
+  }
+
+  /** The attempt stays registered here until the hand-off is committed. */
+  #handOffNow(): Promise<never> {
+    if (!this.#ended) this.#deps.handedOff(this)
+    return new Promise(() => {})
+  }
+
+  storedState(address: Address): Uint8Array | undefined {
+    return this.#deps.storedState?.(address)
+  }
+
+  get signal(): AbortSignal {
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController()
+      if (this.#aborted !== undefined) this.#abort.abort(this.#aborted)
+    }
+    return this.#abort.signal
+  }
+
+  #abortSignal(reason: Error): void {
+    this.#aborted ??= reason
+    const abort = this.#abort
+    if (abort !== undefined) inEmptyContext(() => abort.abort(reason))
+  }
+
+  beat(details: unknown): void {
+    if (this.#ended) return
+    if (details !== undefined) {
+      const { value, bytes } = this.#within('the details of a heartbeat', takePayload(details))
+      this.#heartbeat ??= this.#heartbeatStore()
+      this.#heartbeat.record(value, bytes)
+    }
+    this.#watchHeartbeat()
+  }
+
+  #heartbeatStore(): HeartbeatStore {
+    const { clock, limits } = this.#deps
+    const store = (details: unknown) => this.#deps.beat(this, details)
+    return new HeartbeatStore({ clock, limits, store }, this.request.task.heartbeat)
+  }
+
+  #watchHeartbeat(): void {
+    const { heartbeatMs } = this.request.source.policy
+    if (heartbeatMs === 0) return
+    this.#cancelHeartbeat()
+    this.#cancelHeartbeat = this.#deps.clock.after(heartbeatMs, () =>
+      this.#expire(`no heartbeat within ${heartbeatMs} ms`, true),
+    )
+  }
+
+  #expire(reason: string, retry: boolean): void {
+    const error = { name: 'Timeout', message: `${this.request.src}: ${reason}`, code: 'Timeout' }
+    const heartbeat = this.#heartbeat?.latest
+    this.#end({ status: 'error', error, retry, ...(heartbeat === undefined ? {} : { heartbeat }) })
+    this.#abortSignal(new Error(reason))
+  }
+
+  /** Ends with the result, encoded and decoded, once its blobs are stored. */
+  #returned(given: unknown): void {
+    if (this.#ended) return
+    let output: unknown
+    try {
+      output = this.#within('a result', takeIncoming(given, withStorableErrors)).value
+    } catch (cause) {
+      return this.#refuseResult(cause)
+    }
+    if (blobsIn(output).length === 0) return this.#end({ status: 'done', output })
+    this.#cancelDeadline()
+    this.#cancelHeartbeat()
+    const upload = new BlobUpload(this.request.token.actor, this.#deps.blobs, this.#deps.limits)
+    this.#upload = upload
+    this.#retried(() => upload.store(output)).then(
+      stored => this.#end({ status: 'done', output: stored }),
+      cause => this.#refuseResult(cause),
+    )
+  }
+
+  /** A result that cannot be stored or is too large is a final error, since a retry would not help. */
+  #refuseResult(cause: unknown): void {
+    const refused = new Error(`activity '${this.request.src}' succeeded, but its result cannot be stored`, {
+      cause,
+    })
+    this.#end({ status: 'error', error: toErrorValue(cause), retry: false, stack: stackOf(refused) })
+  }
+
+  #within(what: string, taken: PayloadCopy): PayloadCopy {
+    const { payloadBytesMax } = this.#deps.limits
+    if (taken.bytes > payloadBytesMax)
+      throw new ValueTooLargeError(this.request.token.actor, what, taken.bytes, payloadBytesMax)
+    return taken
+  }
+
+  /** A retryable failure after the interruption is attributed to the stop: the attempt is repeated and not counted. */
+  #end(outcome: Outcome | undefined): void {
+    if (this.#ended) return
+    const isRepeated =
+      this.#isInterrupted && outcome?.status === 'error' && outcome.retry && !this.request.source.policy.once
+    const recorded = isRepeated ? undefined : outcome
+    if (recorded === undefined) this.#heartbeat?.flush()
+    this.#finish()
+    this.observer?.ended(recorded ?? 'cancelled')
+    this.#deps.ended(this, recorded)
+  }
+
+  #finish(): void {
+    this.#ended = true
+    this.#heartbeat?.end()
+    this.#cancelHeartbeat()
+    this.#cancelDeadline()
+    // The attempt stays in memory until its outcome is committed, so it releases its closures now.
+    this.#cancelHeartbeat = nothing
+    this.#cancelDeadline = nothing
+  }
+}
+
+/** The argument of the activity function. All that its type lists are own properties, so that `{ ...call }` has them. */
+class Call implements ActivityCall {
+  /** A copy: the function may change it, which must affect neither the record nor the next attempt. */
+  readonly input: unknown
+  readonly actor: ActivityCall['actor']
+  readonly activity: string
+  declare readonly log: Logger
+  readonly services: Services
+  declare readonly signal: AbortSignal
+  readonly attempt: number
+  readonly idempotencyKey: string
+  readonly heartbeat: ActivityCall['heartbeat']
+  readonly lastHeartbeat?: unknown
+  readonly emit: ActivityCall['emit']
+  declare readonly token: string
+  readonly elsewhere: ActivityCall['elsewhere']
+  readonly #of: Attempt
+  #log: Logger | undefined
+
+  constructor(of: Attempt, services: Services, input: unknown) {
+    const { token, task, src } = of.request
+    this.input = input
+    this.actor = identityOf(token.actor)
+    this.activity = src
+    Object.defineProperty(this, 'log', Call.#logProperty)
+    this.services = services
+    Object.defineProperty(this, 'signal', Call.#signalProperty)
+    this.attempt = token.attempt
+    this.idempotencyKey = of.idempotencyKey
+    this.heartbeat = details => of.beat(details)
+    if (task.heartbeat !== undefined) this.lastHeartbeat = task.heartbeat
+    this.emit = event => of.emit(event)
+    Object.defineProperty(this, 'token', Call.#tokenProperty)
+    this.elsewhere = () => of.handOff()
+    this.#of = of
+  }
+
+  storedState(address: Address): Uint8Array | undefined {
+    return this.#of.storedState(address)
+  }
+
+  /** Shared by all calls: defining a getter for each would cost as much as the rest of the attempt. */
+  static readonly #signalProperty = computedOnUse('signal', call => call.#of.signal)
+  static readonly #tokenProperty = computedOnUse('token', call =>
+    attemptToken(call.#of.request.token, call.#of.idempotencyKey),
+  )
+  static readonly #logProperty = computedOnUse('log', call => {
+    call.#log ??= call.#of.createLogger()
+    return call.#log
+  })
+}
+
+/** For an argument that most functions do not need. An interceptor may replace it. */
+function computedOnUse(
+  name: keyof Call,
+  compute: (call: Call) => unknown,
+): PropertyDescriptor & ThisType<Call> {
+  return {
+    get() {
+      return compute(this)
+    },
+    set(value: unknown) {
+      Object.defineProperty(this, name, { value, writable: true })
+    },
+    enumerable: true,
+    configurable: true,
+  }
+}
+
+export interface HeartbeatStoreDeps {
+  readonly clock: Clock
+  readonly limits: Pick<Limits, 'heartbeatStoreMs' | 'heartbeatStoreBytes'>
+  store(details: unknown): void
+}
+
+/**
+ * Stores the details of an attempt's latest heartbeat: the first at once, the others at intervals that grow with their
+ * size. The next attempt gets the last stored details, even after the process has ended.
+ */
+export class HeartbeatStore {
+  readonly #deps: HeartbeatStoreDeps
+  #latest: unknown
+  #bytes = 0
+  #stored: unknown
+  /** In the time of `clock.elapsed()`. */
+  #nextMs = Number.NEGATIVE_INFINITY
+  #cancelTimer: (() => void) | undefined
+
+  /** @param stored details left by an earlier attempt. */
+  constructor(deps: HeartbeatStoreDeps, stored: unknown) {
+    this.#deps = deps
+    this.#stored = stored
+  }
+
+  get latest(): unknown {
+    return this.#latest
+  }
+
+  /** @param bytes size of the encoded details. */
+  record(details: unknown, bytes: number): void {
+    this.#latest = details
+    this.#bytes = bytes
+    if (this.#cancelTimer !== undefined) return
+    const leftMs = this.#nextMs - this.#deps.clock.elapsed()
+    if (leftMs <= 0) this.flush()
+    else this.#cancelTimer = this.#deps.clock.after(leftMs, () => this.flush())
+  }
+
+  /** Stores the latest details now, if they are not stored yet. */
+  flush(): void {
+    this.end()
+    if (this.#latest === undefined || isDeepStrictEqual(this.#latest, this.#stored)) return
+    const { clock, limits, store } = this.#deps
+    const intervals = Math.max(1, this.#bytes / limits.heartbeatStoreBytes)
+    this.#nextMs = clock.elapsed() + intervals * limits.heartbeatStoreMs
+    this.#stored = this.#latest
+    store(this.#latest)
+  }
+
+  /** Stores nothing more, except by `flush`. */
+  end(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * Publishes the effects of a durable commit, in the order that `Commit` defines: replies, notifications to subscribers,
+ * custom actions, attempts. Replies wait for a later state in waiting-replies.ts, and for the events of custom actions in action-sends.ts.
+ */
+
+import { types } from 'node:util'
+import { toErrorValue, toTracedError } from '../../../../actors/codec/codec.js'
+import { errorOf } from '../../../../actors/errors/wire-error.js'
+import { type Address, identityOf } from '../../../../actors/model/address.js'
+import { childLogger } from '../../../../actors/model/logger.js'
+import type { LogLine } from '../../../../actors/model/logic.js'
+import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import { PoolWarning } from '../../../../machines/index.js'
+import { inEmptyContext } from '../../util/async-context.js'
+import type { Extension, Host } from '../commit/extension.js'
+import { actionFailure, type FailureReport } from '../commit/failure-report.js'
+import type { DueReply, OpenCommit } from '../commit/open-commit.js'
+import { snapshotOf, withState } from '../step/actor-instance.js'
+import type { Act } from '../step/application.js'
+import { instanceAt } from '../step/history.js'
+import { ActionSends } from './action-sends.js'
+import type { ActivityRunner, RunnerOptions } from './activity-runner.js'
+import { WaitingReplies } from './waiting-replies.js'
+
+/** Entries folded to give a duplicate command its original reply; with more, it gets the current state. */
+const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
+
+/** Log lines with `isOnce` that are remembered. */
+const ONCE_LINES_MAX = 10_000
+
+export class Dispatcher {
+  readonly #options: RunnerOptions
+  readonly #runner: ActivityRunner
+  readonly #extensions: readonly Extension[]
+  readonly #actionSends: ActionSends
+  readonly #waitingReplies: WaitingReplies
+  readonly #poolWarning = new PoolWarning((fields, message) => this.#options.logger.warn(fields, message))
+  readonly #logged = new BoundedMap<string, true>(ONCE_LINES_MAX)
+
+  constructor(options: RunnerOptions, host: Host, runner: ActivityRunner, extensions: readonly Extension[]) {
+    this.#extensions = extensions.filter(one => one.dispatch !== undefined)
+    this.#options = options
+    this.#runner = runner
+    this.#waitingReplies = new WaitingReplies(options)
+    this.#actionSends = new ActionSends({
+      ...options,
+      submit: command => host.submit(command),
+      report: failure => this.#report(failure),
+    })
+  }
+
+  dispatch(durable: OpenCommit): void {
+    const { clock, onCommitted } = this.#options
+    this.#actionSends.begin(durable)
+    const now = clock.now()
+    for (const due of durable.replies) this.#reply(due)
+    for (const extension of this.#extensions) extension.dispatch?.(durable)
+    for (const failure of durable.failures) this.#report(failure)
+    for (const act of durable.acts) this.#act(act)
+    this.#actionSends.finish()
+    this.#poolWarning.check()
+    for (const instance of durable.instances.values())
+      this.#runner.reconcile(instance, now, durable.predecessors.get(instance.record.address))
+    onCommitted?.(durable.instances.values())
+  }
+
+  stop(): void {
+    this.#actionSends.end()
+  }
+
+  #reply({ delivery: given, outcome, repeatOf }: DueReply): void {
+    const delivery = this.#actionSends.delayed(given)
+    if (!('applied' in outcome)) return delivery.settle(outcome)
+    if (repeatOf === undefined)
+      return delivery.until === undefined
+        ? delivery.settle(outcome)
+        : this.#waitingReplies.reply(delivery, outcome.applied)
+    try {
+      delivery.settle(this.#originalReply(outcome, repeatOf))
+    } catch (error) {
+      // The sender gets a reply even if the history cannot be read.
+      this.#options.logger.warn(
+        { actor: repeatOf.address, error: toErrorValue(error) },
+        'could not read the history: the reply to a repeated command has the current state instead of the original one',
+      )
+      delivery.settle(outcome)
+    }
+  }
+
+  #originalReply(
+    outcome: Extract<CommandOutcome, { applied: unknown }>,
+    repeatOf: NonNullable<DueReply['repeatOf']>,
+  ): CommandOutcome {
+    const { journal, bindings, limits } = this.#options
+    // Repeats the first reply if a snapshot near its entry still exists. Replaying the entries from it blocks the event
+    // loop.
+    const base = journal.recordAt(repeatOf.address, repeatOf.seq)
+    const isFar = repeatOf.seq - (base?.seq ?? 0) > DUPLICATE_FOLD_ENTRIES_MAX
+    if (isFar) return outcome
+    const then = instanceAt(repeatOf.address, repeatOf.seq, journal, bindings, limits)
+    if (then === undefined || then.record.seq !== repeatOf.seq) return outcome
+    const { version, at } = then.record
+    const { logic } = then.binding
+    return {
+      ok: true,
+      applied: withState({ ...outcome.applied, version, at, logic, snapshot: snapshotOf(then) }, then),
+    }
+  }
+
+  /** Runs a custom action, or writes a workflow's log line. Best effort: an error is reported and has no other effect. */
+  #act(act: Act): void {
+    const { address } = act
+    const name = 'line' in act ? 'log' : act.name
+    const run = () => ('line' in act ? this.#log(address, act.line) : this.#actionSends.run(act))
+    callSafely(run, thrown => this.#report(actionFailure(address, name, toTracedError(thrown))))
+  }
+
+  #log(address: Address, line: LogLine): void {
+    const { taskError: error, message } = line
+    if (error !== undefined) return this.#report({ kind: 'task', address, error, message })
+    if (line.isOnce) {
+      const key = `${address} ${line.message}`
+      if (this.#logged.get(key)) return
+      this.#logged.keep(key, true)
+    }
+    childLogger(this.#options.logger, { actor: address })[line.level](line.fields, line.message)
+  }
+
+  #report({ message, fields, address, error, ...about }: FailureReport): void {
+    const { logger, hooks } = this.#options
+    const onActorError = hooks?.onActorError
+    if (message !== undefined) logger.warn({ actor: address, ...fields, error }, message)
+    if (onActorError === undefined) return
+    callSafely(
+      () => onActorError({ ...about, actor: identityOf(address), error: errorOf(error) }),
+      thrown => logger.warn({ actor: address, error: toTracedError(thrown) }, 'onActorError threw'),
+    )
+  }
+}
+
+function callSafely(run: () => unknown, onError: (thrown: unknown) => void): void {
+  try {
+    const result = inEmptyContext(run)
+    if (types.isPromise(result)) result.catch(onError)
+  } catch (thrown) {
+    onError(thrown)
+  }
+}

@@ -1,0 +1,60 @@
+/** The grace period of a stop: which running attempts may finish before their signals are aborted, and for how long. */
+
+import { refuseOption } from '../../../../actors/contract/queues.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import { isBuiltIn } from '../../../../actors/model/address.js'
+import { A_DURATION, type Duration, toMs } from '../../../../actors/options/duration.js'
+import { OptionNames, type WarningLogger, warnOnce } from '../../../../actors/options/option-names.js'
+import type { AttemptRequest } from '../step/attempt-commands.js'
+
+export interface StopOptions {
+  /**
+   * How long running activities may take to finish before their signals are aborted. Default for a runtime: 5 s for
+   * activities with `once`, and no time for the others. Default for a worker: its option `graceMs`.
+   */
+  readonly graceMs?: Duration
+}
+
+export interface Grace {
+  readonly ms: number
+  covers(request: AttemptRequest): boolean
+}
+
+export const NO_GRACE: Grace = { ms: 0, covers: () => false }
+
+/** At a handover the attempts of users go on. Those of built-in actors need the runtime that ends. */
+export const USERS_GO_ON: Grace = {
+  ms: Number.POSITIVE_INFINITY,
+  covers: ({ token }) => !isBuiltIn(token.actor),
+}
+
+const STOP_OPTIONS = new OptionNames<StopOptions>(
+  'stop',
+  { graceMs: true },
+  { refused: { timeout: "use 'graceMs'", timeoutMs: "use 'graceMs'" } },
+)
+
+/**
+ * `stop` may be passed as a listener, so an argument that is not a plain object is ignored.
+ * @throws SetupError `InvalidDefinition`
+ */
+export function graceMsOf(options: StopOptions | undefined, logger?: WarningLogger): number | undefined {
+  if (typeof toMs(options as unknown) === 'number')
+    warnOnce('stop', `stop ignores its argument ${options}: pass { graceMs }`, {}, logger)
+  if (options?.constructor?.name !== 'Object') return undefined
+  STOP_OPTIONS.assertForSetup(options, logger)
+  const ms = toMs(options.graceMs)
+  if (ms !== undefined && !(typeof ms === 'number' && ms >= 0)) refuseOption('graceMs', A_DURATION, ms)
+  return ms
+}
+
+/** The activities of built-in actors are safe to repeat, and may wait for long. @throws as `graceMsOf` */
+export function graceOf(options: StopOptions | undefined, limits: Limits, logger: WarningLogger): Grace {
+  const given = graceMsOf(options, logger)
+  const ms = given ?? limits.onceGraceMs
+  if (ms === 0) return NO_GRACE
+  return {
+    ms,
+    covers: ({ token, source }) => !isBuiltIn(token.actor) && (given !== undefined || source.policy.once),
+  }
+}

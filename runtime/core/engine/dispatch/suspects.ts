@@ -1,0 +1,197 @@
+/**
+ * Finds the activity that crashes the process. Attempts that ran each time when three processes in a row ended are
+ * suspects. They begin in a few groups, one group after another. Each begins by an operation, so that the records show the next
+ * process which ones were running. There these are tried first and in smaller groups, until one runs alone; if the process
+ * ends again, that activity fails permanently.
+ *
+ * The number of waiting suspects is bounded by what the scan after a start reads ahead. Invariants: while suspects wait, a
+ * group is being tried in this shard or in another one of the process. A group is finished when all its attempts have ended
+ * or its time is over.
+ */
+
+import { isBuiltIn } from '../../../../actors/model/address.js'
+import type { Command, InvocationToken, Outcome } from '../../../../actors/model/command.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { PoisonLock } from '../recovery/poison-lock.js'
+import { nameOf, resultOf, type Suspect, trialCommand } from '../step/attempt-commands.js'
+import { SUSPECT_CRASHES } from '../step/lost-attempts.js'
+
+/** Suspects are restarted in up to this many groups, one after another. */
+const SUSPECT_GROUPS_MAX = 8
+/** Time before the next group starts. It doubles with each further attempt, up to `suspectAloneMsMax`. */
+const ISOLATION_INITIAL_MS = 1_000
+
+interface SuspectsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'logger'> {
+  /** Shared by all shards of the process, since a crash ends all of them. */
+  readonly lock: PoisonLock
+  submit(command: Command): void
+  /** Whether the attempt may still begin. It may have been cancelled while it waited. */
+  isPending(token: InvocationToken): boolean
+  /** Whether its operation is committed and it waits for a slot. */
+  isQueued(token: InvocationToken): boolean
+}
+
+/** How many activities a log line names. */
+const NAMES_MAX = 8
+
+export class Suspects {
+  readonly #deps: SuspectsDeps
+  readonly #waiting = new Map<string, Suspect>()
+  /** The group that is being tried. */
+  readonly #group = new Map<string, Suspect>()
+  /** The number of ended processes for the current suspects, and the size of their groups. */
+  #deaths = 0
+  #groupSize = 0
+  #cancelTurn: (() => void) | undefined
+  #isOver = false
+
+  constructor(deps: SuspectsDeps) {
+    this.#deps = deps
+  }
+
+  get size(): number {
+    return this.#waiting.size
+  }
+
+  /** Whether the attempt has to wait for its group's turn. */
+  delays(suspect: Suspect): boolean {
+    const name = nameOf(suspect.token)
+    if (suspect.task.state === 'started') {
+      // An earlier process began this attempt and did not end with it; it is cleared together with the group.
+      this.#group.set(name, suspect)
+      this.#awaitTurn()
+      return false
+    }
+    if (this.#group.has(name)) return true
+    this.#waiting.set(name, suspect)
+    this.#next()
+    return true
+  }
+
+  /** The attempt has ended or was cancelled. */
+  ended(token: InvocationToken): void {
+    if (this.#group.size > 0 && this.#group.delete(nameOf(token)) && this.#group.size === 0) this.#turnOver()
+  }
+
+  /** Starts no further groups. */
+  end(): void {
+    this.#isOver = true
+    this.#cancelTurn?.()
+    this.#deps.lock.over(this)
+  }
+
+  #next(): void {
+    const { lock, submit } = this.#deps
+    if (this.#isOver || this.#group.size > 0 || this.#waiting.size === 0) return
+    lock.suspect(this)
+    if (!lock.mayProceed(this, () => this.#next())) return
+    const group = this.#choose()
+    if (group.length === 0) return lock.over(this)
+    lock.take(this)
+    this.#logGroup(group)
+    for (const suspect of group) {
+      this.#group.set(nameOf(suspect.token), suspect)
+      submit(trialCommand(suspect, group.length - 1))
+    }
+    this.#awaitTurn()
+  }
+
+  /** The next group, from the suspects that were running when most processes ended. */
+  #choose(): readonly Suspect[] {
+    const group: Suspect[] = []
+    while (group.length === 0 && this.#waiting.size > 0) {
+      const deaths = Math.max(...Array.from(this.#waiting.values(), deathsOf))
+      const most = [...this.#waiting].filter(([, one]) => deathsOf(one) === deaths)
+      const size = Math.ceil(most.length / SUSPECT_GROUPS_MAX)
+      this.#groupSize = deaths === this.#deaths ? Math.max(this.#groupSize, size) : size
+      this.#deaths = deaths
+      for (const [name, suspect] of most) {
+        if (group.length === this.#groupSize) break
+        this.#waiting.delete(name)
+        if (!this.#deps.isPending(suspect.token)) continue
+        if (this.#isProven(suspect)) this.#giveUp(suspect)
+        else group.push(suspect)
+      }
+    }
+    return group
+  }
+
+  /** A single crash while it ran alone is no proof, since something else may have ended the process. */
+  #isProven({ task: { begunWith, deaths = 0 } }: Suspect): boolean {
+    return begunWith === 0 && deaths >= SUSPECT_CRASHES + this.#deps.limits.poisonAttemptsMax - 1
+  }
+
+  #giveUp(suspect: Suspect): void {
+    const { token, trace } = suspect
+    const deaths = deathsOf(suspect)
+    this.#deps.logger.warn(
+      { activity: labelOf(suspect), deaths },
+      'an activity failed permanently because the process ended each time it ran',
+    )
+    this.#deps.submit(resultOf(token, poisonous(deaths), trace))
+  }
+
+  #logGroup(group: readonly Suspect[]): void {
+    const activities = group.slice(0, NAMES_MAX).map(labelOf)
+    const fields = { activities, count: group.length, deaths: this.#deaths }
+    this.#deps.logger.warn(
+      fields,
+      'these activities were running each time the process ended: they are retried first, in small groups, to find the one that crashes it',
+    )
+  }
+
+  #awaitTurn(): void {
+    if (this.#isOver || this.#cancelTurn !== undefined) return
+    const { clock, limits } = this.#deps
+    const attempts = Array.from(this.#group.values(), ({ token }) => token.attempt)
+    const isolationMs = ISOLATION_INITIAL_MS * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_CRASHES - 1)
+    this.#cancelTurn = clock.after(Math.min(isolationMs, limits.suspectAloneMsMax), () => {
+      this.#cancelTurn = undefined
+      this.#clear()
+    })
+  }
+
+  /** The process survived the group's time, so the next group may begin while attempts of this one still run. */
+  #clear(): void {
+    const group = [...this.#group.values()]
+    if (group.some(({ token }) => this.#deps.isQueued(token))) {
+      this.#admitBuiltIn()
+      return this.#awaitTurn()
+    }
+    for (const suspect of group) this.#deps.submit(trialCommand(suspect))
+    this.#group.clear()
+    this.#turnOver()
+  }
+
+  /** Built-in actors have slots of their own, so they join a group that waits for the slots of users' activities. */
+  #admitBuiltIn(): void {
+    for (const [name, suspect] of this.#waiting) {
+      if (!isBuiltIn(suspect.token.actor)) continue
+      this.#waiting.delete(name)
+      if (!this.#deps.isPending(suspect.token)) continue
+      this.#deps.submit(trialCommand(suspect, this.#group.size))
+      this.#group.set(name, suspect)
+    }
+  }
+
+  #turnOver(): void {
+    this.#cancelTurn?.()
+    this.#cancelTurn = undefined
+    // Lets other shards of the process try a group before the next one here.
+    this.#deps.lock.over(this)
+    this.#next()
+  }
+}
+
+function deathsOf({ task }: Suspect): number {
+  return task.deaths ?? 0
+}
+
+function labelOf({ token, src }: Suspect): string {
+  return `${token.actor} ${src}`
+}
+
+function poisonous(deaths: number): Outcome {
+  const message = `its process ended ${deaths} times in a row while it ran, the last time with no other suspect`
+  return { status: 'error', error: { name: 'Poisonous', message, code: 'Poisonous' }, retry: false }
+}

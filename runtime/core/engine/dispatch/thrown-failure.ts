@@ -1,0 +1,73 @@
+/**
+ * Converts an error that an activity threw to the outcome of its attempt. The error's class is known only here, so this
+ * decides whether the policy allows a retry and reads the delay that the error asks for.
+ */
+import { read } from '../../../../actors/codec/error-fields.js'
+import { classesOf, ERROR_DEPTH_MAX } from '../../../../actors/codec/error-value.js'
+import { storedError } from '../../../../actors/errors/wire-error.js'
+import type { Failure } from '../../../../actors/model/command.js'
+import type { ActivityPolicy, ErrorClass } from '../../../../actors/model/logic.js'
+import { toMs } from '../../../../actors/options/duration.js'
+
+export function failureOf(
+  thrown: unknown,
+  { nonRetryable, nonRetryableClasses = [] }: Pick<ActivityPolicy, 'nonRetryable' | 'nonRetryableClasses'>,
+  heartbeat: unknown,
+): Failure {
+  const causes = causesOf(thrown)
+  const retryAfterMs = causes.map(one => toMs(read(one, 'retryAfterMs'))).find(isWait)
+  // The stored error may have the name of its class instead.
+  const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
+  return {
+    status: 'error',
+    ...storedError(thrown),
+    retry:
+      !isPlainError &&
+      !causes.some(one => isNamed(one, nonRetryable) || isInstance(one, nonRetryableClasses)),
+    ...(heartbeat === undefined ? {} : { heartbeat }),
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+  }
+}
+
+/** Whether the error was thrown because a signal was aborted for that reason. */
+export function isAbortError(thrown: unknown, reason: unknown): boolean {
+  return causesOf(thrown).some(one => one === reason || read(one, 'name') === 'AbortError')
+}
+
+/** The error followed by its chain of causes. */
+function causesOf(thrown: unknown): object[] {
+  const causes: object[] = []
+  let error = thrown
+  while (typeof error === 'object' && error !== null && !causes.includes(error)) {
+    if (causes.push(error) > ERROR_DEPTH_MAX) break
+    error = read(error, 'cause')
+  }
+  return causes
+}
+
+/**
+ * Whether a name matches the error's class, one of its base classes, its name or its code. `Error`, the base of all,
+ * matches only errors with exactly that name.
+ */
+function isNamed(error: object, names: readonly string[]): boolean {
+  const name = read(error, 'name')
+  const code = read(error, 'code')
+  return (
+    (typeof name === 'string' && name !== 'Error' && names.includes(name)) ||
+    ((typeof code === 'string' || typeof code === 'number') && names.includes(String(code))) ||
+    classesOf(error).some(one => names.includes(one))
+  )
+}
+
+function isInstance(error: object, classes: readonly ErrorClass[]): boolean {
+  try {
+    return classes.some(one => error instanceof one)
+  } catch {
+    // A revoked proxy, or one that throws.
+    return false
+  }
+}
+
+export function isWait(ms: unknown): ms is number {
+  return typeof ms === 'number' && ms >= 0 && Number.isFinite(ms)
+}

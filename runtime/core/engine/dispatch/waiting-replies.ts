@@ -1,0 +1,82 @@
+/**
+ * Replies that wait for the first state, at or after their command, that meets a condition (`Delivery.until`). The
+ * sender gets one reply and none of the states between.
+ *
+ * If the wait ends without such a state, the reply holds the state after the command; the sender then continues with
+ * the history, so no state is missed. Invariant: waits are bounded in number, bytes and time, and in the commands
+ * applied meanwhile. So the actor still remembers the command's id if the reply is lost and the command is repeated.
+ */
+
+import type { Limits } from '../../../../actors/limits/limits.js'
+import { recordIdsMax } from '../../../../actors/model/command-id.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { AppliedCommand, Delivery } from '../../../../actors/ports/inbox.js'
+import { ListenerList } from '../../../../actors/util/listeners.js'
+import { snapshotOf, withState } from '../step/actor-instance.js'
+import { matchesUntil } from '../step/until.js'
+import type { FollowedStep, Followers } from './followers.js'
+
+interface WaitingRepliesDeps {
+  readonly followers: Pick<Followers, 'onStep' | 'onEnd'>
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+export class WaitingReplies {
+  readonly #deps: WaitingRepliesDeps
+  readonly #waits = new ListenerList<() => void>()
+  #count = 0
+  #bytes = 0
+
+  constructor(deps: WaitingRepliesDeps) {
+    this.#deps = deps
+    deps.followers.onEnd(() => {
+      for (const giveUp of this.#waits.all()) giveUp()
+    })
+  }
+
+  /** Replies now or later. Subscribers must be notified of commits after `applied` only after this call. */
+  reply(delivery: Delivery, applied: AppliedCommand): void {
+    // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
+    const { until, command, bytes, settle } = delivery
+    const matches = until === undefined ? undefined : matchesUntil(command.target, until)
+    const { status } = applied.snapshot
+    if (matches === undefined || matches(applied.snapshot) || status !== 'active')
+      return settle({ ok: true, applied })
+    const size = bytes + applied.state.length
+    if (!this.#hasSpace(size)) return settle({ ok: true, applied })
+    const { followers, clock, limits } = this.#deps
+    this.#count++
+    this.#bytes += size
+    const end = (result: AppliedCommand) => {
+      this.#count--
+      this.#bytes -= size
+      for (const stop of stops) stop()
+      settle({ ok: true, applied: result })
+    }
+    const giveUp = () => end(applied)
+    const onStep = ({ entry, instance }: FollowedStep) => {
+      const { seq, version, at } = instance.record
+      if (seq <= applied.seq) return
+      const snapshot = snapshotOf(instance)
+      if (matches(snapshot))
+        end(withState({ ...applied, seq, version, at, logic: instance.binding.logic, snapshot }, instance))
+      else if (
+        snapshot.status !== 'active' ||
+        entry.outcome === 'failed' ||
+        seq - applied.seq >= recordIdsMax(limits) / 2
+      )
+        giveUp()
+    }
+    const stops = [
+      followers.onStep(command.target, onStep),
+      clock.after(limits.untilHeldMs, giveUp),
+      this.#waits.add(giveUp),
+    ]
+  }
+
+  #hasSpace(bytes: number): boolean {
+    const { untilHeldMax, untilHeldBytesMax } = this.#deps.limits
+    return this.#count < untilHeldMax && this.#bytes + bytes <= untilHeldBytesMax
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * The queues in which commands wait, including the inbox of an embedded runtime (`MemoryInbox`), and the order in which they are taken: first due
+ * timers and retries, then internal commands (results, started attempts), then the inbox. So a full inbox never delays internal commands.
+ * Commands of an inbox that delivers only once are taken again from here if their commit fails.
+ *
+ * Invariant: due commands are requested again only after all earlier ones are committed.
+ */
+import { OverloadedError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import { type Delivery, type Inbox, isAcknowledged } from '../../../../actors/ports/inbox.js'
+import { Queue } from '../../util/queue.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import { DueActors } from './due-actors.js'
+
+/** A command and the callback for its reply. */
+export interface Taken {
+  readonly command: Command
+  readonly delivery?: Delivery
+}
+
+type Read = (address: Address) => ActorInstance | undefined
+
+interface SourcesHost {
+  readonly isPaused: boolean
+  read: Read
+}
+
+type SourcesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'time'>
+
+export class CommandSources {
+  readonly #inbox: Inbox
+  readonly #host: SourcesHost
+  readonly #read: Read
+  readonly #internal = new Queue<Command>()
+  readonly #due = new Queue<Command>()
+  /** Deliveries to take again and those of the engine, before any new ones of the inbox. */
+  readonly #priority = new Queue<Delivery>()
+  readonly #timers: DueActors
+  readonly #retries: DueActors
+  readonly #time: 'wall' | 'event'
+  #isDueFetched = false
+
+  constructor({ journal, limits, time = 'wall' }: SourcesDeps, inbox: Inbox, host: SourcesHost) {
+    this.#host = host
+    this.#read = address => host.read(address)
+    this.#inbox = inbox
+    this.#time = time
+    this.#timers = new DueActors('timer', journal, limits)
+    this.#retries = new DueActors('retry', journal, limits)
+  }
+
+  submit(command: Command): void {
+    this.#internal.push(command)
+  }
+
+  deliver(delivery: Delivery): void {
+    this.#priority.push(delivery)
+  }
+
+  /** Number of internal commands that wait, as far as known. */
+  get internalSize(): number {
+    return this.#internal.size + this.#due.size
+  }
+
+  /** Number of all commands that wait, as far as known. */
+  get size(): number {
+    return this.internalSize + this.#priority.size + this.#inbox.size
+  }
+
+  take(): Taken | undefined {
+    return this.takeInternal() ?? this.takeExternal()
+  }
+
+  takeInternal(): Taken | undefined {
+    const command = this.#due.shift() ?? this.#internal.shift()
+    return command && { command }
+  }
+
+  /**
+   * Internal commands that will not be taken any more, for the next owner of the shard. Operations about attempts that continue
+   * here are left out: applied late, they would affect attempts that the next owner has begun. So are the events of custom actions,
+   * whose targets may be in other shards; they are reported as lost.
+   */
+  remainingInternal(): readonly Command[] {
+    const left = this.#internal.toArray()
+    this.#internal.replace([])
+    return left.filter(one => (one.kind === 'operator' ? one.order.type !== 'away' : one.kind !== 'message'))
+  }
+
+  /** Deliveries of the inbox that will not be taken any more. */
+  remainingExternal(): readonly Delivery[] {
+    const left = [...this.#priority.toArray()]
+    this.#priority.replace([])
+    for (let next = this.#inbox.shift(); next !== undefined; next = this.#inbox.shift()) left.push(next)
+    return left
+  }
+
+  takeExternal(): Taken | undefined {
+    const delivery = this.#priority.shift() ?? this.#inbox.shift()
+    return delivery && { command: delivery.command, delivery }
+  }
+
+  /**
+   * Takes back the commands of a failed commit. Returns the deliveries whose senders must be notified. Acknowledged ones
+   * are kept and taken again, since a later command would overtake them or mark them as read.
+   */
+  putBack(taken: readonly Taken[]): readonly Delivery[] {
+    this.#internal.unshift(taken.filter(one => one.delivery === undefined).map(one => one.command))
+    const deliveries = taken.flatMap(one => one.delivery ?? [])
+    this.#priority.unshift(deliveries.filter(isAcknowledged))
+    return deliveries.filter(one => !isAcknowledged(one))
+  }
+
+  /** Whether commands are due that were not fetched yet. */
+  isDue(now: number): boolean {
+    return !this.#isDueFetched && this.nextAt <= now
+  }
+
+  fetchDue(now: number): void {
+    if (this.#due.size > 0 || !this.isDue(now)) return
+    for (const command of this.#timers.commands(now, this.#read)) this.#due.push(command)
+    for (const command of this.#retries.commands(now, this.#read)) this.#due.push(command)
+    this.#isDueFetched = this.#due.size > 0
+  }
+
+  /** Whether all due commands have been taken. */
+  get areDueTaken(): boolean {
+    return this.#isDueFetched && this.#due.size === 0
+  }
+
+  /** @param hasAllDue whether all due commands are committed with it */
+  committed({ records }: Commit, hasAllDue: boolean): void {
+    const timers = this.#timers
+    const retries = this.#retries
+    for (const { index } of records) {
+      timers.nextAt = Math.min(timers.nextAt, index.timerDueAt ?? timers.nextAt)
+      retries.nextAt = Math.min(retries.nextAt, index.retryDueAt ?? retries.nextAt)
+    }
+    if (!hasAllDue) return
+    this.#isDueFetched = false
+    timers.refresh()
+    retries.refresh()
+  }
+
+  /** Time when the next command is due; Infinity if there is none. */
+  get nextAt(): number {
+    if (this.#time === 'event' || this.#host.isPaused) return Number.POSITIVE_INFINITY
+    return Math.min(this.#timers.nextAt, this.#retries.nextAt)
+  }
+}
+
+/** The inbox for the commands of this process: a bounded queue. The sender gets its reply after the commit. */
+export class MemoryInbox implements Inbox {
+  readonly #queue = new Queue<Delivery>()
+  readonly #max: number
+  readonly #bytesMax: number
+  #bytes = 0
+  #refused = 0
+  #listener: () => void = () => {}
+
+  constructor(limits: Pick<Limits, 'inboxCommandsMax' | 'inboxBytesMax'>) {
+    this.#max = limits.inboxCommandsMax
+    this.#bytesMax = limits.inboxBytesMax
+  }
+
+  /** @throws OverloadedError when the queue is full by number or by bytes. */
+  offer(delivery: Delivery): void {
+    // A command is always accepted into an empty queue: its size is limited elsewhere.
+    const isFull =
+      this.#queue.size >= this.#max || (this.#queue.size > 0 && this.#bytes + delivery.bytes > this.#bytesMax)
+    if (isFull) {
+      this.#refused++
+      throw new OverloadedError('the inbox', this.#queue.size, delivery.command.target)
+    }
+    this.#queue.push(delivery)
+    this.#bytes += delivery.bytes
+    this.#listener()
+  }
+
+  shift(): Delivery | undefined {
+    const next = this.#queue.shift()
+    if (next !== undefined) this.#bytes -= next.bytes
+    return next
+  }
+
+  get size(): number {
+    return this.#queue.size
+  }
+
+  /** How many commands were refused because the queue was full. */
+  get refused(): number {
+    return this.#refused
+  }
+
+  onArrival(listener: () => void): void {
+    this.#listener = listener
+  }
+}

@@ -1,0 +1,443 @@
+/**
+ * The loop of a shard. Each `#turn` steps waiting commands into the open commit, and `#send` gives that to the journal. Once it is
+ * durable, `#onDurable` makes it the current state and dispatches its effects. While one commit is being written, the next is built on it.
+ *
+ * Invariants:
+ * 1. Replies, events, custom actions and attempts are dispatched only after their commit is durable.
+ * 2. One commit is written at a time. Readers see durable state; only the open commit sees more.
+ * 3. A commit that fails changes nothing, nor does the one built on it. Internal commands, and those that an
+ *    inbox delivers only once, are stepped again later. Other senders get an error.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { isJournalFull, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { Wakeup } from '../../../actors/util/listeners.js'
+import { inEmptyContext } from '../util/async-context.js'
+import type { ActorCache } from './commit/actor-cache.js'
+import { type Chooser, chooserOf, type Extension, type ExtensionsWith } from './commit/extension.js'
+import {
+  abandon,
+  abandonSent,
+  deliveriesOf,
+  ENDED,
+  refuseAll,
+  replyJournalFull,
+} from './commit/lost-commits.js'
+import { type Base, durableState, OpenCommit } from './commit/open-commit.js'
+import type { CommitPace, CommitScheduler } from './commit/pacing.js'
+import { CommitOverlap, MaterializationPace } from './commit/pacing.js'
+import { Stepper } from './commit/stepper.js'
+import type { Dispatcher } from './dispatch/dispatcher.js'
+import type { CommandSources } from './inbox/command-sources.js'
+import type { ShardOptions } from './ports/shard-options.js'
+
+export interface LoopOptions extends ShardOptions {
+  /** Groups the commits of a member's shards under load. If absent, each commit is sent immediately. */
+  readonly commitScheduler?: CommitScheduler
+}
+
+interface LoopParts {
+  readonly sources: CommandSources
+  readonly cache: ActorCache
+  readonly dispatcher: Dispatcher
+  readonly extensions: ExtensionsWith
+  /** The commands of the journal that are to be stepped first. */
+  readonly pending: readonly Command[]
+  /** Called once if the loop fails, after it has ended. */
+  onFailed(error: Error): void
+}
+
+/** A commit that was given to the journal. */
+interface SentCommit {
+  readonly open: OpenCommit
+  readonly commit: Commit
+  /** The durable base, if it succeeds. */
+  readonly after: Base
+  /** Whether it contains all due commands, so that the next ones may be fetched once it is durable. */
+  readonly hasAllDue: boolean
+}
+
+/** Commands stepped in one turn of the event loop, so that a completed commit is noticed promptly. */
+const SLICE_COMMANDS_MAX = 128
+
+export class Loop {
+  /** While it is `stopping`, it steps what was accepted, but fetches no due commands and begins no work of its own. */
+  state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
+  readonly #options: LoopOptions
+  readonly #parts: LoopParts
+  readonly #chooser: Chooser | undefined
+  #durable: Base
+  /** The commit that is being written. */
+  #writing: SentCommit | undefined
+  /** The commit that is being built. */
+  #open: OpenCommit | undefined
+  #isTurning = false
+  /** While this is set, even empty commits are written, to detect when commands can be accepted again. */
+  #isJournalFull: boolean
+  readonly #timer: TurnTimer
+  readonly #pace: CommitPace
+  readonly #materialization = new MaterializationPace()
+  readonly #idle = new Wakeup()
+
+  constructor(options: LoopOptions, parts: LoopParts) {
+    const { journal, clock, storage, commitScheduler } = options
+    this.#options = options
+    this.#parts = parts
+    this.#chooser = chooserOf(parts.extensions.chooser)
+    const state = durableState(journal, (address, now) => parts.cache.get(address, now))
+    this.#durable = { position: journal.position, pending: parts.pending, state }
+    this.#isJournalFull = storage?.has('journal') === true
+    this.#timer = new TurnTimer(clock, () => this.#run(() => this.#turn()))
+    this.#pace =
+      commitScheduler?.slot({
+        sendCommit: () => this.#run(() => this.#sendIfReady()),
+        gathered: () => this.#open?.size ?? 0,
+      }) ?? new CommitOverlap(clock)
+  }
+
+  /** Schedules a turn. Call it when there may be new work. */
+  wake(): void {
+    if (!this.#isTurning && !this.isOver) this.#timer.soon()
+  }
+
+  #run(work: () => void): void {
+    if (this.isOver) return
+    this.#isTurning = true
+    try {
+      inEmptyContext(work)
+    } catch (error) {
+      this.#fail(error)
+    }
+    this.#isTurning = false
+    this.#scheduleNext()
+  }
+
+  /** Steps a slice of the waiting commands into the open commit, and sends that if it can. */
+  #turn(): void {
+    const { sources, extensions } = this.#parts
+    if (this.#chooser?.isActive === true) return this.#chosenTurn(this.#chooser)
+    const now = this.#options.clock.now()
+    this.#findWork(now)
+    const open = this.#commitToFill(now)
+    const stepper = new Stepper(open, extensions)
+    const from = open.entries.length
+    // While the disk is idle, half of a burst may be committed first.
+    if (this.#writing === undefined && this.#pace.fill !== undefined)
+      this.#pace.fill(sources.size, SLICE_COMMANDS_MAX, max => stepper.fill(sources, max))
+    else stepper.fill(sources, SLICE_COMMANDS_MAX)
+    open.observer?.paused()
+    if (open.size === 0 && open.isEmpty && !this.#wantsCommit && !this.#isJournalFull) this.#open = undefined
+    let expectsMore = false
+    for (const extension of extensions.afterSteps) if (extension.afterSteps?.(open, from)) expectsMore = true
+    // A commit waits only in the turn that adds its first entries, or a steady stream of commands could delay it until it is full.
+    if (!expectsMore || from > 0) this.#sendIfReady()
+  }
+
+  /** A turn whose commands an extension chooses. */
+  #chosenTurn(chooser: Chooser): void {
+    if (this.#writing !== undefined) return
+    const now = this.#options.clock.now()
+    this.#findWork(now)
+    if (this.#isBlocked) return
+    const open = this.#commitToFill(now)
+    chooser.fill(new Stepper(open, this.#parts.extensions), this.#parts.sources)
+    open.observer?.paused()
+    this.#send(open)
+  }
+
+  /** Queues the commands that are due, and lets the extensions work. */
+  #findWork(now: number): void {
+    if (this.state !== 'running') return
+    const { sources, extensions } = this.#parts
+    sources.fetchDue(now)
+    const isQuiet = sources.internalSize === 0 && this.#durable.pending.length === 0
+    for (const extension of extensions.advance) extension.advance?.(isQuiet)
+  }
+
+  /** The open commit, or a new one, ready for steps at that time. */
+  #commitToFill(now: number): OpenCommit {
+    const { clock, observer } = this.#options
+    if (this.#open === undefined) {
+      const writing = this.#writing
+      const base = writing && { ...writing.after, state: writing.open.stateAfter(this.#durable.state) }
+      this.#open = new OpenCommit(this.#options, base ?? this.#durable, now, this.format, observer?.commit())
+      this.#open.openedAt = clock.elapsed()
+    } else {
+      this.#open.now = now
+      this.#open.format = this.format
+      this.#open.observer?.resumed()
+    }
+    return this.#open
+  }
+
+  /** Sends the open commit, unless another is being written, its pending commands should be stepped first, or it waits for other shards. */
+  #sendIfReady(): void {
+    const open = this.#open
+    if (open === undefined || this.#writing !== undefined) return
+    const mayWait = this.state === 'running' && !open.isFull
+    if (mayWait && (open.isMostlyPending || this.#pace.ask?.() === false)) return
+    this.#send(open)
+  }
+
+  #send(open: OpenCommit): void {
+    const { journal, log = journal } = this.#options
+    const { sources, extensions, dispatcher } = this.#parts
+    open.observer?.committing()
+    for (const extension of extensions.beforeCommit) extension.beforeCommit?.(open)
+    const sent: SentCommit = {
+      open,
+      commit: open.toCommit(),
+      after: { position: open.position, pending: open.pending.toArray(), state: this.#durable.state },
+      // A command that a chooser has stored but not stepped is still due, and must not be fetched twice.
+      hasAllDue: sources.areDueTaken && (open.size > 0 || open.taken.length === 0),
+    }
+    this.#open = undefined
+    if (open.isEmpty && open.losses === undefined && open.removals === undefined && !this.#isJournalFull) {
+      this.#makeCurrent(sent)
+      return dispatcher.dispatch(open)
+    }
+    this.#writing = sent
+    log.append(sent.commit).then(
+      () => this.#onDurable(sent),
+      (error: unknown) => this.#onCommitFailed(sent.open, error),
+    )
+    this.#pace.sent(open.size)
+  }
+
+  #onDurable(sent: SentCommit): void {
+    const { storage, isStillOwned } = this.#options
+    this.#writing = undefined
+    this.#pace.completed()
+    if (this.#isJournalFull) storage?.works('journal')
+    this.#isJournalFull = false
+    // The host may have been killed while the commit was being written, or the shard has moved and its new owner dispatches the commit.
+    if (this.isOver || isStillOwned?.() === false) {
+      abandonSent(sent.open, ENDED)
+      return this.#fail(new UnavailableError('another member may own the shard now'))
+    }
+    try {
+      this.#makeCurrent(sent)
+      // Start the next commit before dispatching this one, to keep the disk busy.
+      this.#sendIfReady()
+      this.#parts.dispatcher.dispatch(sent.open)
+    } catch (error) {
+      this.#fail(error)
+    }
+    this.#scheduleNext()
+  }
+
+  /** Makes the results of a durable commit the current state. */
+  #makeCurrent({ open, commit, after, hasAllDue }: SentCommit): void {
+    const { sources, cache, extensions } = this.#parts
+    const now = this.#options.clock.now()
+    open.observer?.committed(open.isEmpty ? undefined : commit, open.bytes)
+    this.#durable = after
+    this.#materialization.committed(commit)
+    sources.committed(commit, hasAllDue)
+    for (const instance of open.instances.values()) cache.committed(instance, now)
+    for (const extension of extensions.committed) extension.committed?.(commit, open)
+    if (commit.deadLetters.length + commit.settledLetters.length > 0)
+      for (const extension of extensions.lettersChanged) extension.lettersChanged?.(commit)
+    cache.sweep(now)
+  }
+
+  /** After a full disk both commits are rolled back, and the loop goes on later. Any other error ends it. */
+  #onCommitFailed(failed: OpenCommit, error: unknown): void {
+    const { storage, limits } = this.#options
+    const { sources, cache, extensions } = this.#parts
+    const next = this.#open
+    const reason = `the commit failed: ${toErrorValue(error).message}`
+    this.#writing = undefined
+    this.#pace.completed()
+    this.#open = undefined
+    if (!isJournalFull(error) || this.isOver) {
+      abandonSent(failed, this.isOver ? ENDED : reason, next)
+      return this.#fail(error)
+    }
+    const lost = next === undefined ? [failed] : [failed, next]
+    for (const { observer, instances } of lost) {
+      observer?.lost(reason)
+      // Discarded steps may have mutated cached states, so those are reloaded.
+      for (const address of instances.keys()) cache.forgetState(address)
+    }
+    replyJournalFull(sources.putBack(lost.flatMap(one => one.taken)), error.message, false)
+    for (const extension of extensions.rolledBack) extension.rolledBack?.(this.#durable.position, error)
+    storage?.fails('journal', error.message)
+    this.#isJournalFull = storage !== undefined
+    this.#timer.backOff(limits.journalFullRetryMs)
+  }
+
+  /** Schedules the next turn: immediately if there is work, else at the next due time, materializing meanwhile. */
+  #scheduleNext(): void {
+    if (this.isOver) return this.#idle.notify()
+    const { clock, limits } = this.#options
+    this.#timer.cancel()
+    if (this.#writing !== undefined || this.#pace.isWaiting === true) {
+      const hasRoom = this.#open === undefined ? !this.#chooser?.isActive : !this.#open.isFull
+      if (hasRoom && this.#hasMore) this.wake()
+    } else if (this.#open !== undefined) this.wake()
+    else if (this.#hasMore) {
+      if (!this.#isBlocked) this.wake()
+    } else {
+      this.#idle.notify()
+      const waitMs = Math.min(this.#parts.sources.nextAt, this.#commitDueAt) - clock.now()
+      const pauseMs = Math.max(limits.settleAfterMs, this.#materialization.leftMs(clock.elapsed()))
+      this.#timer.in(pauseMs, () => this.#materialize())
+      this.#timer.in(waitMs)
+    }
+  }
+
+  /** Whether there is anything to do beyond what the open commit has. */
+  get #hasMore(): boolean {
+    const { sources, extensions } = this.#parts
+    const pending = this.#open?.pending.size ?? (this.#writing?.after ?? this.#durable).pending.length
+    if (pending > 0 || sources.size > 0) return true
+    if (
+      this.state === 'running' &&
+      (sources.isDue(this.#options.clock.now()) || extensions.canAdvance.some(canAdvance))
+    )
+      return true
+    return this.#open === undefined && this.#wantsCommit
+  }
+
+  /** Whether a commit is needed even without commands. */
+  get #wantsCommit(): boolean {
+    return (
+      this.#parts.extensions.wantsCommit.some(wantsCommit) || this.#commitDueAt <= this.#options.clock.now()
+    )
+  }
+
+  get #commitDueAt(): number {
+    let at = Number.POSITIVE_INFINITY
+    if (this.state === 'running')
+      for (const one of this.#parts.extensions.commitDueAt) at = Math.min(at, one.commitDueAt ?? at)
+    return at
+  }
+
+  get #isBlocked(): boolean {
+    return this.#chooser?.isBlocked(() => this.wake()) === true
+  }
+
+  #materialize(): void {
+    if (this.isOver || this.#isTurning || this.#writing !== undefined) return
+    const { journal, clock, logger } = this.#options
+    this.#materialization.materialized(clock.elapsed())
+    try {
+      journal.materialize()
+    } catch (error) {
+      // A full disk is not fatal here: tables may lag, because the segments hold the same data.
+      if (!isJournalFull(error)) return this.#fail(error)
+      logger.warn({ error: toErrorValue(error) }, 'no disk space to update the tables of the journal')
+    }
+  }
+
+  #fail(cause: unknown): void {
+    if (this.isOver) return
+    const error = cause instanceof Error ? cause : new Error(toErrorValue(cause).message)
+    this.#options.logger.error({ error: toErrorValue(error) }, 'the runtime failed')
+    this.end('failed')
+    this.#parts.onFailed(error)
+  }
+
+  /** Ends at once: nothing more is committed, and every sender that waits gets an error. */
+  end(state: 'stopped' | 'failed'): void {
+    const { sources, extensions, dispatcher } = this.#parts
+    this.state = state
+    this.#timer.cancel()
+    this.#pace.close?.()
+    for (const extension of extensions.stop) extension.stop?.()
+    dispatcher.stop()
+    refuseAll(sources.remainingExternal(), 'the runtime ended before the command was applied')
+    abandon(this.#open, 'the runtime ended before the command was committed')
+    this.#open = undefined
+    this.#idle.notify()
+  }
+
+  get isOver(): boolean {
+    return this.state === 'stopped' || this.state === 'failed'
+  }
+
+  /** Whether nothing waits to be stepped. Activities may still run. */
+  get isIdle(): boolean {
+    return !this.#isTurning && this.#writing === undefined && this.#open === undefined && !this.#hasMore
+  }
+
+  whenIdle(): Promise<void> {
+    if (this.isIdle || this.isOver) return Promise.resolve()
+    this.wake()
+    return this.#idle.wait()
+  }
+
+  /** The newest format that may be written. */
+  get format(): number {
+    return this.#options.format?.() ?? CURRENT_FORMAT
+  }
+
+  /** The messages between actors that are durable and not stepped yet. */
+  get pending(): readonly Command[] {
+    return this.#durable.pending
+  }
+
+  /** Notifies waiting senders that the log is full and is still retrying the commit. */
+  delayed(reason: string): void {
+    replyJournalFull([...deliveriesOf(this.#writing?.open), ...deliveriesOf(this.#open)], reason, true)
+  }
+}
+
+function canAdvance(extension: Extension): boolean {
+  return extension.canAdvance === true
+}
+
+function wantsCommit(extension: Extension): boolean {
+  return extension.wantsCommit === true
+}
+
+/** Schedules the turns: soon after a wake-up, or at a set time. Invariant: at most one is scheduled, and none during a back-off. */
+class TurnTimer {
+  readonly #clock: Clock
+  readonly #turn: () => void
+  #cancels: (() => void)[] = []
+  #isSoon = false
+  #isPaused = false
+
+  constructor(clock: Clock, turn: () => void) {
+    this.#clock = clock
+    this.#turn = turn
+  }
+
+  /** Schedules a turn soon and cancels any other. */
+  soon(): void {
+    if (this.#isSoon || this.#isPaused) return
+    this.#isSoon = true
+    this.cancel()
+    this.#clock.soon(() => {
+      this.#isSoon = false
+      if (!this.#isPaused) this.#turn()
+    })
+  }
+
+  /** Schedules a turn, or `task`, after that many milliseconds. Infinity means never. */
+  in(delayMs: number, task = () => this.soon()): void {
+    if (Number.isFinite(delayMs)) this.#cancels.push(this.#clock.after(delayMs, task))
+  }
+
+  /** Pauses the loop for that many milliseconds, ignoring wake-ups; then schedules a turn. */
+  backOff(forMs: number): void {
+    this.cancel()
+    this.#isPaused = true
+    this.in(forMs, () => {
+      this.#isPaused = false
+      this.soon()
+    })
+  }
+
+  /** Cancels everything that is scheduled. */
+  cancel(): void {
+    for (const cancel of this.#cancels) cancel()
+    this.#cancels = []
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * When the dead letters of a journal expire. Letters from before the journal had limits count their age from then, so that an upgrade
+ * deletes nothing at once. The journal also notes the age limit of its last runtime, for a `doctor` that has only the files.
+ */
+import { limits } from '../../../../actors/limits/limits.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import { awaits } from '../step/apply-result.js'
+
+const NOTES = '$deadLetters'
+const WARNING_MS = 7 * 86_400_000
+/** Letters that `expiresSoonAt` reads. Those before the first that can expire are held or awaited. */
+const SEARCHED_MAX = 100
+/** In event time, letters that were made within one such part of the age limit expire together. */
+const PERIODS = 100
+
+interface Period {
+  /** The position of its first letter. */
+  readonly from: number
+  readonly began: number
+  ended: number
+}
+
+export class DeadLetterAges {
+  readonly #journal: Journal
+  readonly #ageMs: number
+  /** When the journal was first opened with limits. */
+  readonly #since: { readonly position: number; readonly at: number }
+  /** Only in event time, where `at` of a letter may be years ago: when letters were made, oldest first. */
+  readonly #periods: Period[] | undefined
+
+  /** @param runtime the settings of the runtime that writes the journal; absent: it is only read */
+  constructor(
+    journal: Journal,
+    now: number,
+    runtime?: { readonly ageMs: number; readonly isEventTime: boolean },
+  ) {
+    const first = JSON.stringify({ position: journal.position, at: now })
+    const since = runtime
+      ? journal.fingerprint(NOTES, 'limited since', first)
+      : journal.findFingerprint(NOTES, 'limited since')
+    const noted = notedAge(journal)
+    this.#journal = journal
+    this.#since = JSON.parse(since ?? first)
+    this.#ageMs = runtime?.ageMs ?? noted.ageMs
+    if (this.#ageMs !== noted.ageMs) journal.fingerprint(NOTES, `age ${noted.count}`, `${this.#ageMs}`)
+    this.#periods = runtime?.isEventTime ? [{ from: -1, began: now, ended: now }] : undefined
+  }
+
+  /** Call when letters were committed, none of them before that position. */
+  made(from: number, now: number): void {
+    const periods = this.#periods
+    if (periods === undefined) return
+    const last = periods.at(-1)!
+    if (now - last.began <= this.#ageMs / PERIODS) last.ended = now
+    else periods.push({ from, began: now, ended: now })
+    while (periods.length > 1 && periods[1]!.ended + this.#ageMs <= now) periods.shift()
+  }
+
+  isFromBeforeLimits({ position, at }: StoredDeadLetter): boolean {
+    return position <= this.#since.position && at < this.#since.at
+  }
+
+  expiresAt({ position, at }: StoredDeadLetter): number {
+    const period = this.#periods?.findLast(({ from }) => from <= position) ?? this.#periods?.[0]
+    return (period?.ended ?? Math.max(at, this.#since.at)) + this.#ageMs
+  }
+
+  /** Whether it is a timer or result that its actor still waits for. Without its letter the actor could never continue. */
+  isAwaited(command: Command): boolean {
+    if (command.kind !== 'timer' && command.kind !== 'result') return false
+    const stored = this.#journal.read(command.target)
+    if (stored === undefined) return false
+    if (command.kind === 'result') return awaits(stored, command)
+    return stored.record.timers.some(one => one.number === command.timer)
+  }
+
+  /** When the first letter after that id is dropped for its age; undefined unless that is within a week. */
+  expiresSoonAt(now: number, after?: string): number | undefined {
+    for (let read = 0, last = after; read < SEARCHED_MAX; read++) {
+      const [letter] = this.#journal.deadLetters(last, 1)
+      if (letter === undefined) break
+      last = letter.id
+      if (letter.heldFor !== undefined) continue
+      const expiresAt = this.expiresAt(letter)
+      if (expiresAt > now + WARNING_MS) break
+      if (!this.isAwaited(letter.command)) return Math.max(now, expiresAt)
+    }
+    return undefined
+  }
+}
+
+/** `expiresSoonAt` for a journal that is only read. */
+export function lettersExpireAt(journal: Journal, now: number): number | undefined {
+  return new DeadLetterAges(journal, now).expiresSoonAt(now)
+}
+
+/** A note cannot be changed, so each change of the limit adds one. */
+function notedAge(journal: Journal): { readonly ageMs: number; readonly count: number } {
+  let ageMs: number = limits.deadLetterAgeMsMax
+  for (let count = 0; ; count++) {
+    const note = journal.findFingerprint(NOTES, `age ${count}`)
+    if (note === undefined) return { ageMs, count }
+    ageMs = Number(note)
+  }
+}

@@ -1,0 +1,238 @@
+/**
+ * Drops the dead letters of a shard that exceed a limit, and logs how many were made and dropped. Every letter has an age limit. Number
+ * and bytes are limited for messages that could not be read, and for others only if the user has set a limit.
+ *
+ * The oldest are dropped first, by the same operation as `perdure dead drop`, so every copy of the journal follows. A timer or result
+ * that its actor still waits for is never dropped. Letters from before the journal had limits do not count towards number and bytes.
+ *
+ * Invariant: memory holds only the letters that count towards a limit of their number or bytes.
+ */
+import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
+import { NO_LIMIT } from '../../../../actors/limits/limits.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { DeadLetterAges } from './dead-letter-ages.js'
+
+type LimiterDeps = Pick<ShardOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
+
+/** Stored letters read in one turn. Each may have the size of a payload. */
+const READ_LETTERS = 32
+/** Letters are counted for this long before they are logged together. */
+const LOG_EVERY_MS = 10_000
+/** Shortest interval between two checks whether an actor still waits for a letter. */
+const RECHECK_MS_MIN = 60_000
+/** While this many internal commands wait, expired letters wait for `BUSY_MS`. */
+const BUSY_COMMANDS = 1_000
+const BUSY_MS = 10
+
+/** The letters that count towards one pair of limits. */
+class Quota {
+  readonly #lettersMax: number
+  readonly #bytesMax: number
+  /** Sizes by id, oldest first. */
+  readonly #sizes = new Map<string, number>()
+  #bytes = 0
+
+  constructor(lettersMax: number, bytesMax: number) {
+    this.#lettersMax = lettersMax
+    this.#bytesMax = bytesMax
+  }
+
+  add(letter: StoredDeadLetter): void {
+    const bytes = encodedLength(letter)
+    this.#sizes.set(letter.id, bytes)
+    this.#bytes += bytes
+  }
+
+  remove(id: string): void {
+    this.#bytes -= this.#sizes.get(id) ?? 0
+    this.#sizes.delete(id)
+  }
+
+  /** The oldest letter and a limit, while that is exceeded. The caller removes each. */
+  *excess(): Generator<readonly [id: string, limit: string]> {
+    for (const id of this.#sizes.keys())
+      if (this.#sizes.size > this.#lettersMax) yield [id, 'deadLettersMax']
+      else if (this.#bytes > this.#bytesMax) yield [id, 'deadLetterBytesMax']
+      else return
+  }
+}
+
+export class DeadLetterLimiter implements Extension {
+  readonly #deps: LimiterDeps
+  readonly #host: Host
+  readonly #ages: DeadLetterAges
+  /** Undefined unless the user has set a limit. */
+  readonly #all: Quota | undefined
+  readonly #unreadable: Quota
+  #lastCounted: string | undefined
+  /** Letters committed since the last count. */
+  #uncounted = 0
+  /** The letters up to this one are dropped, or were held or awaited. The latter are looked at again at `#recheckAt`. */
+  #lastExpired: string | undefined
+  #recheckAt = Number.POSITIVE_INFINITY
+  /** Counts by cause since the last log line. */
+  readonly #created = new Map<string, number>()
+  readonly #dropped = new Map<string, number>()
+  #nextLogAt = Number.POSITIVE_INFINITY
+  #cancelTimer: (() => void) | undefined
+  #state: 'waiting' | 'scheduled' | 'stopped' = 'waiting'
+
+  constructor(deps: LimiterDeps, host: Host) {
+    const { journal, clock, limits, time } = deps
+    const { deadLettersMax, deadLetterBytesMax, deadLetterAgeMsMax: ageMs } = limits
+    this.#deps = deps
+    this.#host = host
+    this.#ages = new DeadLetterAges(journal, clock.now(), { ageMs, isEventTime: time === 'event' })
+    const isLimited = deadLettersMax < NO_LIMIT || deadLetterBytesMax < NO_LIMIT
+    this.#all = isLimited ? new Quota(deadLettersMax, deadLetterBytesMax) : undefined
+    this.#unreadable = new Quota(
+      deadLettersMax < NO_LIMIT ? NO_LIMIT : limits.unreadableLettersMax,
+      deadLetterBytesMax < NO_LIMIT ? NO_LIMIT : limits.unreadableLetterBytesMax,
+    )
+    if (journal.deadLetters(undefined, 1).length > 0) this.#schedule()
+  }
+
+  /** When the next letter is dropped for its age; undefined unless that is within a week. */
+  get expiresSoonAt(): number | undefined {
+    return this.#ages.expiresSoonAt(this.#deps.clock.now(), this.#lastExpired)
+  }
+
+  lettersChanged({ first, deadLetters, settledLetters }: Commit): void {
+    for (const { id } of settledLetters) this.#untrack(id)
+    for (const { error, heldFor } of deadLetters)
+      if (heldFor === undefined) this.#count(this.#created, error.name)
+    if (deadLetters.length > 0) this.#ages.made(first - 1, this.#deps.clock.now())
+    this.#uncounted += deadLetters.length
+    this.#schedule()
+  }
+
+  resumed(): void {
+    this.#schedule()
+  }
+
+  stop(): void {
+    this.#state = 'stopped'
+    this.#cancelTimer?.()
+    this.#log()
+  }
+
+  #schedule(): void {
+    if (this.#state !== 'waiting') return
+    this.#state = 'scheduled'
+    this.#cancelTimer?.()
+    this.#deps.clock.soon(() => {
+      if (this.#state === 'stopped') return
+      this.#state = 'waiting'
+      try {
+        this.#enforce()
+      } catch (error) {
+        this.#deps.logger.error({ error: toErrorValue(error) }, 'dead letters could not be read')
+      }
+    })
+  }
+
+  #enforce(): void {
+    const { clock } = this.#deps
+    const now = clock.now()
+    if (now >= this.#nextLogAt) this.#log()
+    const isCounted = this.#dropExcess()
+    const nextAt = this.#host.isPaused
+      ? this.#nextLogAt
+      : Math.min(this.#dropExpired(now), this.#recheckAt, this.#nextLogAt)
+    if (!isCounted || nextAt <= now) this.#schedule()
+    else if (Number.isFinite(nextAt))
+      this.#cancelTimer = (clock.inBackground ?? clock.after).call(clock, nextAt - now, () =>
+        this.#schedule(),
+      )
+  }
+
+  /** Counts the next letters, and drops those beyond their number or bytes. Returns whether all are counted. */
+  #dropExcess(): boolean {
+    const { journal } = this.#deps
+    const wanted = READ_LETTERS + this.#uncounted
+    const page = journal.deadLetters(this.#lastCounted, wanted, this.#all === undefined ? 'rare' : undefined)
+    this.#uncounted = 0
+    for (const letter of page) {
+      this.#lastCounted = letter.id
+      if (letter.heldFor !== undefined || this.#ages.isFromBeforeLimits(letter)) continue
+      this.#all?.add(letter)
+      if (isUnreadable(letter.command)) this.#unreadable.add(letter)
+    }
+    for (const quota of [this.#unreadable, this.#all])
+      for (const [id, limit] of quota?.excess() ?? []) {
+        this.#untrack(id)
+        // It may have been deleted with its actor.
+        const letter = journal.deadLetter(id)
+        if (letter !== undefined && !this.#ages.isAwaited(letter.command)) this.#drop(letter, limit)
+      }
+    return page.length < wanted
+  }
+
+  /** Drops the next letters that are too old. Returns when to go on. */
+  #dropExpired(now: number): number {
+    const { journal, limits } = this.#deps
+    if (now >= this.#recheckAt) {
+      this.#lastExpired = undefined
+      this.#recheckAt = Number.POSITIVE_INFINITY
+    }
+    for (let read = 0; read < READ_LETTERS; read++) {
+      const [letter] = journal.deadLetters(this.#lastExpired, 1)
+      if (letter === undefined) return Number.POSITIVE_INFINITY
+      // A command that waits for its actor's code has limits of its own.
+      if (letter.heldFor === undefined) {
+        const expiresAt = this.#ages.expiresAt(letter)
+        if (expiresAt > now) return expiresAt
+        if (this.#host.waiting.internal >= BUSY_COMMANDS) return now + BUSY_MS
+        this.#untrack(letter.id)
+        if (!this.#ages.isAwaited(letter.command)) this.#drop(letter, 'deadLetterAgeMsMax')
+        else
+          this.#recheckAt = Math.min(
+            this.#recheckAt,
+            now + Math.max(limits.deadLetterAgeMsMax, RECHECK_MS_MIN),
+          )
+      }
+      this.#lastExpired = letter.id
+    }
+    return now
+  }
+
+  #untrack(id: string): void {
+    this.#all?.remove(id)
+    this.#unreadable.remove(id)
+  }
+
+  #drop({ id, command, error }: StoredDeadLetter, limit: string): void {
+    this.#count(this.#dropped, error.name)
+    const operation = { type: 'drop', letter: id, reason: `over the limit ${limit}` } as const
+    this.#host.submit({ kind: 'operator', commandId: `${id}.drop`, target: command.target, order: operation })
+  }
+
+  #count(counts: Map<string, number>, cause: string): void {
+    counts.set(cause, (counts.get(cause) ?? 0) + 1)
+    this.#nextLogAt = Math.min(this.#nextLogAt, this.#deps.clock.now() + LOG_EVERY_MS)
+  }
+
+  #log(): void {
+    const { logger } = this.#deps
+    this.#nextLogAt = Number.POSITIVE_INFINITY
+    for (const [counts, message] of [
+      [this.#created, "commands became dead letters: see 'perdure dead list'"],
+      [
+        this.#dropped,
+        'the oldest dead letters were dropped: they exceed deadLettersMax, deadLetterBytesMax or deadLetterAgeMsMax',
+      ],
+    ] as const) {
+      if (counts.size > 0) logger.warn({ causes: Object.fromEntries(counts) }, message)
+      counts.clear()
+    }
+  }
+}
+
+/** A message in a cluster's inbox that was no command (cluster/wire/read-command.ts). */
+function isUnreadable(command: Command): boolean {
+  return command.kind === 'message' && command.event.type === '$unreadable'
+}

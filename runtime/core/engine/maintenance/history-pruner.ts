@@ -1,0 +1,214 @@
+/**
+ * Finds the entries that a definition's `keep` no longer covers, and folds the state after the last of them: the base
+ * record, from which the remaining history can be replayed. Retention puts the base into a commit. It passes over the
+ * actors in the background.
+ *
+ * Invariants: an actor's last entry stays; so does a history that does not replay as it was committed, and entries
+ * whose events a consumer group has not read. A failed actor keeps its history, from which a retry resumes it.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { type Address, parentOf } from '../../../../actors/model/address.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { ListedActor, TimeSliced } from '../../../../actors/ports/journal.js'
+import type { Host } from '../commit/extension.js'
+import type { FirstUnread, ShardOptions } from '../ports/shard-options.js'
+import { revive } from '../step/actor-instance.js'
+import { entriesOf } from '../step/history.js'
+import { VerifyingReplay } from '../verify/verify.js'
+
+/** A slice lasts about a millisecond. On a virtual clock, the count bounds it instead. */
+const SLICE_MS = 1
+const SLICE_STEPS_MAX = 1_000
+const REST_MS = 2
+/** The pause after a pass, as a multiple of the time it has worked. */
+const PAUSE_FACTOR = 20
+const PAGE_ACTORS = 256
+
+export class HistoryPruner {
+  readonly #deps: ShardOptions
+  readonly #host: Pick<Host, 'wake'>
+  readonly #mayRemove: () => boolean
+  /** Those that wait for a commit, each with the incarnation that the actor had when its fold began. */
+  readonly bases: { readonly base: ActorRecord; readonly incarnation: number }[] = []
+  #cancel: (() => void) | undefined
+  /** Whether another pass has to follow. */
+  #isDue = false
+  #hasWarned = false
+  /** Set while a pass waits for other shards. */
+  #asking: Promise<void> | undefined
+
+  constructor(deps: ShardOptions, host: Pick<Host, 'wake'>, mayRemove: () => boolean) {
+    this.#deps = deps
+    this.#host = host
+    this.#mayRemove = mayRemove
+    if (deps.journal.position > 0 && deps.bindings.all.some(({ keep }) => keep !== undefined))
+      this.#passAfter(deps.limits.settleAfterMs)
+  }
+
+  /** An actor with `keep` has a new entry. */
+  noteGrowth(): void {
+    this.#isDue = true
+    if (this.#cancel === undefined) this.#passAfter(this.#deps.limits.retentionSweepMs)
+  }
+
+  /** The bases found since the last call, except those of actors that were removed meanwhile, or that an erasure prunes further. */
+  take(newer: readonly ActorRecord[]): ActorRecord[] {
+    const { journal } = this.#deps
+    return this.bases
+      .splice(0)
+      .filter(({ base, incarnation }) => this.#incarnationOf(base.address) === incarnation)
+      .map(({ base }) => base)
+      .filter(({ address }) => !newer.some(base => base.address === address))
+      .filter(({ address, seq }) => (journal.entries(address, 0, 1)[0]?.seq ?? 0) <= seq)
+  }
+
+  stop(): void {
+    this.#cancel?.()
+    this.#cancel = () => {}
+  }
+
+  #passAfter(delayMs: number): void {
+    const { clock } = this.#deps
+    this.#cancel = (clock.inBackground ?? clock.after).call(clock, delayMs, () =>
+      this.#slice(this.#pass(), 0),
+    )
+  }
+
+  #slice(pass: TimeSliced<void>, workedMs: number): void {
+    const { clock, limits, hosts } = this.#deps
+    const began = clock.elapsed()
+    let isDone = false
+    try {
+      for (
+        let steps = 0;
+        !isDone && this.#asking === undefined && this.#hasSpace && steps < SLICE_STEPS_MAX;
+        steps++
+      ) {
+        isDone = pass.next().done === true
+        if (clock.elapsed() - began >= SLICE_MS) break
+      }
+    } catch (error) {
+      this.#warn({ error: toErrorValue(error) })
+      isDone = true
+    }
+    const worked = workedMs + clock.elapsed() - began
+    const shards = Math.max(1, hosts?.() ?? 1)
+    this.#cancel = undefined
+    if (!isDone) this.#cancel = clock.after(REST_MS * shards, () => this.#slice(pass, worked))
+    else if (this.#isDue)
+      this.#passAfter(Math.max(REST_MS, limits.retentionSweepMs, worked * PAUSE_FACTOR * shards))
+    if (this.bases.length > 0) this.#host.wake()
+  }
+
+  /** The bases are added to a commit that may be full already. */
+  get #hasSpace(): boolean {
+    const { retentionShareMax, readAheadBytesMax } = this.#deps.limits
+    const bytes = this.bases.reduce((sum, { base }) => sum + base.state.length, 0)
+    return this.bases.length < retentionShareMax && bytes < readAheadBytesMax
+  }
+
+  *#pass(): TimeSliced<void> {
+    const { journal, bindings } = this.#deps
+    this.#isDue = !this.#mayRemove()
+    if (this.#isDue) return
+    this.#hasWarned = false
+    let unread: FirstUnread | undefined
+    for (const { type, version, keep } of bindings.all) {
+      if (keep === undefined) continue
+      for (let after: Address | undefined = ''; after !== undefined; ) {
+        const page: readonly ListedActor[] = yield* journal.listing({
+          type,
+          version,
+          after,
+          limit: PAGE_ACTORS,
+        })
+        for (const actor of page) {
+          if (actor.seq > (keep.entries ?? 1)) unread ??= yield* this.#askGroups()
+          const isRoot = parentOf(actor.address) === undefined
+          try {
+            yield* this.#prune(actor, keep, isRoot ? unread?.(type) : undefined)
+          } catch (error) {
+            this.#warn({ actor: actor.address, error: toErrorValue(error) })
+          }
+          yield
+        }
+        after = page[PAGE_ACTORS - 1]?.address
+      }
+    }
+  }
+
+  *#askGroups(): TimeSliced<FirstUnread> {
+    let answer = this.#deps.features.firstUnread(this.#deps)
+    if (typeof answer !== 'function')
+      this.#asking = answer.then(unread => {
+        answer = unread
+        this.#asking = undefined
+      })
+    while (typeof answer !== 'function') yield
+    return answer
+  }
+
+  *#prune({ address, seq }: ListedActor, keep: Keep, unread = Number.POSITIVE_INFINITY): TimeSliced<void> {
+    const { journal, bindings, limits } = this.#deps
+    if (seq <= (keep.entries ?? 1)) return
+    const present = journal.read(address)?.record
+    if (present?.status === 'error') return
+    const upTo = present && this.#lastToPrune(present, keep, unread)
+    if (present === undefined || upTo === undefined) return
+    const from = journal.recordAt(address, upTo)
+    // The version that it had before an upgrade may be retired. A later entry will have a snapshot of a newer one.
+    if (from !== undefined && !bindings.hasCode(from)) return
+    const refold = new VerifyingReplay(address, from && revive(from, bindings.of(from)), this.#deps)
+    for (const entry of entriesOf(
+      journal,
+      address,
+      refold.seq,
+      { ...limits, pageRowsMax: limits.readAheadEntriesMax },
+      upTo,
+    )) {
+      const difference = refold.take(entry)
+      if (difference !== undefined) return this.#warn(difference)
+      yield
+    }
+    if (refold.record?.seq === upTo)
+      this.bases.push({ base: refold.record, incarnation: present.incarnation })
+  }
+
+  /** By bisection, since times and positions never decrease within a history. Undefined: nothing is to be pruned. */
+  #lastToPrune({ address, seq, at }: ActorRecord, keep: Keep, unread: number): number | undefined {
+    const { journal, clock, time } = this.#deps
+    const now = time === 'event' ? at : clock.now()
+    const until = keep.ms === undefined ? Number.POSITIVE_INFINITY : now - keep.ms
+    const isPrunable = (seq: number) => {
+      const [entry] = journal.entries(address, seq - 1, 1)
+      return entry !== undefined && entry.at <= until && entry.position < unread
+    }
+    let low = journal.entries(address, 0, 1)[0]?.seq ?? seq
+    let high = seq - (keep.entries ?? 1)
+    if (low > high) return undefined
+    // Entries get older, and a commit may fail.
+    this.#isDue = true
+    if (!isPrunable(low)) return undefined
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2)
+      if (isPrunable(middle)) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  #incarnationOf(address: Address): number | undefined {
+    return this.#deps.journal.read(address)?.record.incarnation
+  }
+
+  /** Logs at most once in a pass. */
+  #warn(fields: object): void {
+    if (!this.#hasWarned)
+      this.#deps.logger.warn({ ...fields }, 'a history was not pruned because it cannot be replayed')
+    this.#hasWarned = true
+  }
+}
+
+type Keep = NonNullable<Behavior['keep']>

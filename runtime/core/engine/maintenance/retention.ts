@@ -1,0 +1,314 @@
+/**
+ * Decides what each commit removes: ended actors whose `retainMs` has passed, actors to erase, and old entries
+ * (history-pruner.ts). Since removals are part of commits, every copy of the journal applies the same ones, and no
+ * command waits for their rows to be deleted.
+ *
+ * Invariant: it decides while no commit is being written, so the journal and the open commit together show every actor as it is.
+ */
+
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { type Address, rootOf } from '../../../../actors/model/address.js'
+import type { Caller } from '../../../../actors/model/caller.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { warnOnce } from '../../../../actors/options/option-names.js'
+import type { EndedActor } from '../../../../actors/ports/journal.js'
+import { invariant } from '../../../../actors/util/invariant.js'
+import type { ActorCache } from '../commit/actor-cache.js'
+import { erasureRecord } from '../commit/audit-records.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import type { ErasingCommit, FirstUnread, ShardOptions } from '../ports/shard-options.js'
+import { revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+import { hold } from '../step/held-commands.js'
+import { HistoryPruner } from './history-pruner.js'
+
+/** Time between two groups of removals while more actors have expired, and between two sweeps while actors keep expiring. */
+const GROUP_MS = 5
+const BUSY_SWEEP_MS = 250
+/** Backpressure: with this many removals waiting for the journal's writer, only as many actors are removed as end. */
+const UNAPPLIED_MAX = 2_048
+
+const NONE: readonly never[] = []
+
+interface Erasure {
+  readonly root: Address
+  readonly caller: Caller | undefined
+  /** The root is in another shard, or removed already: only consumer groups are cleaned. */
+  readonly isOnlyOfEvents?: true
+  readonly resolve: (isChanged: boolean) => void
+  readonly reject: (error: unknown) => void
+}
+
+interface RetentionHost extends Pick<Host, 'wake' | 'isPaused'> {
+  readonly cache: ActorCache
+  readonly heldForCode: { hasCommandsFor(root: Address): boolean }
+}
+
+export class Retention implements Extension {
+  readonly #deps: ShardOptions
+  readonly #host: RetentionHost
+  readonly #pruner: HistoryPruner
+  /** Retention time in ms, by type. */
+  readonly #retainMs: ReadonlyMap<string, number>
+  /**
+   * By type, the time up to which ended actors were looked at. Their rows may still exist, and would be read again and
+   * again.
+   */
+  readonly #reached = new Map<string, number>()
+  #rescanAt = 0
+  /** Actors whose events a consumer group still needs are kept. */
+  #unread: FirstUnread | undefined
+  #isAsking = false
+  #nextAt: number
+  #lastAt = 0
+  /** Actors that have ended, minus those removed since. */
+  #ended = 0
+  /** Doubles with each sweep that finds nothing. */
+  #sweepMs = Number.POSITIVE_INFINITY
+  /** `Journal.removedSince`, read at the first sweep and then kept up to date here. */
+  #removedSince: number | undefined
+  #waiting: Erasure[] = []
+  #committing: Erasure[] = []
+  /** Whether the last commit has changed consumer groups. */
+  #hasChangedGroups = false
+
+  /** The longest retention among a type's versions applies, and `rememberIdsMs` extends it. In event time nothing is deleted. */
+  constructor(deps: ShardOptions, host: RetentionHost) {
+    this.#deps = deps
+    this.#host = host
+    this.#pruner = new HistoryPruner(deps, host, () => this.#mayExpire)
+    const longest = new Map<string, number>()
+    const behaviors = deps.time === 'event' ? [] : deps.bindings.all
+    for (const { type, retainMs = Number.POSITIVE_INFINITY, rememberIdsMs = 0 } of behaviors)
+      longest.set(type, Math.max(longest.get(type) ?? 0, retainMs, rememberIdsMs))
+    for (const [type, retainMs] of longest) warnOfForgottenIds(type, retainMs, deps)
+    this.#retainMs = new Map([...longest].filter(([, retainMs]) => Number.isFinite(retainMs)))
+    this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
+  }
+
+  /** At once for an erasure or a pruned history; otherwise at the next search for expired actors. */
+  get commitDueAt(): number {
+    return this.#waiting.length > 0 || this.#pruner.bases.length > 0 ? Number.NEGATIVE_INFINITY : this.#nextAt
+  }
+
+  /** @throws UnavailableError while a member of the cluster would ignore an erasure. */
+  assertCanErase(root: Address): void {
+    if (!this.#mayRemove)
+      throw new UnavailableError(
+        'it cannot be erased until all members of the cluster are upgraded',
+        root,
+        false,
+      )
+  }
+
+  /** Resolves once a commit has removed the root and its children; with true if it has changed consumer groups. */
+  async erase(root: Address, caller?: Caller): Promise<boolean> {
+    this.assertCanErase(root)
+    return this.#request({ root, caller })
+  }
+
+  /** Resolves once a commit has removed the root's events from the consumer groups of this shard; with false if none reads them. */
+  eraseEvents(root: Address): Promise<boolean> {
+    return this.#request({ root, caller: undefined, isOnlyOfEvents: true })
+  }
+
+  #request(erasure: Omit<Erasure, 'resolve' | 'reject'>): Promise<boolean> {
+    this.#host.wake()
+    return new Promise((resolve, reject) => this.#waiting.push({ ...erasure, resolve, reject }))
+  }
+
+  /** Decides what the commit removes. */
+  beforeCommit(open: OpenCommit): void {
+    const groupBases = this.#waiting.length === 0 ? NONE : this.#eraseEvents(open)
+    this.#hasChangedGroups = groupBases.length > 0
+    if (this.#retainMs.size > 0)
+      for (const { record } of open.instances.values()) if (record.status !== 'active') this.#ended++
+    if (this.commitDueAt > this.#deps.clock.now() && groupBases.length === 0) return
+    // What an actor has sent is stepped first: it may start or stop children.
+    const busy = new Set(
+      open.pending.toArray().flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))),
+    )
+    this.#committing = this.#waiting.filter(({ root }) => !busy.has(root))
+    this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
+    for (const address of open.instances.keys()) busy.add(rootOf(address))
+    const expired = this.#expired(open.instances.size).filter(
+      ({ address }) => !busy.has(address) && !this.#host.heldForCode.hasCommandsFor(address),
+    )
+    for (const actor of expired) warnOfUndelivered(actor, this.#deps)
+    const erased = this.#committing.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)
+    const roots = [...erased.map(({ root }) => root), ...expired.map(({ address }) => address)]
+    const bases = [...this.#pruner.take(groupBases), ...groupBases]
+    const isErasure = erased.length + groupBases.length > 0 || this.#isErasureDue
+    if (roots.length + bases.length > 0 || isErasure) open.removals = { roots, bases, isErasure }
+    else for (const { resolve } of this.#committing.splice(0)) resolve(false)
+    if (this.#format >= FORMAT_OF.audit)
+      for (const { root, caller } of erased) open.audit.push(erasureRecord(root, caller, open.now))
+  }
+
+  /** Returns the records to which the histories of consumer groups are pruned. */
+  #eraseEvents(open: OpenCommit): readonly ActorRecord[] {
+    const { features, journal } = this.#deps
+    const roots = this.#waiting.map(({ root }) => root)
+    const bases: ActorRecord[] = []
+    try {
+      features.eraseEvents(roots, erasingCommit(open, bases), journal)
+    } catch (error) {
+      for (const { reject } of this.#waiting.splice(0)) reject(error)
+    }
+    return bases
+  }
+
+  committed({ removals }: Commit, open: OpenCommit): void {
+    for (const { binding } of open.instances.values())
+      if (binding.behavior.keep !== undefined) this.#pruner.noteGrowth()
+    if (removals === undefined) return
+    const { roots, isErasure } = removals
+    const { cache } = this.#host
+    if (isErasure) this.#removedSince = Number.POSITIVE_INFINITY
+    else if (roots.length > 0 && this.#removedSince === Number.POSITIVE_INFINITY)
+      this.#removedSince = this.#deps.clock.now()
+    // The children of an expired root have ended, and the cache holds no ended children.
+    for (const root of roots) cache.forgetState(root)
+    for (const { root, isOnlyOfEvents, resolve } of this.#committing.splice(0)) {
+      if (isOnlyOfEvents !== true) cache.drop(root)
+      resolve(this.#hasChangedGroups)
+    }
+  }
+
+  /** Expired actors and old entries are found again later. */
+  rolledBack(_position: number, error: Error): void {
+    this.#reached.clear()
+    for (const { reject } of this.#committing.splice(0)) reject(error)
+  }
+
+  stop(): void {
+    this.#pruner.stop()
+    for (const { reject } of [...this.#committing.splice(0), ...this.#waiting.splice(0)])
+      reject(new UnavailableError('the runtime ended during the erasure: run it again'))
+  }
+
+  /** Whether actors expired in a period that has ended. Periods count from 1970. */
+  get #isErasureDue(): boolean {
+    const { clock, journal, limits } = this.#deps
+    const periodMs = Math.max(1, limits.retentionEraseMs)
+    this.#removedSince ??= journal.removedSince
+    return Math.floor(this.#removedSince / periodMs) < Math.floor(clock.now() / periodMs)
+  }
+
+  get #mayRemove(): boolean {
+    return this.#format >= FORMAT_OF.removals
+  }
+
+  get #mayExpire(): boolean {
+    return this.#mayRemove && !this.#host.isPaused
+  }
+
+  get #format(): number {
+    return this.#deps.format?.() ?? CURRENT_FORMAT
+  }
+
+  /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */
+  #expired(stepped: number): EndedActor[] {
+    const { clock, limits, hosts, journal } = this.#deps
+    const now = clock.now()
+    if (now < this.#nextAt) return []
+    const allowed = ((now - this.#lastAt) * limits.retentionPerSecond) / 1000 / Math.max(1, hosts?.() ?? 1)
+    const wanted =
+      journal.backlog().removed < UNAPPLIED_MAX ? Math.max(stepped, Math.ceil(allowed)) : this.#ended
+    this.#ended = Math.max(0, Math.min(this.#ended, UNAPPLIED_MAX) - limits.retentionShareMax)
+    const groupSize = Math.min(limits.retentionShareMax, Math.max(1, wanted))
+    const found = this.#mayExpire ? this.#find(now, groupSize) : []
+    this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
+    if (!this.#isAsking) this.#lastAt = now
+    this.#nextAt =
+      now + (found.length >= groupSize ? GROUP_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
+    if (found.length < groupSize) this.#unread = undefined
+    return found
+  }
+
+  /** Undefined while other shards are asked. The sweep is repeated with their answer. */
+  #askGroups(): FirstUnread | undefined {
+    if (this.#isAsking) return undefined
+    const answer = this.#deps.features.firstUnread(this.#deps)
+    if (typeof answer === 'function') return answer
+    this.#isAsking = true
+    void answer.then(unread => {
+      this.#isAsking = false
+      this.#unread = unread
+      this.#nextAt = this.#deps.clock.now()
+      this.#host.wake()
+    })
+    return undefined
+  }
+
+  #find(now: number, groupSize: number): EndedActor[] {
+    const { journal, limits } = this.#deps
+    if (now >= this.#rescanAt) {
+      this.#reached.clear()
+      this.#rescanAt = now + limits.retentionSweepMs
+    }
+    const markedUntil = this.#deps.relay?.markedUntil(this.#deps.inbox) ?? now
+    return [...this.#retainMs].flatMap(([type, retainMs]) => {
+      const ended = journal.ended(
+        type,
+        Math.min(now - retainMs, markedUntil),
+        groupSize,
+        this.#reached.get(type),
+      )
+      if (ended.length === 0) return []
+      this.#unread ??= this.#askGroups()
+      const unread = this.#unread?.(type) ?? 0
+      this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
+      return ended.filter(one => one.position < unread && !one.hasActiveChild)
+    })
+  }
+}
+
+/** @param bases collects the records to which histories are pruned */
+export function erasingCommit(open: OpenCommit, bases: ActorRecord[]): ErasingCommit {
+  return {
+    rewrite(command, change) {
+      const before = open.actor(command.target)
+      const base = before && change(before)
+      if (before === undefined || base === undefined) return false
+      // The entry is needed also while the actor is quarantined.
+      const apply = base.quarantine === undefined ? applyCommand : hold
+      const application = apply(revive(base, before.binding), command, open.stepDeps())
+      invariant(application.kind === 'applied', 'the command of an erasure makes an entry')
+      open.add(application)
+      bases.push(base)
+      return true
+    },
+    dropLetters(stored, matches) {
+      const { resolvedLetters, deadLetters } = open
+      for (const { id } of stored.filter(matches))
+        if (!resolvedLetters.has(id)) resolvedLetters.set(id, { id, how: 'dropped' })
+      for (const letter of deadLetters.splice(0)) if (!matches(letter)) deadLetters.push(letter)
+    },
+  }
+}
+
+/** The senders of these commands got a receipt, and only a retry would have applied them. */
+function warnOfUndelivered({ address, status }: EndedActor, { journal, logger }: ShardOptions): void {
+  if (status !== 'error') return
+  const undelivered = journal.read(address)?.record.undelivered?.length ?? 0
+  if (undelivered === 0) return
+  const message = `'retainMs' deletes the failed actor ${address} with ${undelivered} command(s) that it has kept for a retry and never handled`
+  logger.warn({ address, undelivered }, message)
+}
+
+/** Ids go with their actor, so a short retention also shortens the time in which a repeat is recognized. */
+function warnOfForgottenIds(
+  type: string,
+  retainMs: number,
+  { bindings, limits, logger }: ShardOptions,
+): void {
+  if (retainMs >= limits.recentCommandAgeMsMax || bindings.current(type).rememberIdsMs !== undefined) return
+  const message =
+    `'retainMs' deletes ended actors of type '${type}' with their command ids, so a request that is repeated after that is applied ` +
+    "again. Set 'rememberIdsMs' to the time in which callers may repeat one: an ended actor is then kept at least that long"
+  warnOnce(`rememberIdsMs.${type}`, message, { type, retainMs }, logger)
+}

@@ -1,0 +1,61 @@
+/** What an application plugs into a runtime or a worker: the services of activities, an interceptor, and a report of failures. */
+
+import { refuseOption } from '../../../../actors/contract/queues.js'
+import type { ActorIdentity } from '../../../../actors/model/address.js'
+import type { Services } from '../../../../actors/model/logic.js'
+import type { ActivityArguments } from '../../../../machines/index.js'
+
+/**
+ * Wraps an attempt. `next` calls the activity's function, optionally with another input or other services. If the
+ * interceptor returns nothing, the attempt has the outcome of its last call of `next`. After `elsewhere()`, `next` resolves with
+ * `undefined`, and the attempt is handed off unless the interceptor throws.
+ */
+export type ActivityInterceptor = (
+  call: ActivityArguments<unknown>,
+  next: (changes?: { readonly input?: unknown; readonly services?: Services }) => Promise<unknown>,
+) => unknown
+
+/** A failure that has been committed. */
+export interface ActorErrorReport {
+  /**
+   * What failed: an `attempt` that will be retried, an `activity` in its last attempt, an `actor` that has ended, a command
+   * that became a `deadLetter`, a custom `action`, or a workflow's `task` that nothing waited for.
+   */
+  readonly kind: 'attempt' | 'activity' | 'actor' | 'deadLetter' | 'action' | 'task'
+  readonly actor: ActorIdentity
+  /** Has the name, message, stack, `code`, `details` and `cause` of what was thrown, but not its class. */
+  readonly error: Error
+  /** For `attempt` and `activity`: the activity's name and the number of the attempt. */
+  readonly activity?: string
+  readonly attempt?: number
+  /** For `actor` and `deadLetter`: the type of the event. */
+  readonly event?: string
+  /** For `action`: its name. */
+  readonly action?: string
+  /** The entry in the actor's history, if there is one. */
+  readonly seq?: number
+}
+
+export interface ActivityHooks {
+  /** Passed to every activity, for example a database client. Declare its type in the interface `Services`. */
+  readonly services?: Services
+  /** Wraps each attempt that runs in this process. */
+  readonly aroundActivity?: ActivityInterceptor
+}
+
+export interface Hooks extends ActivityHooks {
+  /** Called once for each failure of an activity or an actor, after its commit. If it throws, that is only logged. */
+  readonly onActorError?: (report: ActorErrorReport) => unknown
+}
+
+export const HOOK_NAMES = { services: true, aroundActivity: true, onActorError: true } as const
+
+/** Picks the hooks from a set of options. @throws SetupError `InvalidDefinition` */
+export function hooksOf({ services, aroundActivity, onActorError }: Hooks): Hooks {
+  if (services !== undefined && (typeof services !== 'object' || services === null))
+    refuseOption('services', 'an object such as { db }', services === null ? null : `a ${typeof services}`)
+  if (services instanceof Promise) refuseOption('services', 'an object such as { db }', 'a promise: await it')
+  for (const [name, hook] of Object.entries({ aroundActivity, onActorError }))
+    if (hook !== undefined && typeof hook !== 'function') refuseOption(name, 'a function', typeof hook)
+  return { services, aroundActivity, onActorError }
+}

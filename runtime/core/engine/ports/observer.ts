@@ -1,0 +1,60 @@
+/**
+ * The interface through which the engine reports to metrics and traces. An observer influences nothing, except that it may add a trace
+ * context to a command. Without an observer the engine reads no clock, allocates nothing and stores nothing for it.
+ *
+ * Invariant: what is reported of an open commit counts only once it is `committed`; before that, nothing has happened.
+ */
+
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, Outcome } from '../../../../actors/model/command.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import type { Application } from '../step/application.js'
+import type { AttemptRequest } from '../step/attempt-commands.js'
+import type { QueuedActivity } from './queues.js'
+
+export interface Observer {
+  /** A commit is opened. If neither `committed` nor `lost` follows, the process has ended. */
+  commit(): CommitObserver
+  /** An attempt begins. */
+  attempt(request: AttemptRequest): AttemptObserver
+  /** An attempt has left its queue after that long. */
+  claimed?(activity: QueuedActivity, waitedMs: number): void
+  /** An actor was folded again from that many entries. `difference`: the first one found. */
+  verified?(entries: number, difference: Difference | undefined): void
+}
+
+export interface CommitObserver {
+  /** Without tracing, the baggage of commands is not stored. */
+  readonly isTracing?: boolean
+  /** A command is about to be stepped. Returns the command to step and store. */
+  stepping(command: Command, before: ActorInstance | undefined): Command
+  /** The result of a step. Also for an actor's creation by a message, for which `stepping` was not called. */
+  stepped(command: Command, application: Application): void
+  /** No more commands for now, until `resumed`. */
+  paused(): void
+  resumed(): void
+  /** All its commands are stepped; it is sent next. */
+  committing(): void
+  /** It is durable. `commit` is undefined when there was nothing to store; `bytes`: an estimate of its size. */
+  committed(commit: Commit | undefined, bytes: number): void
+  /** It will never be durable. Its commands may be stepped again in another one. */
+  lost(reason: string): void
+}
+
+export interface AttemptObserver {
+  /** The trace context for its result. */
+  readonly trace: string | undefined
+  /** Calls the activity's function within the context of the attempt. */
+  within<Result>(call: () => Result): Result
+  /** Called once. `cancelled`: nobody waits for the outcome. */
+  ended(outcome: Outcome | 'cancelled'): void
+}
+
+export interface Difference {
+  readonly actor: Address
+  /** The entry at which the difference was first seen; it arose after the last entry that agreed. */
+  readonly seq: number
+  readonly agreedUntil: number
+  readonly what: string
+}

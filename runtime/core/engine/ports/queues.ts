@@ -1,0 +1,164 @@
+/** What the engine needs of queues (runtime/features/queues), and what shards and the queue coordinator send each other. */
+
+import type { LeasedTask, QueueOptions, Throttle } from '../../../../actors/contract/queues.js'
+import type { QueueView } from '../../../../actors/contract/system.js'
+import type { QueuePlace, QueueState, Wait } from '../../../../actors/contract/waits.js'
+import type { PerdureError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { ActivityPolicy } from '../../../../actors/model/logic.js'
+import type { Invocation, InvocationChange } from '../../../../actors/model/record.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import type { ActorWork } from '../step/lost-attempts.js'
+
+/** The owner of this shard runs the coordinator. */
+export const COORDINATOR_SHARD = 0
+
+/** An activity with its queue and its limits. */
+export interface QueuedActivity {
+  /** The same in all shards. */
+  readonly id: string
+  readonly src: string
+  readonly queue: string | undefined
+  readonly queueOptions: QueueOptions
+  /** `isPerKey`: the limits hold for each key that `limitKey` computes. */
+  readonly throttle: (Throttle & { readonly key: string; readonly isPerKey?: true }) | undefined
+  /** What those keys belong to. A member of a release that counts them by `src` does not send it. */
+  readonly scope?: string
+  /** Absent: 0, or a function of the input. */
+  readonly priority?: number
+  /** Whether its attempts are reported and granted by key, because `limitKey` or `priority` is a function. */
+  readonly takesTurns?: true
+  readonly isQueueComputed?: true
+}
+
+/** The attempts of one key of an activity in one shard. Without any, the key is gone. */
+export interface KeyBacklog {
+  readonly key: string
+  readonly waiting: number
+  readonly waitedMs: number
+  readonly running: number
+  /** Those of the first waiting attempts, in order, if `priority` is a function. */
+  readonly priorities?: readonly number[]
+}
+
+/** The attempts of one activity in one shard. */
+export interface Backlog {
+  /** Further attempts may wait in the journal. Not reported to the coordinator. */
+  readonly isPartial?: true
+  readonly activity: QueuedActivity
+  readonly waiting: number
+  /** How long the first of them has waited. */
+  readonly waitedMs: number
+  /** Includes those whose claim is being committed. */
+  readonly running: number
+  /** Those of `running` that workers hold. */
+  readonly leased: number
+  /** In the reply to a sync: keys that were granted by it or have changed since they were last reported. */
+  readonly keys?: readonly KeyBacklog[]
+}
+
+/** Permission to begin up to `count` attempts. */
+export interface Grant {
+  readonly activity: string
+  readonly count: number
+  /** Absent: the oldest attempts of any key. */
+  readonly key?: string
+  /** Set for a worker, 0 if it promises no heartbeats. Absent: the shard's owner runs the attempts. */
+  readonly leaseMs?: number
+  readonly worker?: string | undefined
+}
+
+export interface SyncRequest {
+  readonly type: 'sync'
+  /** Of the shard's last reply. With any other the grants are ignored, so a delayed request cannot exceed a limit. */
+  readonly ticket: string | undefined
+  readonly grants: readonly Grant[]
+}
+
+export interface SyncReply {
+  readonly ticket: string
+  /** For each grant, what was leased to its worker. */
+  readonly tasks: readonly (readonly LeasedTask[])[]
+  readonly backlogs: readonly Backlog[]
+  /** Whether the keys of earlier replies no longer count: this and the next replies report all of them again. */
+  readonly isReset?: boolean
+  /** Whether all running attempts of the shard are counted, and it is not paused. Otherwise it gets no grants. */
+  readonly isComplete: boolean
+  /** Free slots: how many more attempts the owner can run itself. */
+  readonly room: number
+}
+
+/** `changed`: the shard asks the coordinator for a sync. */
+export type QueueMessage = SyncRequest | { readonly type: 'changed'; readonly shard: number }
+
+/** How one shard of a cluster reaches the owners of the others. */
+export interface QueueNetwork {
+  readonly shard: number
+  readonly shards: number
+  /** Rejects when there is no reply in time; the message may still arrive. */
+  send(shard: number, message: QueueMessage): Promise<SyncReply | undefined>
+}
+
+export interface PollRequest {
+  readonly queue: string
+  readonly max: number
+  readonly timeoutMs: number
+  readonly leaseMs: number
+  readonly activities?: readonly string[] | undefined
+  readonly perSecond?: number | undefined
+  readonly worker?: string | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface QueueHost {
+  readonly isPaused: boolean
+  readonly refusal: PerdureError | undefined
+  readonly waiting: { readonly pending: readonly Command[] }
+  read(address: Address): ActorWork | undefined
+  submit(command: Command): void
+  deliver(delivery: Delivery): void
+}
+
+/** The actors of an open commit. */
+export interface Steps {
+  /** After each entry. */
+  readonly stepped: readonly ActorWork[]
+  /** After their last entries. */
+  readonly instances: ReadonlyMap<Address, ActorWork>
+  /** Before the commit, for those with long lists. Their offers are taken from the changes of their commit. */
+  readonly predecessors: ReadonlyMap<Address, ActorWork>
+}
+
+/** One shard's part in queues and limits. It is an `Extension` of the shard. */
+export interface Queues {
+  /** Whether records are being read, after which attempts may begin. */
+  readonly isScanning: boolean
+  /** Whether workers run attempts of this shard, or may be about to take some. */
+  readonly awaitsWorkers: boolean
+  /** Claims that are being committed. */
+  readonly claiming: number
+  backlogs(): readonly Backlog[]
+  /** For the verb `system`; also the queues that have no work. */
+  views(): QueueView[]
+  /** Why that offered task has not begun. Undefined if its route cannot be computed. */
+  waitOf(actor: ActorWork, invocation: Invocation, task: number): Omit<Wait, 'actor' | 'path'> | undefined
+  state(places: readonly QueuePlace[]): QueueState
+  /** Whether only workers may run the activity with that input. */
+  isElsewhere(policy: ActivityPolicy, input: unknown): boolean
+  /** Called when an attempt is offered. */
+  activate(): void
+  /**
+   * Takes the offers of the entries from index `from` on. Returns whether claims for them may be delivered before the next
+   * turn of the event loop, in which case the commit should wait for that turn.
+   */
+  afterSteps(steps: Steps, from: number): boolean
+  /** Called when the entries after that position were discarded. */
+  rolledBack(position: number): void
+  /** Called after an actor was committed. @param changes since the last call, if its lists are long */
+  note(actor: ActorWork, changes?: readonly InvocationChange[]): void
+  poll(request: PollRequest): Promise<readonly LeasedTask[]>
+  receive(message: QueueMessage): Promise<SyncReply | undefined>
+  resumed(): void
+  stop(): void
+}

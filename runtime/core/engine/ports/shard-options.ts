@@ -1,0 +1,142 @@
+/** What every part of a shard is given: its dependencies, settings and callbacks. */
+
+import type { QueueSettings } from '../../../../actors/contract/queues.js'
+import type { PerdureError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, MemberSession } from '../../../../actors/model/command.js'
+import type { DeadLetter } from '../../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Inbox } from '../../../../actors/ports/inbox.js'
+import type { CommitLog, Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { StorageHealth } from '../../util/storage-health.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import type { AttemptRequest } from '../step/attempt-commands.js'
+import type { Bindings } from '../step/bindings.js'
+import type { Hooks } from './hooks.js'
+import type { Observer } from './observer.js'
+import type { PauseSwitch } from './pause-switch.js'
+import type { QueueHost, QueueNetwork, Queues } from './queues.js'
+
+export interface ShardOptions {
+  readonly journal: Journal
+  /** Makes commits durable and also appends them to the journal. Default: the journal itself. */
+  readonly log?: CommitLog
+  /** Default: the journal's. */
+  readonly blobs?: BlobStore
+  readonly inbox: Inbox
+  readonly bindings: Bindings
+  readonly features: ShardFeatures
+  readonly clock: Clock
+  readonly limits: Limits
+  /** The newest format that all readers of its commits support. Default: the current one. */
+  readonly format?: () => number
+  /** The identity of the data directory or cluster. Absent: idempotency keys consist of positions only. */
+  readonly storeId?: string
+  readonly logger: HostLogger
+  readonly hooks?: Hooks | undefined
+  /** `event`: commands carry their own time, and the caller decides when timers are due. */
+  readonly time?: 'wall' | 'event'
+  /** Called last after each commit, with the new instances of the actors it changed. */
+  readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
+  /** Called when an attempt starts. */
+  readonly onAttempt?: (request: AttemptRequest) => void
+  /** Absent: it cannot be paused. */
+  readonly pause?: PauseSwitch | undefined
+  readonly queues?: QueueSettings
+  /** Absent: this is the only shard. */
+  readonly queueNetwork?: QueueNetwork
+  /** Absent: no other process can have code that this one lacks, so no command is held for it. */
+  readonly deploy?: Deploy | undefined
+  readonly observer?: Observer
+  /** Tracks whether the journal is full. If absent, the log handles that. */
+  readonly storage?: StorageHealth
+  /** Periodically replay sampled actors and compare. Default: off. */
+  readonly verify?: VerifyOptions
+  /** The number of hosts that currently share the process-wide limits. Default: 1. */
+  readonly hosts?: () => number
+  /** Whether the previous host was killed, which enables poison detection. Default: `journal.wasKilled`. */
+  readonly wasKilled?: boolean
+  /** Whether an actor belongs to this shard. Default: all do. */
+  readonly isHere?: (address: Address) => boolean
+  /** Whether this member still owns the shard; checked before each dispatch. Default: true. */
+  readonly isStillOwned?: () => boolean
+  /** Whether the previous owner handed over cleanly, with its running attempts recorded as `away`. */
+  readonly wasStoppedCleanly?: boolean
+  /** The name of the member, which is recorded with the attempts that fail on it. */
+  readonly member?: string | undefined
+  readonly relay?: Relay | undefined
+  /** Whether the member session that runs detached attempts is lost. Default: true. */
+  readonly isGone?: (at: MemberSession) => boolean
+  /**
+   * Receives the operation that counts a lost session's attempts, to queue it behind all results from that session. If
+   * absent, the operation is submitted immediately.
+   */
+  readonly onGone?: (operation: Command) => void
+  /** Receives the results of detached attempts after the host has stopped. */
+  readonly onLate?: (command: Command) => void
+  /** Called once if the journal fails and the host stops. */
+  readonly onFailed?: (error: Error) => void
+}
+
+/** What the engine calls of the features that are built on it (runtime/features). */
+export interface ShardFeatures {
+  readonly inPause: PauseRules
+  createQueues(options: ShardOptions, host: QueueHost): Queues
+  /** A promise, which never rejects, where other shards must be asked. */
+  firstUnread(options: ShardOptions): FirstUnread | Promise<FirstUnread>
+  /** Removes the events of these roots from consumer groups. */
+  eraseEvents(roots: readonly Address[], commit: ErasingCommit, journal: Journal): void
+}
+
+/** What built-in actors do during a pause. */
+export interface PauseRules {
+  /** Whether the activity runs all the same. It must be safe to repeat. @param position of the journal when the pause began */
+  mayRun(record: ActorRecord, src: string, position: number): boolean
+  /** Whether a command from outside is refused, because its sender asks for work. */
+  refuses(command: Command, read: (address: Address) => ActorInstance | undefined): boolean
+  /** How many leases on such work are valid now. */
+  leases(options: ShardOptions): number
+}
+
+/** The position from which consumer groups may still need the entries of a type. */
+export type FirstUnread = (type: string) => number
+
+/** The open commit that has an erasure. No other commit is being written. */
+export interface ErasingCommit {
+  /** Applies a command to a changed record of its target, which becomes the base of its history. False if `change` returns undefined. */
+  rewrite(command: Command, change: (before: ActorInstance) => ActorRecord | undefined): boolean
+  /** Drops the letters that match, of the stored ones and of its own. */
+  dropLetters(stored: readonly StoredDeadLetter[], matches: (letter: DeadLetter) => boolean): void
+}
+
+/** The code that other members of a cluster have and this one lacks. */
+export interface Deploy {
+  /** Whether there is any. */
+  readonly isUnderWay: boolean
+  isAnnounced(type: string, version?: string): boolean
+  /** Whether a member starts new actors on that version, and lists this member's under `previous`. */
+  isNewer(type: string, version: string): boolean
+  /** Whether members start new actors of the type on different versions. */
+  isMixed(type: string): boolean
+  /** The version on which the command starts its actor, if that is its sender's older one, which a member still starts actors on. */
+  startVersionOf(command: Command): string | undefined
+  /** Checks a command from outside, as the inbox does. */
+  validate(command: Command): PerdureError | undefined | Promise<PerdureError | undefined>
+}
+
+export interface VerifyOptions {
+  /** Quarantine an actor that differs, until an operator releases it. By default it is only reported. */
+  readonly quarantine?: boolean
+}
+
+/** What delivers the application's outbox. */
+export interface Relay {
+  /** Deletes the rows of a root that is about to be erased, and waits for those that are being delivered. @throws UnavailableError */
+  erase(root: Address): Promise<void>
+  /** The rows that the shard of this inbox has applied before that time will not come again. Later ones need their actors' ids. */
+  markedUntil(inbox: object): number
+}

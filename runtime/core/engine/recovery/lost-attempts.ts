@@ -1,0 +1,373 @@
+/**
+ * Attempts that were lost when earlier processes ended, until each actor has counted them in its record. One mark in the
+ * shard's commits stands for very many actors, instead of an entry for each.
+ *
+ * An actor counts its losses by the operation `recover`, an entry like any other. It is applied in the first commit that
+ * contains the actor, before the actor's other commands. Until then, attempts are run as if the operation had been applied.
+ *
+ * Invariants
+ * 1. An attempt begins only when the loss of the earlier ones is durable: the mark contains the last address whose attempts
+ * may begin.
+ * 2. A loss counts exactly once for each affected actor, however many processes have ended since, and for no other actor.
+ * 3. A record changes only by its entries: a mark affects it only through the operation.
+ * 4. A process that stopped in an orderly way lost nothing. It records this by a mark without actors at its last position,
+ * which must be removed before the next process begins an attempt. A paused shard writes it too (shard-pause.ts).
+ */
+
+import { limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, InvocationToken, OperatorCommand } from '../../../../actors/model/command.js'
+import type { Commit, Loss } from '../../../../actors/model/commit.js'
+import { CURRENT_FORMAT, type FormatGate } from '../../../../actors/model/formats.js'
+import {
+  type ActorRecord,
+  firstPosition,
+  type Invocation,
+  type Task,
+} from '../../../../actors/model/record.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { Extension } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { currentTask } from '../step/apply-result.js'
+import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
+
+type LossesDeps = Pick<ShardOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
+
+/** Greater than any address. */
+const LAST_ADDRESS: Address = '\uffff'
+/** Less than any address. */
+const NO_ADDRESS: Address = ''
+
+/** The marks for a commit of so many entries that is made without a runtime: an orderly stop stays one. */
+export function lossesAfter(journal: LossesDeps['journal'], entries: number): readonly Loss[] {
+  const { position } = journal
+  return journal
+    .losses()
+    .map(loss =>
+      loss.to === NO_ADDRESS && loss.until === position ? { ...loss, until: position + entries } : loss,
+    )
+}
+
+/** Whether the next owner of that journal counts no attempt as lost. */
+export function losesNoAttempt(journal: LossesDeps['journal']): boolean {
+  const lostAttempts = new LostAttempts({ journal, limits })
+  if (lostAttempts.isOver) return true
+  const cursor = journal.pendingWork()
+  const next = () => cursor.next(limits.dueActorsPageMax)
+  for (let page = next(); page.length > 0; page = next())
+    if (page.some(({ record, stale }) => stale !== undefined || lostAttempts.mayHaveLost(record)))
+      return false
+  return true
+}
+
+/** The mark of an orderly stop after the entry at that position. */
+export function orderlyStopAt(position: number): Loss {
+  return { until: position, to: NO_ADDRESS }
+}
+
+export class LostAttempts implements Extension {
+  /** Everything up to this position was begun by an earlier process; 0 when nothing was lost with it. */
+  readonly until: number
+  /** Marks of earlier processes, oldest first. */
+  #earlier: readonly Loss[]
+  /** The mark of this start: attempts may begin up to this address. First the requested value, then the durable one. */
+  #wanted: Address | undefined
+  #durable: Address | undefined
+  /** The address up to which attempts have begun. */
+  #begun: Address = ''
+  /** The values that the commit being written contains. */
+  #offered: { readonly to: Address | undefined; readonly isCleanStop: boolean } | undefined
+  /** The earlier marks before some were removed, until the removal is durable. */
+  #dropping: readonly Loss[] | undefined
+  #isChanged: boolean
+  /** Whether the journal contains the mark of an orderly stop at its last position. */
+  #isCleanStop: boolean
+  /** Whether this mark is requested. */
+  #isLeaving = false
+  #isArriving = false
+  /** Results that an earlier process received but did not step. Their attempts are not lost. */
+  readonly #inherited: ReadonlySet<string>
+  /** The attempts of these results. */
+  readonly #ended: ReadonlySet<string>
+
+  /** Actors for which such a result was stepped. */
+  readonly #passed = new Set<Address>()
+
+  readonly #max: number
+  readonly #formats: Pick<FormatGate, 'mayUse'>
+
+  /**
+   * @param wasStoppedCleanly whether the previous owner stopped in an orderly way, so that nothing was lost and its attempts
+   * continue there.
+   */
+  constructor({ journal, limits, wasStoppedCleanly, format = () => CURRENT_FORMAT }: LossesDeps) {
+    this.#max = limits.lossesMax
+    this.#formats = { mayUse: wanted => wanted <= format() }
+    const losses = journal.losses()
+    const left = losses.find(({ to }) => to === NO_ADDRESS)
+    this.#isCleanStop = left?.until === journal.position
+    this.until = wasStoppedCleanly === true || this.#isCleanStop ? 0 : journal.position
+    this.#earlier = losses.filter(loss => loss !== left)
+    // The mark of the orderly stop is obsolete after any commit, which therefore removes it.
+    this.#isChanged = left !== undefined
+    const results = journal.pending().filter(one => one.kind === 'result')
+    this.#inherited = new Set(results.map(one => `${one.target} ${one.commandId}`))
+    this.#ended = new Set(results.map(({ target, token }) => attemptOf(target, token)))
+  }
+
+  /** Whether all losses have been counted. */
+  get isOver(): boolean {
+    return this.until === 0 && this.#earlier.length === 0
+  }
+
+  /** How many losses of an invocation's attempts are not yet counted in the actor's record. */
+  times(record: Pick<ActorRecord, 'address'>, invocation: Pick<Invocation, 'position'>): number {
+    const own = invocation.position <= this.until ? 1 : 0
+    return own + this.needed(record, invocation).length
+  }
+
+  /** Whether any invocation is older than a loss. */
+  #concerns(record: ActorRecord): boolean {
+    return this.times(record, { position: firstPosition(record.invocations) }) > 0
+  }
+
+  /** Whether the actor has losses to count. */
+  hasLosses(actor: ActorWork): boolean {
+    const { record } = actor
+    if (record.status !== 'active' || !this.#concerns(record)) return false
+    return itemsOf(record.invocations).some(
+      one => this.times(record, one) > 0 && policyOf(actor, one) !== undefined,
+    )
+  }
+
+  /** Whether counting the losses may change a task of the record. Needs no code of its actor. */
+  mayHaveLost(record: ActorRecord): boolean {
+    return itemsOf(record.invocations).some(
+      one => this.times(record, one) > 0 && itemsOf(one.tasks).some(isRunning),
+    )
+  }
+
+  /** Names of the actor's activities that were running when the previous process ended. */
+  lostWith({ record, binding }: ActorWork): readonly string[] {
+    return itemsOf(record.invocations)
+      .filter(({ position, tasks }) => position <= this.until && itemsOf(tasks).some(isRunning))
+      .filter(one => policyOf({ record, binding }, one) !== undefined)
+      .map(({ src }) => `${record.address} ${src}`)
+  }
+
+  beforeStep(command: Command, open: OpenCommit): Command | undefined {
+    const actor = this.isOver ? undefined : open.tryActor(command.target)
+    return actor && this.before(command, actor)
+  }
+
+  /** The operation to apply before a command of the actor; undefined when it has nothing to count. */
+  before(command: Command, actor: ActorWork): OperatorCommand | undefined {
+    if (!this.hasLosses(actor) || this.#isOwn(command)) return undefined
+    if (!this.#isOutcomeOf(command, actor)) return this.operation(actor.record)
+    this.#passed.add(command.target)
+    return undefined
+  }
+
+  /** Whether a result was stepped before the actor's other losses were counted; resets the flag. */
+  takePassed(address: Address): boolean {
+    return this.#passed.delete(address)
+  }
+
+  operation(record: ActorRecord): OperatorCommand {
+    const { address } = record
+    const position = firstPosition(record.invocations)
+    const lost = this.needed(record, { position }).map(loss => loss.until)
+    if (position <= this.until) lost.push(this.until)
+    const until = lost.pop() ?? 0
+    return {
+      kind: 'operator',
+      commandId: `${address}.recover.${until}`,
+      sender: address,
+      target: address,
+      order: { type: 'recover', until, ...(lost.length === 0 ? {} : { earlier: lost }) },
+    }
+  }
+
+  #isOwn(command: Command): boolean {
+    return (
+      command.kind === 'operator' && command.order.type === 'recover' && command.order.until === this.until
+    )
+  }
+
+  /** Whether the command is the outcome of an attempt that would otherwise be counted as lost. */
+  #isOutcomeOf(command: Command, { record }: ActorWork): boolean {
+    if (command.kind !== 'result' || !this.#inherited.has(`${command.target} ${command.commandId}`))
+      return false
+    return currentTask(record.invocations, command.token) !== undefined
+  }
+
+  /** The actor with its losses counted. Leaves out the invocations whose attempts may not begin yet. */
+  counted(actor: ActorWork): ActorWork {
+    const { record, binding } = actor
+    if (this.isOver || !this.#concerns(record)) return actor
+    if (record.address <= this.#begun)
+      return withLosses(this.#withoutEnded(actor), this.#formats, one => this.times(record, one))
+    const invocations = itemsOf(record.invocations).filter(one => this.times(record, one) === 0)
+    return { record: { ...record, invocations }, binding }
+  }
+
+  /** An attempt with a pending result is not lost, and its successor must not begin before the result is stepped. */
+  #withoutEnded({ record, binding }: ActorWork): ActorWork {
+    if (this.#ended.size === 0) return { record, binding }
+    const { address, incarnation } = record
+    const invocations = itemsOf(record.invocations).map(invocation => {
+      const { epoch } = invocation
+      if (this.times(record, invocation) === 0) return invocation
+      const tasks = itemsOf(invocation.tasks).map((one, task): Task => {
+        const { attempt } = one
+        const isEnded = this.#ended.has(attemptOf(address, { incarnation, epoch, task, attempt }))
+        return isEnded && (one.state === 'ready' || one.state === 'started')
+          ? { ...one, state: 'parked' }
+          : one
+      })
+      return { ...invocation, tasks }
+    })
+    return { record: { ...record, invocations }, binding }
+  }
+
+  /** Requests that the attempts of all actors up to this address may begin again. */
+  reach(to: Address): void {
+    if (this.#wanted === LAST_ADDRESS) return
+    this.#wanted = to
+    this.#isChanged = true
+  }
+
+  /**
+   * Before this process gives up the shard: records its losses for all actors that have not counted them, for the next
+   * owner.
+   */
+  markAll(): void {
+    if (this.until > 0) this.reach(LAST_ADDRESS)
+  }
+
+  /** Records an orderly stop: none of the running attempts is lost. The mark holds for the next commit only. */
+  leave(): void {
+    this.#isLeaving = true
+    this.#isChanged = true
+  }
+
+  /** Withdraws `leave`. */
+  stay(): void {
+    this.#isChanged ||= this.#isLeaving
+    this.#isLeaving = false
+  }
+
+  get isLeaving(): boolean {
+    return this.#isLeaving
+  }
+
+  /** Whether the mark that `leave` has requested is durable. */
+  get hasLeft(): boolean {
+    return this.#isLeaving && this.#isCleanStop && this.#offered?.isCleanStop !== false
+  }
+
+  /** Called before attempts begin. Returns whether they may: not while the journal contains the mark of an orderly stop. */
+  arrive(): boolean {
+    this.#isArriving = true
+    return !this.#isCleanStop && this.#offered?.isCleanStop !== true
+  }
+
+  /** The durable address up to which attempts may begin. */
+  get reached(): Address | undefined {
+    return this.#durable
+  }
+
+  /** Attempts begin up to this address. */
+  begin(to: Address): void {
+    this.#begun = to
+  }
+
+  /**
+   * Whether attempts may begin by a mark of this start. Otherwise each actor counts its losses first: when the previous
+   * process lost nothing, or when there are already as many marks as allowed because many processes ended during their
+   * scan.
+   */
+  get isMarking(): boolean {
+    return this.until > 0 && this.#earlier.length < this.#max
+  }
+
+  /** Whether the invocation depends on the oldest mark, which must be removed to make space for that of the next start. */
+  needsOldest(record: ActorRecord, invocation: Invocation): boolean {
+    if (this.#earlier.length + 1 < this.#max) return false
+    return this.needed(record, invocation).includes(this.#earlier[0]!)
+  }
+
+  /** Removes the earlier marks that no record depends on. */
+  drop(needed: ReadonlySet<Loss>): void {
+    if (this.#earlier.every(loss => needed.has(loss))) return
+    this.#dropping ??= this.#earlier
+    this.#earlier = this.#earlier.filter(loss => needed.has(loss))
+    this.#isChanged = true
+  }
+
+  /** The earlier marks that apply to an invocation. */
+  needed(
+    { address }: Pick<ActorRecord, 'address'>,
+    { position }: Pick<Invocation, 'position'>,
+  ): readonly Loss[] {
+    if (this.#earlier.length === 0) return this.#earlier
+    return this.#earlier.filter(loss => appliesTo(loss, address, position))
+  }
+
+  /** Whether a commit is needed to store the marks, even without entries. */
+  get wantsCommit(): boolean {
+    if (this.#offered !== undefined) return false
+    if (this.#wanted !== this.#durable) return true
+    return (this.#isArriving || this.#isLeaving) && this.#isCleanStop !== this.#isLeaving
+  }
+
+  beforeCommit(open: OpenCommit): void {
+    open.losses = this.offer(open.position).losses
+  }
+
+  /** The marks to store with the next commit. @param position of its last entry */
+  offer(position: number): Pick<Commit, 'losses'> {
+    if (!this.#isChanged || this.#offered !== undefined) return {}
+    this.#isChanged = false
+    const to = this.#wanted
+    const isCleanStop = this.#isLeaving
+    this.#offered = { to, isCleanStop }
+    const losses = [...this.#earlier]
+    if (to !== undefined) losses.push({ until: this.until, to })
+    if (isCleanStop) losses.push(orderlyStopAt(position))
+    return { losses }
+  }
+
+  committed(): void {
+    if (this.#offered === undefined) return
+    this.#durable = this.#offered.to
+    this.#isCleanStop = this.#offered.isCleanStop
+    this.#offered = undefined
+    this.#dropping = undefined
+  }
+
+  /** The commit failed: its marks are offered again, and removed ones are kept until their removal is requested again. */
+  rolledBack(): void {
+    if (this.#offered === undefined) return
+    this.#offered = undefined
+    this.#earlier = this.#dropping ?? this.#earlier
+    this.#dropping = undefined
+    this.#isChanged = true
+  }
+}
+
+function attemptOf(
+  address: Address,
+  { incarnation, epoch, task, attempt }: Pick<InvocationToken, 'incarnation' | 'epoch' | 'task' | 'attempt'>,
+): string {
+  return `${address} ${incarnation}.${epoch}.${task}.${attempt}`
+}
+
+function isRunning({ state, away }: Task): boolean {
+  return away === undefined && (state === 'ready' || state === 'started')
+}
+
+function appliesTo({ until, to }: Loss, address: Address, position: number): boolean {
+  return position <= until && address <= to
+}

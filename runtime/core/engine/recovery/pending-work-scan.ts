@@ -1,0 +1,286 @@
+/**
+ * Scans all actors with pending work and dispatches it, in small portions between the turns of the loop: after a start, when
+ * nothing is running, and whenever there was more work than the dispatch queue could hold. Built-in actors have a scan of their own.
+ *
+ * Reads ahead a bounded number of records. Invariant: an actor is dispatched as last committed.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { type Address, BUILT_IN_PREFIX, isBuiltIn } from '../../../../actors/model/address.js'
+import type { Loss } from '../../../../actors/model/commit.js'
+import { type ActorRecord, taskAt } from '../../../../actors/model/record.js'
+import type { StoredRecord, WorkCursor } from '../../../../actors/ports/journal.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { PoolKind } from '../step/attempt-commands.js'
+import type { ActorWork } from '../step/lost-attempts.js'
+import type { LostAttempts } from './lost-attempts.js'
+
+interface ScanDeps extends Pick<ShardOptions, 'journal' | 'bindings' | 'limits' | 'logger' | 'time'> {
+  readonly host: Pick<Host, 'read' | 'submit'>
+  readonly lostAttempts: LostAttempts
+  /** See `ActivityRunner`. */
+  readonly runner: {
+    hasSpace(kind: PoolKind): boolean
+    wantsMore(kind: PoolKind): boolean
+    takeOverflow(kind: PoolKind): boolean
+    run(counted: ActorWork): void
+  }
+}
+
+const TURNS_PER_PAGE = 4
+/** How many activities a log line names. */
+const NAMES_MAX = 8
+
+export class PendingWorkScan implements Extension {
+  readonly #deps: ScanDeps
+  readonly #lostAttempts: LostAttempts
+  readonly #builtIn: BuiltInScan
+  #cursor: WorkCursor | undefined
+  /** Records that were read but not dispatched yet, in order. */
+  readonly #ahead = new Map<Address, StoredRecord>()
+  /** The first scan recovers lost work. */
+  #stage: 'before' | 'recovering' | 'recovered'
+  #isWantedAgain: boolean
+  #hasLoggedLost = false
+  /** Earlier marks that some record still depends on. */
+  readonly #needed = new Set<Loss>()
+
+  constructor(deps: ScanDeps) {
+    this.#deps = deps
+    this.#lostAttempts = deps.lostAttempts
+    this.#builtIn = new BuiltInScan(deps)
+    this.#isWantedAgain = deps.journal.position > 0
+    this.#stage = this.#isWantedAgain ? 'before' : 'recovered'
+  }
+
+  /** Whether `advance` could make progress now. */
+  get canAdvance(): boolean {
+    if (this.#deps.runner.wantsMore('users') || this.#builtIn.canAdvance) return true
+    if (this.#isAtEnd) return this.#isRecovery || this.#isWantedAgain
+    const [first] = this.#ahead.keys()
+    return this.#canRead || (this.#mayBegin(first) && this.#deps.runner.hasSpace('users'))
+  }
+
+  committed({ records }: { readonly records: readonly Pick<ActorWork, 'record'>[] }): void {
+    for (const { record } of records) {
+      if (this.#ahead.has(record.address)) this.#ahead.set(record.address, { record })
+      else if (this.#lostAttempts.takePassed(record.address))
+        this.#deps.host.submit(this.#lostAttempts.operation(record))
+    }
+  }
+
+  /** This process gives up the shard before the scan is complete. */
+  leave(): void {
+    if (this.#stage !== 'recovered') this.#lostAttempts.markAll()
+  }
+
+  /** As `leave`, when nothing is running: the next process repeats the same attempts, and none counts as lost. */
+  leaveCleanly(): void {
+    const { time, journal } = this.#deps
+    // In event time waits start when a record is committed, so the next start must count losses to start them.
+    if (time !== 'event' && journal.pendingWork().next(1).length > 0) this.markOrderlyStop()
+  }
+
+  markOrderlyStop(): void {
+    this.leave()
+    this.#lostAttempts.leave()
+  }
+
+  resumed(): void {
+    this.again()
+  }
+
+  /** Requests another scan. */
+  again(): void {
+    this.#builtIn.again()
+    this.#isWantedAgain = true
+  }
+
+  /**
+   * @param isQuiet whether no operation waits to be stepped. Only then have all actors counted the losses whose marks are
+   * removed.
+   */
+  advance(isQuiet: boolean): void {
+    if (this.#deps.runner.takeOverflow('users')) this.#isWantedAgain = true
+    if (this.#isAtEnd) this.#next(isQuiet)
+    this.#builtIn.advance(this.#sliceSize)
+    this.#read()
+    if (this.#ahead.size === 0) return
+    let left = this.#sliceSize
+    for (const [address, stored] of this.#ahead) {
+      if (!this.#mayBegin(address) || left-- === 0 || !this.#deps.runner.hasSpace('users')) return
+      this.#ahead.delete(address)
+      this.#begin(stored)
+    }
+  }
+
+  /** How many actors to dispatch in one turn. Limited so that commands wait only a few milliseconds. */
+  get #sliceSize(): number {
+    return Math.ceil(this.#deps.limits.dueActorsPageMax / TURNS_PER_PAGE)
+  }
+
+  get #isRecovery(): boolean {
+    return this.#stage === 'recovering'
+  }
+
+  get #isAtEnd(): boolean {
+    return this.#cursor === undefined && this.#ahead.size === 0
+  }
+
+  get #canRead(): boolean {
+    return this.#cursor !== undefined && this.#ahead.size < this.#deps.limits.dueActorsPageMax
+  }
+
+  #read(): void {
+    if (!this.#canRead) return
+    const page = this.#cursor!.next(this.#sliceSize)
+    for (const stored of page) this.#ahead.set(stored.record.address, stored)
+    if (this.#isRecovery && !this.#hasLoggedLost) this.#logLost(page)
+    const last = page.at(-1)
+    if (last === undefined) this.#cursor = undefined
+    else if (this.#isRecovery && this.#lostAttempts.isMarking) this.#lostAttempts.reach(last.record.address)
+  }
+
+  /**
+   * Logs the activities that were running when the previous process ended, if there are few: one of them may have crashed
+   * it.
+   */
+  #logLost(page: readonly StoredRecord[]): void {
+    this.#hasLoggedLost = true
+    const activities = page.flatMap(stored => {
+      const actor = stored.stale === undefined ? actorOf(stored, this.#deps) : undefined
+      return actor === undefined ? [] : this.#lostAttempts.lostWith(actor)
+    })
+    if (activities.length > 0 && activities.length <= NAMES_MAX && page.length < this.#sliceSize)
+      this.#deps.logger.warn({ activities }, 'the previous process ended while these activities were running')
+  }
+
+  #mayBegin(address: Address | undefined): boolean {
+    if (address === undefined || !this.#lostAttempts.arrive()) return false
+    const { reached, isMarking } = this.#lostAttempts
+    return !this.#isRecovery || !isMarking || (reached !== undefined && address <= reached)
+  }
+
+  #begin(stored: StoredRecord): void {
+    const { isMarking } = this.#lostAttempts
+    if (this.#isRecovery && isMarking) this.#lostAttempts.begin(stored.record.address)
+    if (isBuiltIn(stored.record.address)) return this.#builtIn.begin(stored)
+    const actor = actorOf(stored, this.#deps)
+    if (actor === undefined) return
+    const counted = this.#lostAttempts.counted(actor)
+    if (!this.#isRecovery || !this.#lostAttempts.hasLosses(actor)) return this.#deps.runner.run(counted)
+    const { record } = actor
+    if (!isMarking || this.#isToBeCounted(record, counted.record))
+      return this.#deps.host.submit(this.#lostAttempts.operation(record))
+    for (const invocation of record.invocations)
+      for (const loss of this.#lostAttempts.needed(record, invocation)) this.#needed.add(loss)
+    this.#deps.runner.run(counted)
+  }
+
+  /**
+   * Whether the actor must count its losses before its work is dispatched: when a loss ends an attempt permanently or
+   * returns it to its queue, or the oldest mark must be removed. In event time also when it has waits, which only a commit starts.
+   */
+  #isToBeCounted(record: ActorRecord, counted: ActorRecord): boolean {
+    const after = itemsOf(counted.invocations)
+    return itemsOf(record.invocations).some(
+      (invocation, at) =>
+        this.#lostAttempts.needsOldest(record, invocation) ||
+        itemsOf(invocation.tasks).some(
+          ({ state }, index) =>
+            ((state === 'waiting' || state === 'elsewhere') && this.#deps.time === 'event') ||
+            (state !== 'offered' && taskAt(after[at]!, index)!.state === 'offered') ||
+            (state !== 'parked' && taskAt(after[at]!, index)!.state === 'parked'),
+        ),
+    )
+  }
+
+  /** Ends a scan and begins the next one if it was requested. */
+  #next(isQuiet: boolean): void {
+    if (this.#isRecovery) this.#stage = 'recovered'
+    if (this.#stage === 'recovered' && isQuiet) this.#lostAttempts.drop(this.#needed)
+    if (!this.#isWantedAgain) return
+    if (this.#stage === 'before') this.#stage = 'recovering'
+    this.#isWantedAgain = false
+    this.#cursor = this.#deps.journal.pendingWork()
+  }
+}
+
+/**
+ * Dispatches the pending work of built-in actors. The scan of all actors goes in address order and
+ * waits while users' activities have a backlog, so it may reach them late.
+ *
+ * A mark of losses covers all addresses up to one, so this scan cannot use marks: each actor counts its losses by an operation
+ * first. Invariant: an actor is dispatched as last committed, since nothing is read ahead.
+ */
+class BuiltInScan {
+  readonly #deps: ScanDeps
+  readonly #lostAttempts: LostAttempts
+  #cursor: WorkCursor | undefined
+  #isWanted: boolean
+  /** Whether the scan has found an actor, and waits until attempts may begin. */
+  #isArriving = false
+
+  constructor(deps: ScanDeps) {
+    this.#deps = deps
+    this.#lostAttempts = deps.lostAttempts
+    this.#isWanted = deps.journal.position > 0
+  }
+
+  get canAdvance(): boolean {
+    if (this.#deps.runner.wantsMore('builtIn')) return true
+    if (this.#cursor === undefined && !this.#isWanted) return false
+    return this.#deps.runner.hasSpace('builtIn') && (!this.#isArriving || this.#lostAttempts.arrive())
+  }
+
+  again(): void {
+    this.#isWanted = true
+  }
+
+  /** Dispatches up to `limit` actors. */
+  advance(limit: number): void {
+    if (this.#deps.runner.takeOverflow('builtIn')) this.#isWanted = true
+    if (!this.canAdvance) return
+    if (this.#cursor === undefined) this.#isWanted = false
+    this.#cursor ??= this.#deps.journal.pendingWork(BUILT_IN_PREFIX)
+    const page = this.#cursor.next(limit)
+    const found = page.filter(({ record }) => isBuiltIn(record.address))
+    if (found.length === 0 || found.length < page.length) this.#cursor = undefined
+    this.#isArriving = found.length > 0 && !this.#lostAttempts.arrive()
+    if (this.#isArriving) {
+      this.#cursor = undefined
+      this.#isWanted = true
+    } else for (const stored of found) this.begin(stored)
+  }
+
+  /**
+   * Also for the scan of all actors. If that began an attempt by its mark, an operation that is stored and not yet stepped would
+   * miss the loss of this attempt.
+   */
+  begin(stored: StoredRecord): void {
+    const actor = actorOf(stored, this.#deps)
+    if (actor === undefined) return
+    if (this.#lostAttempts.hasLosses(actor))
+      this.#deps.host.submit(this.#lostAttempts.operation(actor.record))
+    else this.#deps.runner.run(this.#lostAttempts.counted(actor))
+  }
+}
+
+/** Without loading its state, unless its record is damaged and must be rebuilt. */
+function actorOf(
+  { record, stale }: StoredRecord,
+  { host, bindings, logger }: ScanDeps,
+): ActorWork | undefined {
+  if (stale !== undefined) return host.read(record.address)
+  try {
+    return { record, binding: bindings.of(record) }
+  } catch (error) {
+    logger.warn(
+      { actor: record.address, error: toErrorValue(error) },
+      'could not resume the pending work of an actor',
+    )
+    return undefined
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * Finds commands whose step kills the process. After an unclean start, incoming commands are committed as pending
+ * before any is stepped, each marked with one attempt for the crash that has just happened.
+ *
+ * If there are few, each is marked again and then stepped in its own commit. If that would take too long, they are
+ * stepped together; should the process die again, the next one treats them as suspects and steps them one by one. A
+ * command that has used up its attempts becomes a dead letter: after three crashes, or four if it arrived in a large
+ * group.
+ *
+ * A large group needs the fourth because a crash during a solo step may have an unrelated cause, and the log only shows
+ * that nothing was committed. Two solo crashes count as proof, one does not. The first crash is never solo, so three
+ * suffice only if the second is.
+ *
+ * Invariants:
+ * - While suspects are stepped, only the first durable pending command can have begun its step.
+ * - A command is abandoned only after `poisonAttemptsMax - 1` crashes in which it was that command in its shard, and
+ *   from the second on in the whole process. No activity begins during its last attempt.
+ * - The commit that admits a command consumes its inbox offset. No later commit names that offset.
+ */
+
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { required } from '../../../../actors/util/invariant.js'
+import type { Chooser, Extension, Steps } from '../commit/extension.js'
+import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.js'
+import { withoutDeployFields } from '../commit/stepper.js'
+import type { CommandSources } from '../inbox/command-sources.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type PoisonLetters, poisonError } from './poison-letters.js'
+import { PoisonLock } from './poison-lock.js'
+
+export interface DetectorOptions extends Pick<ShardOptions, 'journal' | 'limits' | 'wasKilled'> {
+  /** Serializes poison detection among the shards of a process. Absent for a single shard. */
+  readonly poisonLock?: PoisonLock
+}
+
+interface Progress {
+  /** Number of commands still to be admitted with a mark. */
+  left: number
+  /** Number of commands at the front of the pending list that must be stepped one by one. */
+  suspects: number
+  /** Whether the first suspect is marked for this attempt; without suspects, whether the pending commands are. */
+  isMarked: boolean
+  /** Keyed by the marked command object, because two commands may share an id and both senders need a reply. */
+  readonly deliveries: Map<Command, Delivery>
+}
+
+export class PoisonDetector implements Extension, Chooser {
+  readonly chooser: Chooser = this
+  readonly #limits: Limits
+  readonly #lock: PoisonLock
+  readonly #letters: PoisonLetters
+  #progress: Progress
+  /** The progress before its last commit, until that is durable. No other commit is sent meanwhile. */
+  #before: Progress | undefined
+
+  /** Undefined unless the previous process was killed, or has left marked commands. @param pending the commands that it left */
+  static ifNeeded(
+    options: DetectorOptions,
+    pending: readonly Command[],
+    letters: PoisonLetters,
+  ): PoisonDetector | undefined {
+    const suspects = pending.some(isMarked) ? pending : []
+    const wasKilled = options.wasKilled ?? options.journal.wasKilled
+    return wasKilled || suspects.length > 0 ? new PoisonDetector(options, suspects, letters) : undefined
+  }
+
+  private constructor(
+    { limits, poisonLock = new PoisonLock() }: DetectorOptions,
+    suspects: readonly Command[],
+    letters: PoisonLetters,
+  ) {
+    this.#limits = limits
+    this.#lock = poisonLock
+    this.#letters = letters
+    this.#progress = {
+      left: limits.commitCommandsMax,
+      suspects: suspects.length,
+      isMarked: false,
+      deliveries: new Map(),
+    }
+    if (suspects.length > 0) poisonLock.suspect(this)
+    if (suspects[0]?.attempts === limits.poisonAttemptsMax - 1) poisonLock.beginLastAttempt(this)
+  }
+
+  get isActive(): boolean {
+    const { left, suspects, isMarked } = this.#progress
+    return left > 0 || suspects > 0 || isMarked
+  }
+
+  /** Whether another shard holds the poison lock. If so, `wake` is called when it is released. */
+  isBlocked(wake: () => void): boolean {
+    return this.isActive && !this.#lock.mayProceed(this, wake)
+  }
+
+  /** Fills a new commit, which either marks commands or steps marked ones. It must be sent at once. */
+  fill(stepper: Steps, sources: CommandSources): void {
+    this.#lock.take(this)
+    this.#before = { ...this.#progress, deliveries: new Map(this.#progress.deliveries) }
+    if (this.#progress.suspects > 0) this.#stepSuspect(stepper)
+    else if (this.#progress.isMarked) this.#stepMarked(stepper)
+    else this.#admit(stepper, sources)
+  }
+
+  committed(): void {
+    if (this.#before === undefined) return
+    if (this.#before.isMarked) this.#lock.endLastAttempt(this)
+    this.#before = undefined
+    if (this.#progress.suspects === 0 && !this.#progress.isMarked) this.#lock.over(this)
+  }
+
+  rolledBack(): void {
+    this.#progress = this.#before ?? this.#progress
+    this.#before = undefined
+  }
+
+  stop(): void {
+    failWithUnknownOutcome(this.waiting, ENDED)
+    this.#lock.over(this)
+  }
+
+  /** Deliveries of admitted commands that have no reply yet. */
+  get waiting(): readonly Delivery[] {
+    return [...new Set([...(this.#before?.deliveries.values() ?? []), ...this.#progress.deliveries.values()])]
+  }
+
+  /** Commits commands as pending, marked, before any of them is stepped. */
+  #admit(stepper: Steps, sources: CommandSources): void {
+    const { open } = stepper
+    const { pending, taken } = open
+    const { commitCommandsMax, pendingBytesMax, soloCommandsMax } = this.#limits
+    while (pending.size < commitCommandsMax && pending.bytes < pendingBytesMax / 2) {
+      const one = sources.take()
+      if (one === undefined) break
+      taken.push(one)
+      pending.push(one.command)
+    }
+    if (pending.size === 0) return
+    this.#progress.left -= pending.size
+    clearPending(stepper)
+    for (const { delivery } of taken) if (delivery !== undefined) open.consume(delivery)
+    // The event of a custom action is admitted with the next commit. A command that is held is not stepped, so it cannot crash.
+    const admitted = taken.filter(one => !stepper.forward(one) && !stepper.hold(one.command, one.delivery))
+    const commands = open.base.pending.map(one => this.#mark(one))
+    for (const { command, delivery } of admitted) {
+      if (delivery?.refusal !== undefined) continue
+      // Its step may happen in another process, which has no delivery.
+      const stored = delivery?.wantsNoReply === true ? { ...command, unheard: true as const } : command
+      commands.push(this.#mark(stored, delivery && withoutOffset(delivery)))
+    }
+    const [head] = commands
+    if (head !== undefined && commands.length <= soloCommandsMax) {
+      this.#progress.suspects = commands.length
+      commands[0] = this.#mark(head)
+    }
+    this.#progress.isMarked = head !== undefined
+    pending.replace([...commands, ...pending.toArray()])
+    // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
+    for (const { command, delivery } of admitted)
+      if (delivery?.refusal !== undefined) stepper.reject(delivery, delivery.refusal)
+      // Count losses now, so that a result still matches the record's attempt if it crashes the process.
+      else stepper.prepare(command)
+  }
+
+  /** Steps as many as fit in one commit. The rest stay pending and marked, ahead of newly sent commands. */
+  #stepMarked(stepper: Steps): void {
+    const { open } = stepper
+    clearPending(stepper)
+    let count = 0
+    for (const command of open.base.pending) {
+      if (open.isFull) break
+      stepper.take(command, this.#takeDelivery(command))
+      count++
+    }
+    const rest = open.base.pending.slice(count)
+    this.#progress.isMarked = rest.some(isMarked)
+    if (rest.length === 0) stepper.takePending(this.#limits.commitCommandsMax)
+    else open.pending.replace([...rest, ...open.pending.toArray()])
+  }
+
+  /** Marks the first suspect; or steps or abandons it, and marks the next. */
+  #stepSuspect(stepper: Steps): void {
+    const { open } = stepper
+    const progress = this.#progress
+    open.changesPending = true
+    const [first, ...rest] = open.base.pending
+    const head = required(first, 'suspects are pending')
+    if (!progress.isMarked && !this.#isExhausted(head)) {
+      progress.isMarked = true
+      return open.pending.replace([this.#mark(head), ...rest])
+    }
+    open.pending.replace(rest)
+    const released: Command[] = []
+    stepper.released = released
+    // A command admitted by an earlier process has no delivery here.
+    const delivery = this.#takeDelivery(head)
+    if (progress.isMarked) stepper.take(head, delivery)
+    else {
+      stepper.abandon(head, poisonError(head))
+      this.#letters.forget()
+    }
+    // Commands that the actor has held are suspects too. No client waits for them.
+    const suspects = released.map((one): Command => ({ ...one, unheard: true }))
+    if (stepper.isPostponed) {
+      // The crashes so far were not its own.
+      const { attempts: _, ...postponed } = withoutDeployFields(head)
+      suspects.push(postponed)
+      if (delivery !== undefined) progress.deliveries.set(postponed, delivery)
+    }
+    progress.suspects += suspects.length - 1
+    const pending = [...suspects, ...open.pending.toArray()]
+    const [next] = pending
+    progress.isMarked = progress.suspects > 0 && next !== undefined && !this.#isExhausted(next)
+    if (progress.isMarked && next !== undefined) pending[0] = this.#mark(next)
+    open.pending.replace(pending)
+  }
+
+  /** A copy that counts one more attempt. The delivery moves to it. */
+  #mark(command: Command, delivery = this.#takeDelivery(command)): Command {
+    const marked = { ...command, attempts: (command.attempts ?? 0) + 1 }
+    if (delivery !== undefined) this.#progress.deliveries.set(marked, delivery)
+    return marked
+  }
+
+  #takeDelivery(command: Command): Delivery | undefined {
+    const delivery = this.#progress.deliveries.get(command)
+    this.#progress.deliveries.delete(command)
+    return delivery
+  }
+
+  #isExhausted(command: Command): boolean {
+    return (command.attempts ?? 0) >= this.#limits.poisonAttemptsMax
+  }
+}
+
+/** Makes the commit as if nothing had been pending; the detector puts back what stays. */
+function clearPending({ open }: Steps): void {
+  open.pending.replace([])
+  open.sizeMax = open.options.limits.commitCommandsMax
+  open.changesPending = true
+}
+
+/** The inbox is already consumed past this offset. Committing it again would rewind the next owner. */
+function withoutOffset({ place: _, ...delivery }: Delivery): Delivery {
+  return delivery
+}
+
+function isMarked({ attempts }: Command): boolean {
+  return attempts !== undefined
+}

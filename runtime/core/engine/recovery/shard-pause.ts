@@ -1,0 +1,203 @@
+/**
+ * A shard's part in a pause. Commands are stepped as always, but what begins work by itself asks `Host.isPaused` first.
+ *
+ * A record does not say whether a ready attempt has begun, so a crash counts each as lost. Once nothing runs, every commit therefore
+ * has the mark of an orderly stop (lost-attempts.ts): neither a crash nor a restore then costs an attempt.
+ *
+ * Invariant: no attempt of a user's activity runs while the journal may have that mark.
+ */
+
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { ActorRecord, Task } from '../../../../actors/model/record.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import type { TimeSliced } from '../../../../actors/ports/journal.js'
+import { within } from '../../../../actors/ports/timers.js'
+import { Wakeup } from '../../../../actors/util/listeners.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { LostAttempts } from './lost-attempts.js'
+
+interface PauseParts {
+  readonly host: Host & { readonly refusal: Error | undefined }
+  readonly lostAttempts: LostAttempts
+  /** Attempts that run in this process, or whose claims are being committed. */
+  running(): number
+  /** Puts the mark of an orderly stop into the next commit. */
+  mark(): void
+  onResumed(): void
+}
+
+const RECORDS_PER_SLICE = 64
+/** Leases expire and members are lost without a commit, so a wait also looks this often. */
+const RECHECK_MS = 250
+
+export class ShardPause implements Extension {
+  readonly #options: ShardOptions
+  readonly #parts: PauseParts
+  readonly #progress = new Wakeup()
+  readonly #unsubscribe: (() => void) | undefined
+  /** `draining`: attempts may still run. `drained`: commits have the mark. `resuming`: it is being removed. */
+  #state: 'running' | 'draining' | 'drained' | 'resuming'
+  /** The journal's position when this host was paused. */
+  #position: number
+  #isStopped = false
+
+  constructor(options: ShardOptions, parts: PauseParts) {
+    this.#options = options
+    this.#parts = parts
+    this.#state = this.#isWanted ? 'drained' : 'running'
+    this.#position = options.journal.position
+    this.#unsubscribe = options.pause?.onChange(() => {
+      if (this.#isWanted && this.#state !== 'drained') {
+        this.#state = 'draining'
+        this.#position = options.journal.position
+      }
+      this.#progress.notify()
+      parts.host.wake()
+    })
+  }
+
+  get isPaused(): boolean {
+    return this.#state !== 'running'
+  }
+
+  get #isWanted(): boolean {
+    return this.#options.pause?.current !== undefined
+  }
+
+  /** Whether attempts of that activity have to wait. */
+  delays(record: ActorRecord, src: string): boolean {
+    return this.isPaused && !this.#options.features.inPause.mayRun(record, src, this.#position)
+  }
+
+  get canAdvance(): boolean {
+    if (!this.isPaused || this.#isWanted) return false
+    return this.#state !== 'resuming' || this.#parts.lostAttempts.arrive()
+  }
+
+  advance(): void {
+    if (!this.canAdvance) return
+    const { lostAttempts, onResumed } = this.#parts
+    lostAttempts.stay()
+    this.#state = lostAttempts.arrive() ? 'running' : 'resuming'
+    if (!this.isPaused) onResumed()
+  }
+
+  hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    if (!this.isPaused || !this.#isWanted || delivery === undefined) return false
+    if (!this.#options.features.inPause.refuses(command, address => open.tryActor(address))) return false
+    const error = new UnavailableError('the runtime is paused', command.target, false)
+    open.reply(delivery, { ok: false, error })
+    return true
+  }
+
+  get wantsCommit(): boolean {
+    if (this.#state === 'draining') return this.#haveAllEnded
+    return this.#state === 'drained' && !this.#parts.lostAttempts.isLeaving && !this.#isEmpty
+  }
+
+  /** A journal without entries has no attempt to lose. */
+  get #isEmpty(): boolean {
+    return this.#options.journal.position === 0
+  }
+
+  beforeCommit(open: OpenCommit): void {
+    if (this.#state === 'draining' && this.#hasAllResults(open)) this.#state = 'drained'
+    if (this.#state === 'drained' && (open.entries.length > 0 || this.wantsCommit)) this.#parts.mark()
+  }
+
+  /** A shard that stops may have aborted its attempts, and decides itself whether they are lost. */
+  get #haveAllEnded(): boolean {
+    return this.#parts.running() === 0 && this.#parts.host.refusal === undefined
+  }
+
+  #hasAllResults({ pending }: OpenCommit): boolean {
+    if (!this.#haveAllEnded || this.#parts.host.waiting.internal > 0) return false
+    return !pending.toArray().some(({ kind }) => kind === 'result')
+  }
+
+  dispatch(): void {
+    if (this.isPaused) this.#progress.notify()
+  }
+
+  /** The discarded commits may have had the last results. */
+  rolledBack(): void {
+    if (this.#state !== 'drained') return
+    this.#state = 'draining'
+    this.#parts.lostAttempts.stay()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#unsubscribe?.()
+    this.#progress.notify()
+  }
+
+  /**
+   * Waits until nothing runs for this shard, in any process, and all results are durable. Returns how much still does after that time.
+   * @throws UnavailableError if the shard or the pause ends first
+   */
+  async drain(
+    timeoutMs: number,
+    scan: (slices: TimeSliced<Address[]>) => Promise<Address[]>,
+  ): Promise<number> {
+    const { clock, journal, features } = this.#options
+    const { running, lostAttempts } = this.#parts
+    const endsAt = clock.elapsed() + timeoutMs
+    const waitWhile = async (count: () => number) => {
+      for (;;) {
+        if (this.#isStopped)
+          throw new UnavailableError('the runtime is paused, but a shard stopped during the wait: ask again')
+        if (!this.#isWanted) throw new UnavailableError('the runtime was resumed meanwhile', undefined, false)
+        const [left, leftMs] = [count(), endsAt - clock.elapsed()]
+        if (left === 0 || leftMs <= 0) return left
+        await within(clock, Math.min(leftMs, RECHECK_MS), () => this.#progress.wait())
+      }
+    }
+    const isMarked = () => this.#state === 'drained' && (lostAttempts.hasLeft || this.#isEmpty)
+    const here = () => (isMarked() ? 0 : Math.max(1, running()))
+    // After this no claim is under way, so the scan misses no lease.
+    await waitWhile(here)
+    let awaited = await scan(this.#findAwaited())
+    return waitWhile(() => {
+      const counts = awaited.map(address => this.#awaitedIn(journal.read(address)?.record))
+      awaited = awaited.filter((_, index) => counts[index] !== 0)
+      return counts.reduce((sum, count) => sum + count, here() + features.inPause.leases(this.#options))
+    })
+  }
+
+  /** Also has actors count their losses: a restore cannot carry the marks of those into other shards. */
+  *#findAwaited(): TimeSliced<Address[]> {
+    const { host, lostAttempts } = this.#parts
+    const cursor = this.#options.journal.pendingWork()
+    const found: Address[] = []
+    for (let page = cursor.next(RECORDS_PER_SLICE); page.length > 0; page = cursor.next(RECORDS_PER_SLICE)) {
+      for (const { record } of page) {
+        if (this.#hasLosses(record)) host.submit(lostAttempts.operation(record))
+        if (this.#awaitedIn(record) > 0) found.push(record.address)
+      }
+      yield
+    }
+    return found
+  }
+
+  #hasLosses(record: ActorRecord): boolean {
+    const { host, lostAttempts } = this.#parts
+    const actor = lostAttempts.mayHaveLost(record) ? host.read(record.address) : undefined
+    return actor !== undefined && lostAttempts.hasLosses(actor)
+  }
+
+  /** Attempts on workers and former owners. One that was handed off runs in no process, and may take days. */
+  #awaitedIn(record: ActorRecord | undefined): number {
+    if (record === undefined) return 0
+    const { clock, isGone } = this.#options
+    const runs = ({ away, lease, dueAt = 0 }: Task) =>
+      away === undefined ? lease !== undefined && dueAt > clock.now() : isGone?.(away) === false
+    const tasks = itemsOf(record.invocations).flatMap(invocation => itemsOf(invocation.tasks).filter(runs))
+    return tasks.length || Number(this.#hasLosses(record))
+  }
+}

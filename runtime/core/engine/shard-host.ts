@@ -1,0 +1,303 @@
+/**
+ * One shard in this process. It puts the loop (loop.ts) together with its parts and extensions, is what the rest of the runtime
+ * calls, and stops them in order.
+ *
+ * Invariant: a start runs no user code. It reads positions and schedules lost attempts again.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { type PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command, MemberSession } from '../../../actors/model/command.js'
+import type { Delivery } from '../../../actors/ports/inbox.js'
+import { within } from '../../../actors/ports/timers.js'
+import { ActorCache } from './commit/actor-cache.js'
+import { auditLog } from './commit/audit-records.js'
+import { conditions } from './commit/conditions.js'
+import { redrives } from './commit/dead-letters.js'
+import { byMember, type Extension, type Host } from './commit/extension.js'
+import { HeldForCode } from './commit/held-for-code.js'
+import { ActivityRunner, type RunnerOptions, type Successor } from './dispatch/activity-runner.js'
+import { Dispatcher } from './dispatch/dispatcher.js'
+import type { Followers } from './dispatch/followers.js'
+import { USERS_GO_ON } from './dispatch/grace.js'
+import { CommandSources } from './inbox/command-sources.js'
+import { Loop, type LoopOptions } from './loop.js'
+import { AttributeBackfill } from './maintenance/attribute-backfill.js'
+import { DeadLetterLimiter } from './maintenance/dead-letter-limits.js'
+import { LoadHistory } from './maintenance/load-history.js'
+import { Retention } from './maintenance/retention.js'
+import type { Queues } from './ports/queues.js'
+import { LostAttempts } from './recovery/lost-attempts.js'
+import { PendingWorkScan } from './recovery/pending-work-scan.js'
+import { type DetectorOptions, PoisonDetector } from './recovery/poison-detector.js'
+import { PoisonLetters } from './recovery/poison-letters.js'
+import { PoisonLock } from './recovery/poison-lock.js'
+import { ShardPause } from './recovery/shard-pause.js'
+import type { ActorInstance } from './step/actor-instance.js'
+import { isOfAttempt, memberGoneCommand } from './step/attempt-commands.js'
+import { Sampler } from './verify/sampler.js'
+
+export type ShardHostOptions = LoopOptions & RunnerOptions & DetectorOptions
+
+/** Time allowed for committing the results of attempts at a stop, however short the grace period was. */
+const COMMIT_MS = 5_000
+
+const REFUSALS = {
+  stopping: 'the runtime is stopping',
+  stopped: 'the runtime has stopped',
+  failed: 'the journal failed; the runtime must be restarted',
+}
+
+export class ShardHost implements Host {
+  readonly followers: Followers
+  readonly cache: ActorCache
+  readonly runner: ActivityRunner
+  readonly queues: Queues
+  readonly retention: Retention
+  readonly pause: ShardPause
+  readonly heldForCode: HeldForCode
+  readonly deadLetterLimiter: DeadLetterLimiter
+  readonly loadHistory: LoadHistory
+  readonly #options: ShardHostOptions
+  readonly #sources: CommandSources
+  readonly #workScan: PendingWorkScan
+  readonly #loop: Loop
+  /** Gets the commands of attempts from the moment at which they are detached by `handOver`. */
+  #successor: Successor | undefined
+
+  constructor(options: ShardHostOptions) {
+    const { journal, clock, limits } = options
+    this.#options = options
+    this.followers = options.followers
+    this.loadHistory = new LoadHistory(clock.now())
+    this.cache = new ActorCache(journal, options.bindings, limits, options)
+    const lostAttempts = new LostAttempts(options)
+    this.pause = new ShardPause(options, {
+      host: this,
+      lostAttempts,
+      running: () => this.runner.running + this.queues.claiming,
+      mark: () => this.#workScan.markOrderlyStop(),
+      onResumed: () => extensions.forEach(one => void one.resumed?.()),
+    })
+    this.heldForCode = new HeldForCode(options)
+    const pending = this.heldForCode.sortPending()
+    const held = this.heldForCode.isNeeded ? this.heldForCode : undefined
+    const inbox = held ?? options.inbox
+    this.#sources = new CommandSources(options, inbox, this)
+    this.retention = new Retention(options, this)
+    const poisonLetters = new PoisonLetters(journal, limits)
+    const withLock = { ...options, poisonLock: options.poisonLock ?? new PoisonLock() }
+    const poisonDetector = PoisonDetector.ifNeeded(withLock, pending, poisonLetters)
+    const backfill = new AttributeBackfill(options)
+    this.deadLetterLimiter = new DeadLetterLimiter(options, this)
+    this.queues = options.features.createQueues(options, this)
+    this.runner = new ActivityRunner(withLock, this, lostAttempts)
+    this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
+    const listed: readonly (Extension | undefined)[] = [
+      // It comes first, since the next three look at the entries and removals that it adds to a commit.
+      this.retention,
+      this.pause,
+      lostAttempts,
+      held,
+      poisonDetector,
+      poisonLetters,
+      conditions,
+      redrives,
+      auditLog,
+      this.#workScan,
+      this.queues,
+      {
+        committed: ({ entries }, open) =>
+          this.loadHistory.committed(entries, clock.elapsed() - open.openedAt, clock.now()),
+      },
+      options.verify && new Sampler(options, this),
+      this.deadLetterLimiter,
+      backfill,
+      this.followers,
+    ]
+    const extensions = listed.filter(one => one !== undefined)
+    this.#loop = new Loop(options, {
+      sources: this.#sources,
+      cache: this.cache,
+      dispatcher: new Dispatcher(options, this, this.runner, extensions),
+      extensions: byMember(extensions),
+      pending,
+      onFailed: error => {
+        this.runner.abort('the runtime failed')
+        options.onFailed?.(error)
+      },
+    })
+    inbox.onArrival(() => this.wake())
+  }
+
+  start(): void {
+    this.wake()
+  }
+
+  wake(): void {
+    this.#loop.wake()
+  }
+
+  /** Queues an internal command, such as a result or an operation of the engine. It is never refused. */
+  submit(command: Command): void {
+    if (this.#successor !== undefined && isOfAttempt(command)) return this.#successor.submit(command)
+    if (this.isOver) return this.#options.onLate?.(command)
+    this.#sources.submit(command)
+    this.wake()
+  }
+
+  /** A command of the engine that needs a reply. It bypasses the limit of the inbox. Call it only while there is no `refusal`. */
+  deliver(delivery: Delivery): void {
+    this.#sources.deliver(delivery)
+    this.wake()
+  }
+
+  /** Notifies waiting senders that the log is full and is still retrying the commit. */
+  delayed(reason: string): void {
+    this.#loop.delayed(reason)
+  }
+
+  /** The actor as last committed. Undefined if it does not exist, or cannot be loaded, which is logged. */
+  read(address: Address): ActorInstance | undefined {
+    const { clock, logger } = this.#options
+    try {
+      return this.cache.get(address, clock.now())
+    } catch (error) {
+      logger.warn({ actor: address, error: toErrorValue(error) }, 'could not load an actor')
+      return undefined
+    }
+  }
+
+  /** The error for new commands, or undefined while the host accepts them. */
+  get refusal(): PerdureError | undefined {
+    const { state } = this.#loop
+    return state === 'running' ? undefined : new UnavailableError(REFUSALS[state])
+  }
+
+  /** False once the shard may have another owner, so that what is read here may be out of date. */
+  get isStillOwned(): boolean {
+    return this.#options.isStillOwned?.() !== false
+  }
+
+  get isPaused(): boolean {
+    return this.pause.isPaused
+  }
+
+  get isOver(): boolean {
+    return this.#loop.isOver
+  }
+
+  get storeId(): string | undefined {
+    return this.#options.storeId
+  }
+
+  get format(): number {
+    return this.#loop.format
+  }
+
+  /** Whether nothing waits to be stepped. Activities may still run. */
+  get isIdle(): boolean {
+    return this.#loop.isIdle
+  }
+
+  whenIdle(): Promise<void> {
+    return this.#loop.whenIdle()
+  }
+
+  /** Queued internal commands, messages between actors, and commands that wait for their code. */
+  get waiting(): { readonly internal: number; readonly pending: readonly Command[]; readonly held: number } {
+    return { internal: this.#sources.internalSize, pending: this.#loop.pending, held: this.heldForCode.total }
+  }
+
+  /** Rescans pending work, because a member that ran detached attempts may have been lost. */
+  review(): void {
+    this.#workScan.again()
+    this.wake()
+  }
+
+  /** Steps all accepted commands, signals attempts to stop, waits up to `withinMs` for them, and commits their results. */
+  async stop(withinMs: number): Promise<void> {
+    const { runner } = this
+    const { clock } = this.#options
+    await this.#stopAfter(async () => {
+      runner.stop('the runtime is stopping')
+      await within(clock, withinMs, async () => {
+        // Accepted commands may have started more attempts.
+        for (await runner.drain(); !this.isIdle && !this.isOver; await runner.drain()) await this.whenIdle()
+      })
+      runner.abandon()
+      await within(clock, COMMIT_MS, async () => {
+        await this.whenIdle()
+        if (this.isOver) return
+        this.#workScan.leaveCleanly()
+        await this.whenIdle()
+      })
+    })
+  }
+
+  /**
+   * Stops but leaves attempts running; their results go to `onLate`. Commits that they continue in this member's session, and returns
+   * whether that succeeded in time. If not, they are aborted. Commits made or still being written may then say that they continue, so
+   * the next owner is notified that they are lost.
+   */
+  async leave(withinMs: number, at: MemberSession): Promise<boolean> {
+    let isDetached = false
+    this.#workScan.leave()
+    await this.#stopAfter(async () => {
+      this.runner.close()
+      let leaving: readonly Command[] = []
+      const isInTime = await within(this.#options.clock, withinMs, async () => {
+        await this.whenIdle()
+        leaving = this.runner.leaving(at)
+        for (const operation of leaving) this.submit(operation)
+        await this.whenIdle()
+      })
+      isDetached = isInTime && !this.isOver
+      if (isDetached) return
+      this.runner.abort('the shard is moving to another member')
+      for (const { target } of leaving) this.submit(memberGoneCommand(target, at))
+    })
+    return isDetached
+  }
+
+  /**
+   * As `leave`, for a journal that another process opens next. That learns from the journal which attempts go on here, and that no others
+   * are lost. If this cannot be committed in time they are aborted, as by a crash. Requires `runner.stop`.
+   */
+  async handOver(withinMs: number, successor: Successor): Promise<void> {
+    const { runner } = this
+    let isDetached = false
+    await this.#stopAfter(async () => {
+      await within(this.#options.clock, withinMs, async () => {
+        do await Promise.all(runner.transfers()).then(() => this.whenIdle())
+        while (!this.isOver && (runner.transfers().length > 0 || !this.isIdle))
+        if (this.isOver) return
+        runner.abandon(USERS_GO_ON)
+        for (const operation of runner.leaving(successor.at, successor.blobs)) this.submit(operation)
+        this.#successor = successor
+        await this.whenIdle()
+        if (this.isOver) return
+        isDetached = true
+        this.#workScan.leaveCleanly()
+        await this.whenIdle()
+      })
+    })
+    if (!isDetached) runner.abort('the data directory has another owner')
+  }
+
+  async #stopAfter(lastWork: () => Promise<void>): Promise<void> {
+    if (this.#loop.state !== 'running') return
+    this.#loop.state = 'stopping'
+    this.queues.stop()
+    await lastWork()
+    this.#loop.end('stopped')
+    for (const late of this.#sources.remainingInternal()) this.submit(late)
+  }
+
+  /** Stops immediately, like a crash: nothing more is committed. */
+  kill(): void {
+    this.#loop.end('stopped')
+    this.runner.abort('the runtime was killed')
+  }
+}

@@ -1,0 +1,139 @@
+/** The activities of definitions by name, and checks of the names by which tests, workers and `queues` refer to them. */
+
+import { COMPUTED_QUEUE, type QueueSettings, queueName } from '../../../../actors/contract/queues.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import { type Behavior, behavior, type Definition } from '../../../../actors/model/definition.js'
+import type { ActivitySource, ActorLogic } from '../../../../actors/model/logic.js'
+import { suggestion, type WarningLogger } from '../../../../actors/options/option-names.js'
+import { nearestFirst, nearMiss } from '../../../../actors/util/similar-names.js'
+import { taskSource } from './policies.js'
+
+type Named = readonly [name: string, activity: ActivitySource, caller: ActorLogic]
+
+/** All activities of these types, including those of older versions, of children, and under an `each`. */
+export function activitiesOf(types: readonly Behavior[]): Named[] {
+  const logics = new Set<ActorLogic>(types.flatMap(logicsOf))
+  const found: Named[] = []
+  for (const logic of logics)
+    for (const name of logic.sourceNames ?? []) {
+      const source = logic.source(name)
+      if (source?.kind === 'child') logics.add(source.logic)
+      const task = taskSource(source)
+      if (task?.kind === 'activity') found.push([name, task, logic])
+    }
+  return found
+}
+
+/** Skips values that are not definitions; `Bindings` reports them. */
+export function behaviorsOf(actors: readonly Definition[]): Behavior[] {
+  return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behavior] ?? []) : []
+}
+
+function logicsOf({ logic, previous }: Behavior): ActorLogic[] {
+  return [logic, ...previous.flatMap(logicsOf)]
+}
+
+/** The names of a type's activities by their queues. */
+export function queuesOf(type: Behavior): Record<string, string[]> {
+  const queues = new Map<string, Set<string>>()
+  for (const [name, { policy }] of activitiesOf([type])) {
+    const queue = queueName(policy)
+    if (queue !== undefined) queues.set(queue, (queues.get(queue) ?? new Set()).add(name))
+  }
+  return Object.fromEntries([...queues].map(([queue, names]) => [queue, [...names]]))
+}
+
+/** `expected one of 'a', 'b'`, the nearest first. */
+export function expectedOneOf(asked: string, names: Iterable<string>): string {
+  const quoted = nearestFirst(asked, names).map(name => `'${name}'`)
+  return quoted.length === 0 ? 'there is none' : `expected one of ${quoted.join(', ')}`
+}
+
+/** Warns of options that are valid, but have no effect with these definitions. */
+export function warnOfIgnoredOptions(
+  actors: readonly Definition[],
+  queues: QueueSettings | undefined,
+  logger: WarningLogger,
+): void {
+  warnOfUnusedQueues(actors, queues, logger)
+  for (const one of behaviorsOf(actors)) warnOfUnawaitedStops(one, logger)
+}
+
+/** Only a workflow can delay a stop. It may share the activity with a machine, so this is only a warning. */
+function warnOfUnawaitedStops(definition: Behavior, logger: WarningLogger): void {
+  const { type } = definition
+  const ignored = activitiesOf([definition]).filter(
+    ([, { policy }, caller]) => policy.onStop === 'wait' && caller.refusal === undefined,
+  )
+  for (const activity of new Set(ignored.map(([name]) => name)))
+    logger.warn(
+      { type, activity },
+      `onStop: 'wait' of activity '${activity}' is ignored in '${type}': only a workflow waits for a stopped attempt, and a machine ` +
+        'leaves its state at once. Stay in the state until onDone or onError, or move the step and its compensation into a workflow',
+    )
+}
+
+/** Settings of a queue that no activity is on have no effect. Other members of a cluster may have such activities, so this is only a warning. */
+function warnOfUnusedQueues(
+  actors: readonly Definition[],
+  settings: QueueSettings | undefined,
+  logger: WarningLogger,
+): void {
+  if (typeof settings !== 'object') return
+  const used = behaviorsOf(actors).flatMap(type => Object.keys(queuesOf(type)))
+  if (used.includes(COMPUTED_QUEUE)) return
+  for (const queue of Object.keys(settings).filter(name => !used.includes(name)))
+    logger.warn(
+      { queue },
+      `queues.${queue} is ignored: no activity is on that queue${suggestion(queue, used)}`,
+    )
+}
+
+/**
+ * Compares the names of a worker's activities with those of the runtime. A worker may be deployed before the definitions that use it, so only a
+ * near miss of an activity that it does not serve is refused; a name that differs in digits alone is taken for another version.
+ * @param queues the activities of each of the runtime's types, by queue
+ * @throws SetupError `InvalidDefinition`
+ */
+export function checkServedNames(
+  queue: string,
+  served: readonly string[],
+  queues: readonly Readonly<Record<string, readonly string[]>>[],
+  logger: WarningLogger,
+): void {
+  const all = queues.flatMap(Object.entries<readonly string[]>)
+  // An older runtime does not report its queues.
+  if (all.length === 0) return
+  const known = new Set(
+    all.flatMap(([name, activities]) => (name === queue || name === COMPUTED_QUEUE ? activities : [])),
+  )
+  if (known.size === 0) {
+    const expected = expectedOneOf(queue, new Set(all.map(([name]) => name)))
+    return logger.warn(
+      { queue },
+      `the runtime has no activity on queue '${queue}', so this worker gets no work: ${expected}`,
+    )
+  }
+  const unserved = [...known].filter(name => !served.includes(name))
+  for (const name of served.filter(one => !known.has(one))) {
+    const problem = `the runtime has no activity '${name}' on queue '${queue}'`
+    const meant = nearMiss(
+      name,
+      unserved.filter(other => withoutVersion(other) !== withoutVersion(name)),
+    )
+    if (meant !== undefined)
+      throw new SetupError('InvalidDefinition', `createWorker: ${problem}: did you mean '${meant}'?`, {
+        queue,
+        activity: name,
+        meant,
+      })
+    logger.warn(
+      { queue, activity: name },
+      `${problem}, so this worker gets no work for it: ${expectedOneOf(name, known)}`,
+    )
+  }
+}
+
+function withoutVersion(name: string): string {
+  return name.replace(/[-_]?[vV]?\d+/g, '')
+}

@@ -1,0 +1,160 @@
+/**
+ * An actor in memory: its record, the decoded state and the logic that steps it. An instance is immutable, except
+ * that `keptState` may replace its state; applying a command makes a new instance.
+ *
+ * Invariant: `state` is what `record.state` encodes. User code could break this by changing the state in place, so a
+ * state that a step keeps is compared with the record, and decoded again if it differs.
+ */
+
+import { encode, encodedLength } from '../../../../actors/codec/codec.js'
+import { joined, SplitBytes, type StateBytes } from '../../../../actors/codec/split-bytes.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { ActorLogic, ActorSnapshot, CancelEvent, Parser } from '../../../../actors/model/logic.js'
+import { type ActorRecord, ITEM_BYTES, itemCount, type Timer } from '../../../../actors/model/record.js'
+import { SharedList } from '../../../../actors/util/shared-list.js'
+import type { ChangedPolicies } from './policies.js'
+
+export interface ActorInstance {
+  readonly record: ActorRecord
+  state: unknown
+  readonly binding: Binding
+  /**
+   * Size of the record in bytes, possibly overestimated: the exact size is measured only when it may exceed the
+   * limit.
+   */
+  readonly weight: number
+  /** Set before its first step, when it has no state yet (create-actor.ts). */
+  readonly isNew?: true
+}
+
+/** The code that an actor runs: the definition of its root actor and, for a child, the logic of that child. */
+export interface Binding {
+  readonly behavior: Behavior
+  readonly logic: ActorLogic
+  /** The event by which this actor is cancelled. */
+  readonly cancelEvent?: CancelEvent | undefined
+  readonly parser?: Parser | undefined
+  /** As in the records of its actors. */
+  readonly generation?: string | undefined
+  readonly changedPolicies?: ChangedPolicies | undefined
+  /** Set for an ended actor whose code is not registered: its logic only reads its last state. */
+  readonly hasNoCode?: true
+}
+
+/** Makes an instance from its record. Runs no user code. */
+export function revive(record: ActorRecord, binding: Binding): ActorInstance {
+  return { record, state: binding.logic.decode(joined(record.state)), binding, weight: recordBytesOf(record) }
+}
+
+/** The state of an instance that user code has seen and the step keeps; decoded again if it was changed in place. */
+export function keptState(instance: ActorInstance): unknown {
+  const { record, state, binding } = instance
+  const bytes = joined(record.state)
+  if (!isStored(binding.logic, state, bytes)) instance.state = binding.logic.decode(bytes)
+  return instance.state
+}
+
+function isStored(logic: ActorLogic, state: unknown, bytes: Uint8Array): boolean {
+  try {
+    return Buffer.compare(logic.encode(state), bytes) === 0
+  } catch {
+    return false
+  }
+}
+
+/**
+ * The state as users see it. An actor that was terminated or stopped has the status of its record, not that of its
+ * logic.
+ */
+export function snapshotOf({ record, state, binding }: ActorInstance): ActorSnapshot {
+  const snapshot = binding.logic.snapshot(state)
+  if (snapshot.status === record.status) return snapshot
+  return Object.create(snapshot, { status: { value: record.status, enumerable: true } })
+}
+
+function visibleBytes(logic: ActorLogic, state: StateBytes): Uint8Array {
+  return logic.reader === undefined ? joined(state) : logic.reader.visible(state)
+}
+
+/** The snapshot of a copy of the state, for user code that may change its argument. */
+export function copiedSnapshot(logic: ActorLogic, state: StateBytes): ActorSnapshot {
+  return logic.snapshot(logic.decode(visibleBytes(logic, state)))
+}
+
+/** Sets the encoded state of a reply. That of a large record is built when it is first read, since most replies need none. */
+export function withState<Reply extends { state: Uint8Array }>(
+  reply: Reply,
+  { record, binding: { logic } }: ActorInstance,
+): Reply {
+  const { state } = record
+  if (!(state instanceof SplitBytes)) {
+    reply.state = visibleBytes(logic, state)
+    return reply
+  }
+  let bytes: Uint8Array | undefined
+  const get = () => {
+    bytes ??= visibleBytes(logic, state)
+    return bytes
+  }
+  return Object.defineProperty(reply, 'state', { get, enumerable: true })
+}
+
+/** For a new actor, and for the field that `withState` sets. */
+export const NO_STATE: Uint8Array = new Uint8Array()
+
+/** Recorded steps and long lists may add that many bytes to the snapshots for each entry. */
+const SNAPSHOT_BYTES_PER_ENTRY = 1024
+const THINNED_BYTES_MIN = 64 * 1024
+
+/**
+ * Whether the record is persisted as a snapshot. The interval doubles as its recorded steps and lists grow, so that the cost of
+ * an entry does not.
+ */
+export function isSnapshotDue({ record, binding }: ActorInstance): boolean {
+  let every = binding.behavior.snapshotEvery
+  if (record.seq % every !== 0) return false
+  const bytes = patchedBytesOf(record)
+  if (bytes >= THINNED_BYTES_MIN)
+    while (every * SNAPSHOT_BYTES_PER_ENTRY < bytes && every * 2 <= record.seq) every *= 2
+  return record.seq % every === 0
+}
+
+/** An estimate of the parts of a record that a commit does not write again: its recorded steps and its lists. */
+export function patchedBytesOf(record: ActorRecord): number {
+  const { state } = record
+  return (state instanceof SplitBytes ? state.head.length : 0) + itemCount(record) * ITEM_BYTES.least
+}
+
+/** What a step adds to the memory and the size of an open commit that has `before` already. */
+export function addedBytes(before: ActorInstance, after: ActorInstance, entry: JournalEntry): number {
+  const { state, invocations, children } = after.record
+  if (!(state instanceof SplitBytes || invocations instanceof SharedList || children instanceof SharedList))
+    return after.weight
+  const own = state instanceof SplitBytes ? state.ownLength : state.length
+  return own + Math.max(0, after.weight - before.weight) + encodedLength(entry)
+}
+
+/** Bytes of the record's fields that may be large: state, timers, invocations, held commands and callers. */
+export function recordBytesOf(
+  record: Pick<
+    ActorRecord,
+    'state' | 'timers' | 'invocations' | 'quarantine' | 'successor' | 'undelivered' | 'callers'
+  >,
+): number {
+  const { state, timers, invocations, quarantine, successor, undelivered, callers } = record
+  if (callers !== undefined) return state.length + encode([timers, invocations, quarantine, callers]).length
+  if (undelivered !== undefined) return state.length + encode(undelivered).length
+  if (successor !== undefined)
+    return state.length + encode([timers, invocations, quarantine, successor]).length
+  if (quarantine !== undefined) return state.length + encode([timers, invocations, quarantine]).length
+  if (timers.length === 0 && invocations.length === 0) return state.length
+  return state.length + encode([timers, invocations]).length
+}
+
+/** The beginning of the id of a timer for an event that was sent with a delay. */
+export const DELAYED = 'delayed.'
+
+export function isDelayedEvent({ id }: Timer): boolean {
+  return id.startsWith(DELAYED)
+}

@@ -1,0 +1,107 @@
+/** Types for the input and the result of applying a command. */
+
+import type { PerdureError, TracedErrorValue } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../../actors/model/commit.js'
+import type { LogLine } from '../../../../actors/model/logic.js'
+import type { ActorRecord, RecentCommand } from '../../../../actors/model/record.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { Bindings } from './bindings.js'
+
+export type OlderIds = (address: Address, commandId: string) => RecentCommand | undefined
+
+/** The context in which a command is applied. */
+export interface StepDeps {
+  readonly position: number
+  /** Time of the clock. The step's own time is never before the actor's last `at`. */
+  readonly now: number
+  readonly limits: Limits
+  readonly bindings: Bindings
+  /** The newest storage format that every reader of the step supports (actors/model/formats.ts). */
+  readonly format: number
+  /** How many commands the step may send before the queue of commands sent by actors is full. */
+  readonly sendsMax: number
+  /** How many bytes those commands may have. */
+  readonly sendsBytesMax: number
+  /** Finds a command in the journal's index of ids. Absent: only the record is searched. */
+  readonly olderId?: OlderIds
+  /** Whether the entry's digest covers its state; when absent, sampling decides. */
+  readonly digest?: boolean
+  /** Whether the actor was started for this very message. */
+  readonly isJustStarted?: boolean
+  /** Whether the command was accepted before, so that it is neither parsed nor refused now. */
+  readonly isReplay?: true
+  /** The entry that is replayed, whose decisions the step repeats (entry.ts). */
+  readonly recorded?: JournalEntry
+  /** The identity of the store, for idempotency keys. Absent in a replay. */
+  readonly storeId?: string | undefined
+}
+
+/** A custom action or a log line of a workflow, to be run or written once after the commit. */
+export type Act = CustomAction | { readonly address: Address; readonly line: LogLine }
+
+/** The events that it sends take their ids, time and trace from these fields of its step. */
+export interface CustomAction extends Pick<ActorRecord, 'address' | 'incarnation' | 'seq' | 'at'> {
+  readonly trace: string | undefined
+  readonly name: string
+  readonly run: () => void
+}
+
+export interface FailedAttempt {
+  readonly activity: string
+  /** Whether the step scheduled another attempt. */
+  readonly retry: boolean
+}
+
+/** An id that the step moves from the record to the journal's index. */
+export interface MovedId {
+  readonly command: RecentCommand
+  /** How much longer it must be remembered. */
+  readonly leftMs: number
+}
+
+export interface Applied {
+  readonly kind: 'applied'
+  readonly instance: ActorInstance
+  readonly entry: JournalEntry
+  readonly sends: readonly Command[]
+  readonly published: readonly PublishedEvent[]
+  readonly acts: readonly Act[]
+  /** Bytes of all that the step sends and publishes. */
+  readonly outgoingBytes: number
+  /** Commands that the actor has held, to be applied before any other command (held-commands.ts). */
+  readonly released: readonly Command[]
+  readonly movedIds: readonly MovedId[]
+  readonly deadLetter?: DeadLetter
+  /** For a failed step: the error with its stack. */
+  readonly thrown?: TracedErrorValue
+  /** For a step that ended the actor in an error: that error with its stack. */
+  readonly endedIn?: TracedErrorValue | undefined
+  readonly failedAttempt?: FailedAttempt | undefined
+  /** For a step that ended a workflow: how many events it had not received. */
+  readonly unreceivedCount?: number
+}
+
+export type Application =
+  | Applied
+  /** The actor remembers this command id; `recent` holds the first outcome. */
+  | { readonly kind: 'repeated'; readonly recent: RecentCommand }
+  /** The actor could not be created, so it has no entry. */
+  | {
+      readonly kind: 'startFailed'
+      readonly error: TracedErrorValue
+      readonly deadLetter: DeadLetter
+      /** The error result for the actor that started this one. */
+      readonly sends: readonly Command[]
+    }
+  /** A start command for an existing actor. */
+  | { readonly kind: 'existing' }
+  /** `needsNoLetter`: the command becomes no dead letter, because it has one already or its sender gets the error as a result. */
+  | { readonly kind: 'refused'; readonly error: PerdureError; readonly needsNoLetter?: true }
+  /** The command is obsolete, such as the result of an old attempt or a cancelled timer. */
+  | { readonly kind: 'dropped' }
+
+/** For building a value whose fields are otherwise read-only. */
+export type Writable<T> = { -readonly [Field in keyof T]: T[Field] }

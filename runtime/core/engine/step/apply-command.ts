@@ -1,0 +1,402 @@
+/**
+ * The step function: applies one command to one actor. Pure and synchronous; all effects are in the returned value.
+ * Replaying an actor's entries through this function gives the same record (history.ts).
+ *
+ * Invariant: it returns either a new instance with its entry, or leaves everything as it was.
+ */
+
+import { normalize, toErrorValue, toTracedError } from '../../../../actors/codec/codec.js'
+import { stackOf } from '../../../../actors/codec/error-value.js'
+import { hasLegacyValues, withLegacyValues } from '../../../../actors/codec/legacy.js'
+import {
+  type ErrorValue,
+  InvalidEventError,
+  NotHandledError,
+  OverloadedError,
+  PerdureError,
+  type TracedErrorValue,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import { parentOf } from '../../../../actors/model/address.js'
+import { storedAttributes } from '../../../../actors/model/attributes.js'
+import type { Command, MessageCommand, OperatorCommand } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { EventStimulus } from '../../../../actors/model/logic.js'
+import { isInstance } from '../../../../actors/model/record.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { isReservedType, runDeterministically } from '../../../../machines/index.js'
+import { type ActorInstance, copiedSnapshot, DELAYED } from './actor-instance.js'
+import type { Application, Applied, StepDeps } from './application.js'
+import { applyEffects, sendEvent, startLogic, stepLogic } from './apply-effects.js'
+import { duringQuarantine, isExternalCancel, operationSubject, rulesOf } from './apply-operation.js'
+import { applyResult, awaits } from './apply-result.js'
+import { addCaller, isActorCall, keptCall, settleCallers } from './callers.js'
+import { mayReopen, NotStarted, startSubject } from './create-actor.js'
+import { Draft, seedOf, sendResult } from './draft.js'
+import { digestOf, isSampled } from './entry.js'
+import { failed } from './failed-step.js'
+import { checkRecordSize } from './full-record.js'
+import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-commands.js'
+import { parseCommand } from './parse-command.js'
+import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
+import { isTimerSet } from './timer-command.js'
+import { reportUnreceived } from './unreceived-events.js'
+import { restartUpgrader } from './upgrade-at-restart.js'
+
+const DROPPED: Application = { kind: 'dropped' }
+
+/** @param before the actor at the command's target, if there is one */
+export function applyCommand(before: ActorInstance | undefined, sent: Command, deps: StepDeps): Application {
+  if (deps.format < FORMAT_OF.wholeValues && !hasLegacyValues())
+    return withLegacyValues(applyCommand, before, sent, deps)
+
+  // Is there a step to take, and of which actor?
+  const repeated = before && repetition(before, sent, deps.olderId)
+  if (repeated !== undefined && !isActorCall(sent)) return repeated
+  // A repeated call from an actor takes a step while the state has it, since its caller has a new token.
+  if (repeated !== undefined && !deps.isReplay && !keptCall(before!, sent.commandId)) return repeated
+  if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
+  if (before?.record.child !== undefined && deps.format >= FORMAT_OF.successors)
+    if (isForSuccessor(before.record, sent)) return holdForSuccessor(before, sent, deps)
+  // A repeated call is for the run that has it, and must not reopen the workflow.
+  const actor = subject(before, repeated === undefined ? sent : withoutStart(sent), deps)
+  if ('kind' in actor) return actor
+
+  const draft = new Draft(actor, sent, deps)
+  const { binding } = actor
+  if (actor.isNew && before !== undefined) inheritIds(draft, before.record)
+  if (!binding.hasNoCode && binding.behavior.migration.workflow) draft.upgrader = restartUpgrader(draft)
+
+  // Does the actor accept the command? A refusal leaves no entry.
+  let command = sent
+  try {
+    if (!deps.isReplay && binding.parser !== undefined && actor.record.status === 'active')
+      command = withSentHash(parseCommand(sent, binding, draft.record, deps.limits), sent, draft)
+  } catch (error) {
+    // A parent waits for its child, and gets the error of a failed start.
+    if (sent.kind === 'operator') return failed(actor, sent, deps, toTracedError(error))
+    return { kind: 'refused', error: error as PerdureError }
+  }
+  const refusal = deps.isReplay ? undefined : refusalOf(draft, command)
+  if (refusal !== undefined) return { kind: 'refused', error: refusal }
+
+  // The step. If it throws, the draft is discarded and the entry holds the error.
+  try {
+    perform(draft, command)
+    complete(before, draft, command)
+  } catch (error) {
+    return failed(actor, sent, deps, toTracedError(error))
+  }
+  const mustHandle = draft.binding.behavior.unhandled === 'refuse' && !deps.isReplay
+  if (mustHandle && !draft.handled && sent.kind === 'message')
+    return { kind: 'refused', error: new NotHandledError(sent.target, sent.event.type, stateValueOf(actor)) }
+  const withState = deps.digest ?? isSampled(draft.record, draft.binding, deps.limits.digestEvery)
+  return applied(actor.isNew ? undefined : actor, draft, command, withState)
+}
+
+function withoutStart(command: Command): Command {
+  const { start: _, ...others } = command as MessageCommand
+  return others
+}
+
+/** The actor to step, or what becomes of the command instead: the result of `addressee`, unless that actor is quarantined. */
+function subject(
+  before: ActorInstance | undefined,
+  command: Command,
+  deps: StepDeps,
+): ActorInstance | Application {
+  const actor = addressee(before, command, deps)
+  if ('kind' in actor || actor.record.quarantine === undefined) return actor
+  return duringQuarantine(actor, command, actor.record.quarantine.reason)
+}
+
+/** The actor that the command applies to, which may be a new one. If there is none, what becomes of the command. */
+function addressee(
+  before: ActorInstance | undefined,
+  command: Command,
+  deps: StepDeps,
+): ActorInstance | Application {
+  switch (command.kind) {
+    case 'start':
+      return startSubject(before, command, deps)
+    case 'message':
+      return messageSubject(before, command, deps)
+    case 'timer':
+      return before !== undefined && isTimerSet(before.record, command, deps.isReplay) ? before : DROPPED
+    case 'result':
+      return before !== undefined && awaits(before, command) ? before : DROPPED
+    case 'operator':
+      return operationSubject(before, command, deps)
+  }
+}
+
+/** The caller starts the actor of a message that is refused with `NotStarted`, if it has an input for it. */
+function messageSubject(
+  before: ActorInstance | undefined,
+  { target, start, instance, ask }: MessageCommand,
+  deps: StepDeps,
+): ActorInstance | Application {
+  const mayStart = start !== undefined && !deps.isReplay && !deps.isJustStarted
+  // A message with `instance` was for an earlier actor, and no sender waits for it.
+  if (before === undefined || (mayStart && mayReopen(before.record, deps)))
+    return instance === undefined ? new NotStarted(target) : DROPPED
+  // A selector belongs to the actor's version.
+  if (before.binding.hasNoCode && ask !== undefined) deps.bindings.assertCode(before.record)
+  return instance === undefined || isInstance(before.record, instance) ? before : DROPPED
+}
+
+/** Why the command must not be stored: other members could not read it, or the actor's logic refuses its event. */
+function refusalOf(draft: Draft, command: Command): PerdureError | undefined {
+  const { logic } = draft.binding
+  const { address: self, incarnation, seq, at } = draft.record
+  const unavailable = unavailableIn(draft, command)
+  if (unavailable !== undefined)
+    return new UnavailableError(
+      `'${unavailable}' is unavailable until all members of the cluster are upgraded`,
+      self,
+      false,
+    )
+  if (command.kind !== 'message') return undefined
+  if (command.isCall && logic.findCall === undefined)
+    return new InvalidEventError(self, "a workflow for 'call'", "another kind of actor: use 'ask'")
+  if (command.isCall && command.delayMs !== undefined)
+    return new InvalidEventError(self, 'no delay with a call', `${command.delayMs} ms`)
+  // A replay skips this check, so it must not affect the entry. Hence the context has no `formats`, whose use is recorded.
+  return logic.refusal?.(draft.state, stimulusOf(command), {
+    self,
+    parent: parentOf(self),
+    seq,
+    at,
+    seed: seedOf(incarnation, seq),
+  })
+}
+
+/** The name of what the command uses and the format of the step does not have. */
+function unavailableIn(draft: Draft, command: Command): string | undefined {
+  const { newerInput, newerEvent } = draft.binding.behavior
+  const newer =
+    command.kind === 'start'
+      ? newerInput?.(command.input)
+      : command.kind === 'message' && newerEvent?.(command.event, draft.state)
+  if (newer && !draft.mayUse(newer.format)) return newer.field
+  if (isActorCall(command)) return draft.mayUse(FORMAT_OF.actorCalls) ? undefined : 'calls'
+  const isCall = command.kind === 'message' && command.isCall === true
+  const isCancel = command.kind === 'operator' && isExternalCancel(command.order)
+  if (!(isCall || isCancel) || draft.mayUse(FORMAT_OF.callsAndCancels)) return undefined
+  return isCall ? 'call' : 'cancel'
+}
+
+function perform(draft: Draft, command: Command): void {
+  switch (command.kind) {
+    case 'start':
+      if (command.isDetached && draft.mayUse(FORMAT_OF.detachedStarts))
+        sendResult(draft, required(command.link, 'a detached start has a link'), {
+          status: 'done',
+          output: undefined,
+        })
+      return startLogic(draft, command.input)
+    case 'message':
+      return performMessage(draft, command)
+    case 'timer':
+      return performTimer(draft, command.timer)
+    case 'result':
+      return applyResult(draft, command)
+    case 'operator':
+      return rulesOf(command.order).apply?.(draft, command.order)
+  }
+}
+
+function performMessage(draft: Draft, command: MessageCommand): void {
+  const { event, delayMs, ask } = command
+  if (isReservedType(event.type)) throw new Error(`event type '${event.type}' is reserved`)
+  draft.place = command.place
+  if (draft.record.status !== 'active') draft.handled = false
+  else if (delayMs === undefined) stepLogic(draft, stimulusOf(command))
+  else applyEffects(draft, [{ type: 'timer', id: DELAYED + command.commandId, delayMs, event }])
+  if (ask === undefined) return
+  if (ask.selector === undefined) addCaller(draft, command.commandId, ask.replyTo)
+  else sendResult(draft, ask.replyTo, { status: 'done', output: select(draft, ask.selector, ask.argument) })
+}
+
+function stimulusOf(command: MessageCommand): EventStimulus {
+  const { event, isCall, commandId: id } = command
+  return isCall === true
+    ? { type: 'event', event, call: { id, hash: commandHash(command) } }
+    : { type: 'event', event }
+}
+
+function select(draft: Draft, name: string, argument: unknown): unknown {
+  const { binding, record } = draft
+  const { selectors } = binding.behavior
+  const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
+  if (selector === undefined)
+    throw new Error(`no selector '${name}': expected one of ${Object.keys(selectors).join(', ') || 'none'}`)
+  const snapshot = copiedSnapshot(binding.logic, record.state)
+  const selected = runDeterministically(draft.context, () =>
+    selector(snapshot, record.at, normalize(argument)),
+  )
+  return draft.stored(`what '${name}' selects`, selected)
+}
+
+function performTimer(draft: Draft, number: number): void {
+  const { record } = draft
+  const timer = required(
+    record.timers.find(one => one.number === number),
+    'a timer that fires is set',
+  )
+  record.timers = record.timers.filter(one => one !== timer)
+  if (timer.to === undefined) stepLogic(draft, { type: 'timer', id: timer.id, event: timer.event })
+  else sendEvent(draft, timer.to, timer.event, timer.instance)
+}
+
+/** What follows every step that may have changed the state. @throws what fails the step */
+function complete(before: ActorInstance | undefined, draft: Draft, command: Command): void {
+  if (draft.record.callers !== undefined) settleCallers(draft)
+  const { deps, record, sends } = draft
+  if (record.failedTask !== undefined && record.status !== 'active') draft.setFailedTask(undefined)
+  if (before?.record.undelivered !== undefined) releaseUndelivered(draft, before.record)
+  computeAttributes(draft)
+  checkRecordSize(draft, command)
+  const queue = 'the queue of commands sent by actors'
+  if (sends.length > deps.sendsMax)
+    throw new OverloadedError(queue, deps.limits.pendingCommandsMax, record.address)
+  if (sends.length > 0 && draft.outgoingBytes > deps.sendsBytesMax)
+    throw new OverloadedError(`${queue} (bytes)`, deps.limits.pendingBytesMax, record.address)
+}
+
+/** Stored attributes may be those of earlier code, and would replace what a backfill has put into the index. */
+const computedHere = new WeakSet<object>()
+
+/** The definition may have changed since an entry was written, so an error fails a live step, but not a replay. */
+function computeAttributes(draft: Draft): void {
+  const { record, binding, deps } = draft
+  const { attributes } = binding.behavior
+  if (binding.hasNoCode) return
+  if (attributes === undefined && record.attributes !== undefined) delete record.attributes
+  if (attributes === undefined || record.child !== undefined) return
+  const kept = record.state === draft.before.record.state ? record.attributes : undefined
+  const isKnown = kept !== undefined && computedHere.has(kept)
+  if (isKnown || !draft.mayUse(FORMAT_OF.attributes)) return
+  try {
+    const snapshot = copiedSnapshot(binding.logic, record.state)
+    const computed = runDeterministically(draft.context, () => attributes.of(snapshot))
+    record.attributes = storedAttributes(computed, deps.limits)
+    computedHere.add(record.attributes)
+  } catch (error) {
+    if (!deps.isReplay && kept === undefined) throw error
+  }
+}
+
+/** Makes the entry of a step that has succeeded. @param withState whether its digest covers the state */
+function applied(
+  before: ActorInstance | undefined,
+  draft: Draft,
+  command: Command,
+  withState: boolean,
+): Applied {
+  const { status } = draft.record
+  const hadFailed = before?.record.status === 'error'
+  // The sender may send the event again once the actor is retried.
+  const isForgotten = hadFailed && command.kind === 'message' && draft.mayUse(FORMAT_OF.undeliveredCommands)
+  if (!isForgotten) remember(draft, command, undefined)
+  const outcome = draft.handled ? 'applied' : 'unhandled'
+  const entry = draft.entry(recordedForm(command, draft), outcome, changedValue(before, draft))
+  const digest = digestOf(draft, withState)
+  if (digest !== undefined) entry.digest = digest
+  const endedIn =
+    status === 'error' && (!hadFailed || isRetryOf(command)) ? endingError(draft, command) : undefined
+  if (endedIn !== undefined && draft.mayUse(FORMAT_OF.endingErrors)) entry.error = endedIn
+  const mayHaveEnded = before !== undefined && (status !== 'active' || draft.unreceived !== undefined)
+  return draft.finish(entry, endedIn, mayHaveEnded ? reportUnreceived(before.record, draft, entry) : 0)
+}
+
+/** A start is recorded with its version, and a failed attempt with `retry` only if another one follows. */
+function recordedForm(command: Command, { record, failedAttempt }: Draft): Command {
+  if (command.kind === 'start') return Object.assign({}, command, { version: record.version })
+  if (command.kind !== 'result' || command.outcome.status !== 'error') return command
+  // A report from outside stays as it is: the record holds its hash.
+  const isLast = command.outcome.retry && failedAttempt?.retry === false && command.sender !== undefined
+  return isLast ? { ...command, outcome: { ...command.outcome, retry: false } } : command
+}
+
+/** The state value after the step; undefined if it is the same as before. */
+function changedValue(before: ActorInstance | undefined, draft: Draft): unknown {
+  if (before !== undefined && before.state === draft.state) return undefined
+  const value = stateValueOf(draft)
+  return before !== undefined && isSameValue(stateValueOf(before), value) ? undefined : value
+}
+
+function stateValueOf({ binding, state }: Pick<ActorInstance, 'binding' | 'state'>): unknown {
+  return binding.logic.snapshot(state).value
+}
+
+function isSameValue(one: unknown, other: unknown): boolean {
+  if (one === other) return true
+  if (!isNested(one) || !isNested(other)) return false
+  const keys = Object.keys(one)
+  const others = Object.keys(other)
+  if (keys.length !== others.length) return false
+  for (let index = 0; index < keys.length; index++) {
+    const key = keys[index]!
+    if (key !== others[index] || !isSameValue(one[key], other[key])) return false
+  }
+  return true
+}
+
+function isNested(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null
+}
+
+/** An actor may fail again in the step that resumes it. */
+function isRetryOf(command: Command): boolean {
+  const operation = command.kind === 'operator' ? command.order : undefined
+  return operation?.type === 'resume' || (operation?.type === 'reset' && operation.end !== undefined)
+}
+
+/** The error in which the step ended the actor. If an activity threw it, it has the activity's stack. */
+function endingError(draft: Draft, command: Command): TracedErrorValue {
+  const error = toErrorValue(draft.binding.logic.snapshot(draft.state).error)
+  const failure =
+    command.kind === 'result' && command.outcome.status === 'error' ? command.outcome : undefined
+  const isPassedOn = failure?.error.name === error.name && failure.error.message === error.message
+  return { ...error, stack: (isPassedOn ? failure.stack : undefined) ?? stackOf(draft.thrown ?? error) }
+}
+
+function applyRevision(
+  before: ActorInstance | undefined,
+  command: OperatorCommand,
+  deps: StepDeps,
+): Application {
+  try {
+    const revised = rulesOf(command.order).revise?.({ before, command, deps, perform })
+    if (revised === undefined) return { kind: 'existing' }
+    complete(before, revised.draft, command)
+    return applied(before, revised.draft, revised.recorded, true)
+  } catch (cause) {
+    if (cause instanceof PerdureError) return { kind: 'refused', error: cause }
+    const { target: actorId, order: operation } = command
+    const reason = toErrorValue(cause).message
+    const what = operation.type === 'upgrade' ? `upgrade to version ${operation.version}` : operation.type
+    const message = `${actorId}: the ${what} failed and changed nothing: ${reason}`
+    return {
+      kind: 'refused',
+      error: new PerdureError('StepFailed', message, { actorId, details: { reason }, cause }),
+    }
+  }
+}
+
+/** Records a command as failed without running the actor's logic. */
+export function failCommand(
+  before: ActorInstance | undefined,
+  command: Command,
+  deps: StepDeps,
+  error: ErrorValue,
+): Application {
+  const repeated = before && repetition(before, command, deps.olderId)
+  if (repeated !== undefined) return repeated
+  const actor = subject(before, command, deps)
+  if (!('kind' in actor)) return failed(actor, command, deps, error)
+  if (before !== undefined || actor.kind !== 'refused') return actor
+  const deadLetter = { position: deps.position, at: command.at ?? deps.now, command, error }
+  return { kind: 'startFailed', error, deadLetter, sends: [] }
+}

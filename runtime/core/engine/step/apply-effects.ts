@@ -1,0 +1,424 @@
+/**
+ * Runs an actor's logic within a step, and applies the effects that it returns to the record and to the commands that it sends.
+ * Pure: side effects are derived from the committed record later.
+ */
+
+import { copyKnown, ownCopy, toErrorValue } from '../../../../actors/codec/codec.js'
+import { isQueued } from '../../../../actors/contract/queues.js'
+import { type ErrorValue, stopReasonsOf } from '../../../../actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
+import { type Address, childAddress, type InstanceId } from '../../../../actors/model/address.js'
+import type { ActorEvent, MessageCommand, Outcome } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type {
+  ActorSnapshot,
+  Effect,
+  LogLine,
+  Step,
+  Stimulus,
+  TaskSource,
+} from '../../../../actors/model/logic.js'
+import type { Child, Invocation, Task, Timer } from '../../../../actors/model/record.js'
+import type { TimerSortKey } from '../../../../actors/model/sort-key.js'
+import { carried } from '../../../../actors/model/trace-context.js'
+import { appended } from '../../../../actors/util/appended.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { itemIn, itemsOf, withItem, withoutItem } from '../../../../actors/util/shared-list.js'
+import type { Writable } from './application.js'
+import { type Draft, log, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
+import { ask, cancelLinked, isCancelled, passedReason, startLinked } from './linked-actors.js'
+import { taskSource } from './policies.js'
+
+export function startLogic(draft: Draft, input: unknown): void {
+  const { logic } = draft.binding
+  applyStep(draft, logic.initial(logic.copiesValues === true ? input : copyKnown(input), draft.context))
+}
+
+/** The logic gets a copy of the stimulus, since user code may change it and the entry must hold the original. */
+export function stepLogic(draft: Draft, stimulus: Stimulus): void {
+  const { logic } = draft.binding
+  const needsCopy = logic.copiesValues !== true || stimulus.type !== 'done'
+  const step = logic.step(draft.state, needsCopy ? copyKnown(stimulus) : stimulus, draft.context)
+  draft.handled = step.handled
+  applyStep(draft, step)
+}
+
+export function applyStep(draft: Draft, step: Step<unknown>): void {
+  draft.take(step)
+  applyEffects(draft, step.effects)
+}
+
+/** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
+export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
+  const { effectsMax } = draft.decisions
+  if (effects.length > effectsMax && !fitByKind(draft, effects, effectsMax))
+    throw new Error(`one step has ${effects.length} effects, at most ${effectsMax} are allowed`)
+  const sortKey = sortKeyOfStep(draft, effects)
+  for (let index = 0; index < effects.length; index++) {
+    const effect = effects[index]!
+    // XState starts the children of a new actor before it executes any other action.
+    const turn = draft.before.isNew && effect.type === 'spawn' ? index - effects.length : index
+    applyEffect(draft, effect, sortKey && [...sortKey, turn])
+  }
+  if (draft.record.status !== 'active') stopAll(draft)
+  reportOutcome(draft)
+}
+
+/**
+ * A workflow, the logic that has `cancel`, fills its step with the calls that it has queued. So these count apart from its
+ * messages and events. Its timers and what it stops are bounded by the limits of the record.
+ */
+function fitByKind(draft: Draft, effects: readonly Effect[], max: number): boolean {
+  if (draft.binding.logic.cancel === undefined) return false
+  const starts = effects.filter(({ type }) => type === 'invoke' || type === 'spawn')
+  const sent = effects.filter(({ type }) => type === 'send' || type === 'publish')
+  return Math.max(starts.length, sent.length) <= max && draft.mayUse(FORMAT_OF.queuedSteps)
+}
+
+/**
+ * The sort key (actors/model/sort-key.ts) of the step. Undefined when its effects need none: neither this step nor the
+ * parent's step that caused it starts a child, or sends to one, before it sets a timer.
+ */
+function sortKeyOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | undefined {
+  const { place } = draft
+  const { address, position } = draft.record
+  if (place !== undefined || effects.length < 2) return place
+  const sent = effects.findIndex(
+    effect => effect.type === 'spawn' || (effect.type === 'send' && effect.to.startsWith(`${address}/`)),
+  )
+  if (sent === -1) return undefined
+  const timer = effects.findLastIndex(effect => effect.type === 'timer')
+  if (timer === -1 || (timer < sent && !draft.before.isNew)) return undefined
+  return draft.mayUse(FORMAT_OF.sortKeys) ? [position] : undefined
+}
+
+/** @param place sort key of the effect, if the position of the entry does not suffice */
+function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefined): void {
+  const { address, incarnation, seq, position, at } = draft.record
+  switch (effect.type) {
+    case 'invoke':
+      return invoke(draft, effect)
+    case 'spawn':
+      return spawn(draft, effect, place)
+    case 'stop':
+      return effect.isAwaited === true ? requestStop(draft, effect.id) : stop(draft, effect.id)
+    case 'timer':
+      return setTimer(draft, effect, place)
+    case 'cancel':
+      return cancelTimer(draft, effect.id)
+    case 'send': {
+      const event = draft.outgoing('an event it sends', effect.event) as ActorEvent
+      const isToDescendant = effect.to.startsWith(`${address}/`)
+      return sendEvent(draft, effect.to, event, effect.instance, isToDescendant ? place : undefined)
+    }
+    case 'publish': {
+      const event = draft.outgoing('an event it emits', effect.event) as ActorEvent
+      draft.published = appended(draft.published, { address, seq, position, at, event })
+      return
+    }
+    case 'act': {
+      const { name, run } = effect
+      draft.acts = appended(draft.acts, { address, incarnation, seq, at, trace: draft.trace, name, run })
+      return
+    }
+    case 'upgrade':
+      return required(draft.upgrader, 'a logic changes its version only if it was offered one').apply()
+    case 'log':
+      return log(draft, lineOf(effect))
+  }
+}
+
+/** For XState's `log` action. */
+function lineOf({ label, value }: Extract<Effect, { type: 'log' }>): LogLine {
+  if (label === undefined && typeof value === 'string') return { level: 'info', fields: {}, message: value }
+  return { level: 'info', fields: { value: ownCopy(value) }, message: label ?? 'log' }
+}
+
+export function sendEvent(
+  draft: Draft,
+  target: Address,
+  event: ActorEvent,
+  instance?: InstanceId,
+  place?: TimerSortKey,
+): void {
+  const message: Writable<MessageCommand> = {
+    kind: 'message',
+    commandId: nextCommandId(draft),
+    sender: draft.record.address,
+    target,
+    at: draft.record.at,
+    event,
+  }
+  if (instance !== undefined) message.instance = instance
+  if (place !== undefined) message.place = place
+  send(draft, message)
+}
+
+/** The epoch for a new child or invocation: the next number, or the one that the logic has already assigned. */
+function nextEpoch({ record }: Draft, given: number | undefined): number {
+  const epoch = given ?? record.epoch + 1
+  record.epoch = Math.max(record.epoch, epoch)
+  return epoch
+}
+
+function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void {
+  const { id, src, input } = effect
+  const { record, binding } = draft
+  const { actorInvocationsMax } = draft.deps.limits
+  stop(draft, id)
+  if (record.invocations.length >= actorInvocationsMax)
+    throw new Error(`more than ${actorInvocationsMax} invocations at once`)
+  const source = binding.logic.source(src)
+  const of = draft.decisions.taskSource(binding, src, DEADLINE_FIELDS)
+  if (of === undefined)
+    throw new Error(`'${src}' cannot be invoked: it is no activity, ask, started actor or 'each'`)
+  const epoch = nextEpoch(draft, effect.epoch)
+  const stored = draft.stored(`the input of '${id}'`, input, binding.logic.copiesValues)
+  const startable = source?.kind === 'each' ? source.concurrency : 1
+  const tasks: readonly Task[] =
+    source?.kind === 'each'
+      ? inputsOf(draft, id, stored).map((one, index) => ({
+          input: one,
+          attempt: 1,
+          state: index < startable ? startState(of, draft) : 'queued',
+        }))
+      : [{ input: stored, attempt: 1, state: startState(of, draft) }]
+  const { position, at: startedAt } = record
+  const deadlineAt = startedAt + overallTimeoutMs(of)
+  const untraced: Invocation = { id, src, epoch, position, startedAt, deadlineAt, tasks }
+  const invocation = addInvocation(
+    draft,
+    draft.trace === undefined ? untraced : { ...untraced, ...traced(draft) },
+    of,
+  )
+  if (tasks.length === 0) return sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
+  for (let index = 0; index < Math.min(startable, tasks.length); index++)
+    beginTask(draft, invocation, index, of)
+}
+
+/** Returns it as the record has it: that of an activity with the hashes of its idempotency keys. */
+export function addInvocation(draft: Draft, given: Invocation, source: TaskSource): Invocation {
+  const keyHashes = source.kind === 'activity' ? draft.decisions.keyHashes(given) : undefined
+  if (keyHashes !== undefined) draft.addSize(keyHashes)
+  const invocation = keyHashes === undefined ? given : { keyHashes, ...given }
+  draft.record.invocations = withItem(draft.record.invocations, invocation)
+  return invocation
+}
+
+const DEADLINE_FIELDS = ['overallMs', 'timeoutMs'] as const
+
+function overallTimeoutMs(source: TaskSource): number {
+  // No deadline: a started actor may run for years.
+  if (source.kind === 'start') return Number.POSITIVE_INFINITY
+  if (source.kind === 'activity') return source.policy.overallMs
+  const isUnlimited = source.selector === undefined && source.timeoutMs === TIMEOUT_MS_MAX
+  return isUnlimited ? Number.POSITIVE_INFINITY : source.timeoutMs
+}
+
+function inputsOf({ deps }: Draft, id: string, input: unknown): readonly unknown[] {
+  const { eachItemsMax } = deps.limits
+  if (!Array.isArray(input)) throw new Error(`'${id}' expects an array as its input, found ${typeof input}`)
+  if (input.length > eachItemsMax)
+    throw new Error(`'${id}' was given ${input.length} items, at most ${eachItemsMax} are allowed`)
+  return input
+}
+
+export function startState(source: TaskSource, draft: Draft): 'ready' | 'offered' | 'asked' | 'linked' {
+  if (source.kind === 'start') return 'linked'
+  if (source.kind === 'ask') return 'asked'
+  return isQueued(source.policy) && draft.mayUse(FORMAT_OF.queues) ? 'offered' : 'ready'
+}
+
+/** Sends the event of an ask, or starts an actor. An activity needs neither: it is dispatched from the record. */
+export function beginTask(draft: Draft, invocation: Invocation, index: number, source: TaskSource): void {
+  if (source.kind === 'start') startLinked(draft, invocation, index, source)
+  else if (source.kind === 'ask') ask(draft, invocation, index, source)
+}
+
+function spawn(
+  draft: Draft,
+  effect: Extract<Effect, { type: 'spawn' }>,
+  place: TimerSortKey | undefined,
+): void {
+  const { id, src, input, syncSnapshot } = effect
+  const { record } = draft
+  const { actorChildrenMax, childDepthMax } = draft.deps.limits
+  stop(draft, id)
+  if (record.children.length >= actorChildrenMax)
+    throw new Error(`more than ${actorChildrenMax} children at once`)
+  const srcs = [...(record.child?.srcs ?? []), src]
+  if (srcs.length > childDepthMax) throw new Error(`children nest deeper than ${childDepthMax}`)
+  const child = { id, src, epoch: nextEpoch(draft, effect.epoch) }
+  record.children = withItem(record.children, child)
+  if (effect.resumes) return resumeChild(draft, child)
+  sendOperation(draft, childAddress(record.address, id), {
+    type: 'spawn',
+    srcs,
+    input: draft.outgoing(`the input of '${id}'`, input),
+    version: record.version,
+    token: tokenOf(draft, child),
+    syncSnapshot,
+    ...(place === undefined ? {} : { place }),
+  })
+}
+
+/** Continues a child that a retry has prepared. */
+export function resumeChild(draft: Draft, child: Child): void {
+  draft.mayUse(FORMAT_OF.resume)
+  sendOperation(draft, childAddress(draft.record.address, child.id), {
+    type: 'resume',
+    token: tokenOf(draft, child),
+  })
+}
+
+/** @param cleansUp whether a child may run its clean-up */
+export function stop(draft: Draft, id: string, cleansUp = true): void {
+  const invocation = itemIn(draft.record.invocations, id)
+  if (invocation !== undefined) {
+    cancelLinked(draft, invocation)
+    draft.record.invocations = withoutItem(draft.record.invocations, invocation)
+  }
+  const child = itemIn(draft.record.children, id)
+  if (child === undefined) return
+  draft.record.children = withoutItem(draft.record.children, child)
+  sendStop(draft, child, cleansUp)
+}
+
+function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
+  const mayCleanUp = cleansUp && draft.mayUse(FORMAT_OF.cleanUps)
+  const target = childAddress(draft.record.address, id)
+  sendOperation(draft, target, {
+    type: 'stop',
+    epoch,
+    ...(mayCleanUp && { cleansUp: true }),
+    ...passedReason(draft),
+  })
+}
+
+function requestStop(draft: Draft, id: string): void {
+  const child = itemIn(draft.record.children, id)
+  if (child !== undefined) return sendStop(draft, child, true)
+  const invocation = itemIn(draft.record.invocations, id)
+  if (invocation === undefined) return
+  cancelLinked(draft, invocation)
+  const source = draft.binding.logic.source(invocation.src)
+  const isActivity = taskSource(source)?.kind === 'activity'
+  if (!isActivity && source?.kind !== 'each') return
+  // An `each` without items has its result on the way.
+  if (invocation.tasks.length === 0) return
+  const tasks = awaitedTasks(invocation, isActivity ? mayBeRunning : isCancelled)
+  const stopped = { ...invocation, tasks, ...(isActivity && { isStopping: true as const }) }
+  draft.record.invocations = withItem(draft.record.invocations, stopped)
+  if (tasks.length === 0) sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
+}
+
+/** The tasks of a stopped invocation: all are done, except those that it waits for. Empty if there are none of these. */
+function awaitedTasks(invocation: Invocation, isAwaited: (task: Task) => boolean): readonly Task[] {
+  const tasks = itemsOf(invocation.tasks)
+  if (!tasks.some(isAwaited)) return []
+  return tasks.map(task =>
+    isAwaited(task) ? task : { input: undefined, attempt: task.attempt, state: 'done' },
+  )
+}
+
+/** Only the activity runner knows whether a ready attempt has begun. It ends those that have not. */
+function mayBeRunning({ state }: Task): boolean {
+  return state === 'ready' || state === 'started' || state === 'elsewhere'
+}
+
+function setTimer(
+  draft: Draft,
+  effect: Extract<Effect, { type: 'timer' }>,
+  place: TimerSortKey | undefined,
+): void {
+  const { actorTimersMax } = draft.deps.limits
+  if (draft.record.timers.length >= actorTimersMax)
+    throw new Error(`more than ${actorTimersMax} timers at once`)
+  if (!Number.isFinite(effect.delayMs))
+    throw new Error(
+      `the delay of timer '${effect.id}' is ${effect.delayMs}, expected a number of milliseconds`,
+    )
+  const timer: Writable<Timer> = {
+    number: ++draft.record.timer,
+    id: effect.id,
+    dueAt: draft.record.at + Math.max(0, effect.delayMs),
+    event: draft.stored('a delayed event', effect.event) as ActorEvent,
+    ...(effect.to === undefined ? {} : { to: effect.to }),
+    ...traced(draft),
+  }
+  if (effect.instance !== undefined) timer.instance = effect.instance
+  if (place !== undefined) timer.place = place
+  else if (draft.mayUse(FORMAT_OF.timerPositions)) timer.position = draft.record.position
+  draft.record.timers = [...draft.record.timers, timer]
+}
+
+/** The trace context of the step, stored with timers and invocations for the steps that they cause. */
+function traced(draft: Draft): { readonly trace?: string } {
+  if (draft.trace !== undefined) draft.addSize(draft.trace)
+  return carried(draft.trace)
+}
+
+function cancelTimer(draft: Draft, id: string): void {
+  const index = draft.record.timers.findLastIndex(one => one.id === id)
+  if (index !== -1) draft.record.timers = draft.record.timers.filter((_, at) => at !== index)
+}
+
+const NONE: readonly never[] = []
+
+/** Cancels everything that an ended actor still has running, and notifies its watchers. */
+export function stopAll(draft: Draft, cleansUp = true): void {
+  const { record } = draft
+  const { watchers, successor } = record
+  if (watchers !== undefined) {
+    for (const token of watchers) sendResult(draft, token, { status: 'done', output: undefined })
+    delete record.watchers
+  }
+  record.timers = NONE
+  for (const invocation of itemsOf(record.invocations)) cancelLinked(draft, invocation)
+  record.invocations = NONE
+  for (const child of itemsOf(record.children)) stop(draft, child.id, cleansUp)
+  if (successor === undefined) return
+  draft.released = [...draft.released, ...successor]
+  delete record.successor
+}
+
+/** Sends the outcome to the parent, or to the actor that started this one. */
+function reportOutcome(draft: Draft): void {
+  const token = draft.record.child?.token ?? draft.record.link
+  if (token === undefined) return
+  const snapshot = draft.binding.logic.snapshot(draft.state)
+  const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.record.at)
+  if (draft.record.status === 'done')
+    report({ status: 'done', output: draft.stored('its output', snapshot.output) })
+  else if (draft.record.status === 'error') {
+    const isOfCleanUp =
+      draft.binding.logic.isCancelled?.(draft.state) === true && draft.mayUse(FORMAT_OF.cleanUps)
+    report({
+      status: 'error',
+      error: toErrorValue(snapshot.error),
+      retry: false,
+      ...(isOfCleanUp && { isOfCleanUp }),
+    })
+  } else if (draft.record.status === 'stopped')
+    reportTerminated(draft, draft.record.cancelled ?? 'it was cancelled')
+  else if (draft.record.child?.syncSnapshot === true)
+    report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(snapshot)) })
+}
+
+/** An actor that was terminated or stopped is reported as an error to the actor that waits for it. */
+export function reportTerminated(
+  draft: Draft,
+  reason: string,
+  token = draft.record.child?.token ?? draft.record.link,
+): void {
+  if (token === undefined) return
+  const reasons = stopReasonsOf(draft.record)
+  // A child that its parent has stopped has no reason in its record.
+  const details = reasons.terminated === undefined ? { cancelled: reason } : reasons
+  const error: ErrorValue = { name: 'Terminated', message: reason, code: 'Terminated', details }
+  sendResult(draft, token, { status: 'error', error, retry: false })
+}
+
+function plainSnapshot({ value, context, status, output, error, tags }: ActorSnapshot): object {
+  return { value, context, status, output, error, tags: [...tags] }
+}

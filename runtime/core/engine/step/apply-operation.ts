@@ -1,0 +1,276 @@
+/** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
+
+import { normalize } from '../../../../actors/codec/codec.js'
+import { NotStartedError, QuarantinedError } from '../../../../actors/errors/errors.js'
+import { childAddress, parentOf } from '../../../../actors/model/address.js'
+import type {
+  Command,
+  DeadLetterOperation,
+  InvocationToken,
+  Operation,
+  OperationOf,
+  OperatorCommand,
+} from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { isCancellable } from '../../../../actors/model/logic.js'
+import { type ActorRecord, isRetrying } from '../../../../actors/model/record.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { runDeterministically } from '../../../../machines/index.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { Application, StepDeps } from './application.js'
+import { applyStep, reportTerminated, startLogic, stepLogic, stopAll } from './apply-effects.js'
+import { prepareResume, resume } from './apply-resume.js'
+import { fork, reset, upgrade } from './apply-revision.js'
+import * as attempts from './attempt-operations.js'
+import { NotStarted, newChild } from './create-actor.js'
+import { type Draft, sendOperation } from './draft.js'
+import { isStillFull } from './full-record.js'
+import type { Revised, Revision } from './restored-work.js'
+
+interface Rules<Of = Operation> {
+  /** Whether it would change an active actor. If not, or if the actor has ended, it is dropped and leaves no entry. Default: it would. */
+  readonly affects?: (record: ActorRecord, operation: Of, deps: StepDeps) => boolean
+  /** Its step. If it throws, the step fails and the command becomes a dead letter. */
+  readonly apply?: (draft: Draft, operation: Of) => void
+  /**
+   * In place of `affects` and `apply`, for an operation that replaces the state. It gets any actor or none, and returns undefined if there is nothing
+   * to change. If it throws, the operation is refused and leaves no entry.
+   */
+  readonly revise?: (revision: Revision<Of>) => Revised | undefined
+  /**
+   * What becomes of it while its actor is quarantined. `dropped` is for one that has no effect then, or is issued again after the release.
+   * Default: it is refused, or held if nobody waits for it.
+   */
+  readonly inQuarantine?: 'applied' | 'dropped'
+  /** Clients request it: the actor remembers its id, and it is refused if there is no actor. */
+  readonly isExternal?: true
+  /** It is in the audit log even if its sender has not named itself. */
+  readonly isAudited?: true
+  /** A refusal makes no dead letter: the engine issues it again from the record, or its sender gets the error as a result. */
+  readonly needsNoLetter?: true
+  /** It has no row of its own in a timeline. */
+  readonly isBookkeeping?: true
+}
+
+const BY_OPERATOR = { isExternal: true, isAudited: true } as const
+const OF_ATTEMPT = { needsNoLetter: true, isBookkeeping: true } as const
+
+const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } = {
+  terminate: {
+    ...BY_OPERATOR,
+    inQuarantine: 'applied',
+    apply: (draft, { reason }) => terminate(draft, reason, false),
+  },
+  cancel: { isAudited: true, affects: isCancelledBy, apply: cancel },
+  quarantine: {
+    ...BY_OPERATOR,
+    inQuarantine: 'dropped',
+    affects: record => !record.quarantine,
+    apply: quarantine,
+  },
+  release: {
+    ...BY_OPERATOR,
+    inQuarantine: 'applied',
+    affects: record => !!record.quarantine,
+    apply: release,
+  },
+  retry: { isExternal: true, affects: isRetrying, apply: attempts.beginWaiting },
+
+  reset: { ...BY_OPERATOR, revise: reset },
+  fork: { ...BY_OPERATOR, revise: fork },
+  upgrade: { ...BY_OPERATOR, revise: upgrade },
+  prepareResume: { isBookkeeping: true, revise: prepareResume },
+  resume: { needsNoLetter: true, revise: resume },
+
+  spawn: { apply: spawn },
+  stop: { inQuarantine: 'applied', affects: isStoppedBy, apply: stop },
+  overflow: { affects: isStillFull, apply: overflow },
+  watch: { needsNoLetter: true, isBookkeeping: true, inQuarantine: 'applied', apply: watch },
+
+  attempt: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canBegin, apply: attempts.begin },
+  claim: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canClaim, apply: attempts.claim },
+  unclaim: { ...OF_ATTEMPT, inQuarantine: 'applied', affects: attempts.canUnclaim, apply: attempts.claim },
+  handOff: { ...OF_ATTEMPT, inQuarantine: 'applied', affects: attempts.isInProgress, apply: attempts.report },
+  beat: {
+    isBookkeeping: true,
+    inQuarantine: 'applied',
+    affects: attempts.isInProgress,
+    apply: attempts.report,
+  },
+  away: { ...OF_ATTEMPT, inQuarantine: 'applied', affects: attempts.canDetach, apply: attempts.detach },
+  gone: {
+    needsNoLetter: true,
+    inQuarantine: 'applied',
+    affects: attempts.areAt,
+    apply: attempts.loseDetached,
+  },
+  recover: {
+    needsNoLetter: true,
+    inQuarantine: 'applied',
+    affects: attempts.canRecover,
+    apply: attempts.recover,
+  },
+
+  // The commit carries these out, since dead letters are no part of an actor.
+  redrive: { affects: () => false },
+  drop: { affects: () => false },
+}
+
+/** An operation of a newer release has no rules, and changes nothing. */
+export function rulesOf({ type }: Operation): Rules {
+  return Object.hasOwn(RULES, type) ? (RULES[type] as Rules) : {}
+}
+
+export function isDeadLetterOperation(operation: Operation): operation is DeadLetterOperation {
+  return operation.type === 'redrive' || operation.type === 'drop'
+}
+
+export function isExternalOperation(operation: Operation): boolean {
+  return rulesOf(operation).isExternal ?? isExternalCancel(operation)
+}
+
+/** The actor that has started another one may cancel it too. */
+export function isExternalCancel(operation: Operation): boolean {
+  return operation.type === 'cancel' && 'reason' in operation
+}
+
+/** The actor that an operation applies to. If there is none, what becomes of the operation. */
+export function operationSubject(
+  before: ActorInstance | undefined,
+  { target, order: operation }: OperatorCommand,
+  deps: StepDeps,
+): ActorInstance | Application {
+  if (operation.type === 'spawn') return newChild(before, target, operation, deps)
+  if (before?.record.status === 'active')
+    return rulesOf(operation).affects?.(before.record, operation, deps) === false
+      ? { kind: 'dropped' }
+      : before
+  if (operation.type === 'watch')
+    return { kind: 'refused', error: new NotStartedError(target), needsNoLetter: true }
+  return before === undefined && isExternalOperation(operation) ? new NotStarted(target) : { kind: 'dropped' }
+}
+
+/** The actor, if it takes the command although it is quarantined. Otherwise what becomes of the command. */
+export function duringQuarantine(
+  actor: ActorInstance,
+  command: Command,
+  reason: string,
+): ActorInstance | Application {
+  const operation = command.kind === 'operator' ? command.order : undefined
+  const rule = operation && rulesOf(operation).inQuarantine
+  const runsCleanUp = operation?.type === 'stop' && operation.cleansUp && isCancellable(actor.binding)
+  if (rule === 'applied' && !runsCleanUp) return actor
+  if (rule === 'dropped' || command.kind === 'timer') return { kind: 'dropped' }
+  return { kind: 'refused', error: new QuarantinedError(actor.record.address, reason) }
+}
+
+function spawn(draft: Draft, { place, input }: OperationOf<'spawn'>): void {
+  draft.place = place
+  startLogic(draft, input)
+}
+
+/** See full-record.ts. */
+function overflow(draft: Draft, { error }: OperationOf<'overflow'>): void {
+  const { logic } = draft.binding
+  if (logic.overflow !== undefined) applyStep(draft, logic.overflow(draft.state, error, draft.context))
+}
+
+/** An actor watches with one invocation at a time, so its newest token replaces the one before. */
+function watch(draft: Draft, { token }: OperationOf<'watch'>): void {
+  const { watchers = [] } = draft.record
+  draft.mayUse(FORMAT_OF.watchers)
+  draft.record.watchers = [...watchers.filter(({ actor }) => actor !== token.actor), token]
+}
+
+function quarantine(draft: Draft, operation: OperationOf<'quarantine'>): void {
+  draft.record.quarantine = { reason: operation.reason, since: draft.record.at, held: [] }
+  sendToChildren(draft, operation)
+}
+
+function release(draft: Draft, operation: OperationOf<'release'>): void {
+  endQuarantine(draft)
+  sendToChildren(draft, operation)
+}
+
+/**
+ * A tree of actors is quarantined and released as a whole. The operation is queued with the other commands to a child, so that
+ * it does not reach a child started later.
+ */
+function sendToChildren(draft: Draft, operation: Operation): void {
+  const { address, children } = draft.record
+  for (const { id } of itemsOf(children)) sendOperation(draft, childAddress(address, id), operation)
+}
+
+function endQuarantine(draft: Draft): void {
+  draft.released = draft.record.quarantine?.held ?? []
+  delete draft.record.quarantine
+}
+
+/** @param cleansUp whether its children may run their clean-up */
+function end(draft: Draft, cleansUp: boolean): void {
+  draft.record.status = 'stopped'
+  endQuarantine(draft)
+  stopAll(draft, cleansUp)
+}
+
+function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
+  draft.record.terminated = reason
+  reportTerminated(draft, reason)
+  end(draft, cleansUp)
+}
+
+function isCancelledBy({ link }: ActorRecord, operation: OperationOf<'cancel'>): boolean {
+  if ('reason' in operation) return true
+  const { actor, incarnation, epoch, task } = operation.token
+  return (
+    link?.actor === actor && link.incarnation === incarnation && link.epoch === epoch && link.task === task
+  )
+}
+
+function cancel(draft: Draft, operation: OperationOf<'cancel'>): void {
+  const reason =
+    'reason' in operation
+      ? operation.reason
+      : (operation.senderReason ?? `cancelled by ${operation.token.actor}, which started it`)
+  if (draft.mayUse(FORMAT_OF.cancelReasons)) draft.record.cancelled ??= reason
+  if (!cleanUp(draft, reason)) terminate(draft, reason, true)
+}
+
+function isStoppedBy(record: ActorRecord, { epoch }: OperationOf<'stop'>): boolean {
+  return record.child?.token.epoch === epoch || successorToken(record)?.epoch === epoch
+}
+
+/** The invocation of the child that waits to be started at this address (held-commands.ts). */
+function successorToken({ successor }: ActorRecord): InvocationToken | undefined {
+  const first = successor?.[0]
+  return first?.kind === 'operator' && first.order.type === 'spawn' ? first.order.token : undefined
+}
+
+function stop(draft: Draft, { epoch, cleansUp, senderReason }: OperationOf<'stop'>): void {
+  const successor = successorToken(draft.record)
+  if (successor?.epoch === epoch) {
+    delete draft.record.successor
+    reportTerminated(draft, 'it was cancelled before it started', successor)
+    if (cleansUp) return
+  }
+  if (senderReason !== undefined) draft.record[cleansUp ? 'cancelled' : 'terminated'] ??= senderReason
+  const reason = senderReason ?? `stopped by its parent ${parentOf(draft.record.address)}`
+  if (!(cleansUp && cleanUp(draft, reason))) end(draft, cleansUp === true)
+}
+
+/** Cancels the actor by the event that its definition names, or by the clean-up of its logic. Returns false if it has neither. */
+function cleanUp(draft: Draft, why: string): boolean {
+  const { cancelEvent, logic } = draft.binding
+  if (!isCancellable(draft.binding)) return false
+  if (cancelEvent !== undefined) {
+    const event =
+      typeof cancelEvent === 'function'
+        ? normalize(runDeterministically(draft.context, () => cancelEvent(why)))
+        : cancelEvent
+    stepLogic(draft, { type: 'event', event })
+  } else if (logic.cancel !== undefined) {
+    const reason = draft.mayUse(FORMAT_OF.passedReasons) ? why : undefined
+    applyStep(draft, logic.cancel(draft.state, draft.context, reason))
+  }
+  return true
+}

@@ -1,0 +1,209 @@
+/**
+ * Applies a result to its invocation: ends it, decides on a retry and its backoff, or continues an `each`.
+ * apply-command.ts drops a result for which `awaits` is false.
+ */
+
+import { createHash } from 'node:crypto'
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import { errorAsData } from '../../../../actors/errors/wire-error.js'
+import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActivityPolicy, Source, Stimulus } from '../../../../actors/model/logic.js'
+import {
+  type ActorRecord,
+  firstQueued,
+  hasUnfinishedTask,
+  type Invocation,
+  invocationIn,
+  type Task,
+  taskAt,
+} from '../../../../actors/model/record.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { type ById, itemIn, itemsOf, withoutItem } from '../../../../actors/util/shared-list.js'
+import type { ActorInstance } from './actor-instance.js'
+import { beginTask, startState, stepLogic } from './apply-effects.js'
+import { hasKeyOf } from './attempt-commands.js'
+import { type Draft, invocationOf, replaceTask, taskOf } from './draft.js'
+import { withoutCrashCount } from './lost-attempts.js'
+import { taskSource } from './policies.js'
+
+const AWAITED: ReadonlySet<Task['state']> = new Set([
+  'offered',
+  'ready',
+  'started',
+  'elsewhere',
+  'asked',
+  'linked',
+  'waiting',
+  'parked',
+])
+
+/** Whether the actor still waits for this result. */
+export function awaits(
+  instance: Pick<ActorInstance, 'record'>,
+  { token }: Pick<ResultCommand, 'token'>,
+): boolean {
+  const { record } = instance
+  if (record.status !== 'active' || token.incarnation !== record.incarnation) return false
+  const { children, invocations } = record
+  const isOfChild = token.key === undefined && itemIn(children, token.id)?.epoch === token.epoch
+  return isOfChild || currentTask(invocations, token) !== undefined
+}
+
+/** The task of a token, if the token names its current attempt. */
+export function currentTask(invocations: ById<Invocation>, token: InvocationToken): Task | undefined {
+  const invocation = invocationIn(invocations, token)
+  if (invocation === undefined) return undefined
+  if (invocation.tasks.length === 0) return EMPTY
+  const task = taskAt(invocation, token.task)
+  const isAwaited = task !== undefined && task.attempt === token.attempt && AWAITED.has(task.state)
+  return isAwaited && hasKeyOf(token, invocation) ? task : undefined
+}
+
+/** Whether the invocation of a token was stopped, and only waits for the end of its attempts. */
+export function isStopping(record: Pick<ActorRecord, 'invocations'>, token: InvocationToken): boolean {
+  return invocationIn(record.invocations, token)?.isStopping === true
+}
+
+const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
+
+export function applyResult(draft: Draft, command: ResultCommand): void {
+  const stimulus = settle(draft, command)
+  if (stimulus !== undefined) stepLogic(draft, stimulus)
+}
+
+/** Enters the result into the record. Returns what the logic gets, unless the invocation continues. */
+function settle(draft: Draft, { token, outcome }: ResultCommand): Stimulus | undefined {
+  if (outcome.status === 'error' && outcome.ends !== undefined && draft.mayUse(FORMAT_OF.failureHints))
+    return endAll(draft, token, outcome)
+  const child = itemIn(draft.record.children, token.id)
+  if (child?.epoch === token.epoch) {
+    if (outcome.status === 'snapshot') return { type: 'snapshot', id: child.id, snapshot: outcome.snapshot }
+    draft.record.children = withoutItem(draft.record.children, child)
+    return ended(child.id, outcome)
+  }
+  const invocation = invocationOf(draft, token)
+  const source = draft.binding.logic.source(invocation.src)
+  if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
+    const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
+    draft.failedAttempt = { activity: invocation.src, retry: isRetried }
+    if (isRetried) return undefined
+  }
+  if (source?.kind !== 'each') {
+    draft.record.invocations = withoutItem(draft.record.invocations, invocation)
+    return ended(invocation.id, outcome)
+  }
+  return applyItem(draft, invocation, token.task, outcome, source)
+}
+
+/** Ends the child or invocation of the token, with all its tasks and attempts. */
+function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: Failure): Stimulus {
+  const child = itemIn(draft.record.children, id)
+  if (child?.epoch === epoch) draft.record.children = withoutItem(draft.record.children, child)
+  draft.record.invocations = itemsOf(draft.record.invocations).filter(one => one.epoch !== epoch)
+  return ends === 'actor' ? { type: 'fatal', error } : { type: 'error', id, error }
+}
+
+function ended(id: string, outcome: Outcome): Stimulus {
+  return outcome.status === 'error'
+    ? { type: 'error', id, error: outcome.error, ...defined({ isOfCleanUp: outcome.isOfCleanUp }) }
+    : { type: 'done', id, output: (outcome as { output: unknown }).output }
+}
+
+function retry(draft: Draft, invocation: Invocation, index: number, failure: Failure): boolean {
+  const of = draft.decisions.taskSource(draft.binding, invocation.src, [
+    'attempts',
+    'initialMs',
+    'factor',
+    'maxMs',
+    'nonRetryable',
+  ])
+  if (of?.kind !== 'activity') return false
+  // These three fields belong to the attempt that has failed.
+  const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(taskOf(invocation, index))
+  if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false
+  const { retryAfterMs = 0 } = failure
+  const { address, incarnation, at } = draft.record
+  const key = `${address}.${incarnation}.${invocation.epoch}.${index}`
+  const waitMs = backoffMs(of.policy, key, task.attempt)
+  const dueAt = at + (retryAfterMs > waitMs && draft.mayUse(FORMAT_OF.failureHints) ? retryAfterMs : waitMs)
+  if (dueAt >= invocation.deadlineAt) return false
+  const { error, heartbeat = task.heartbeat } = failure
+  const next: Task = { ...task, attempt: task.attempt + 1, state: 'waiting', dueAt, error }
+  replaceTask(draft, invocation, index, heartbeat === undefined ? next : { ...next, heartbeat })
+  return true
+}
+
+function isFinal(policy: ActivityPolicy, error: ErrorValue): boolean {
+  return (
+    policy.nonRetryable.includes(error.name) ||
+    (error.code !== undefined && policy.nonRetryable.includes(error.code))
+  )
+}
+
+function applyItem(
+  draft: Draft,
+  invocation: Invocation,
+  index: number,
+  outcome: Outcome,
+  source: Extract<Source, { kind: 'each' }>,
+): Stimulus | undefined {
+  const task = taskAt(invocation, index)
+  // Of a cancelled `each`, only the error of a clean-up counts.
+  const isEnding = () =>
+    source.of.kind === 'start' &&
+    draft.binding.logic.reader?.ending(draft.record.state).includes(invocation.id) === true
+  let now = invocation
+  if (task !== undefined) {
+    const done: Task =
+      outcome.status === 'error' && (outcome.isOfCleanUp === true || !isEnding())
+        ? { input: undefined, attempt: task.attempt, state: 'failed', error: outcome.error }
+        : {
+            input: undefined,
+            attempt: task.attempt,
+            state: 'done',
+            output: (outcome as { output: unknown }).output,
+          }
+    draft.addSize(done)
+    now = replaceTask(draft, invocation, index, done)
+    const next = firstQueued(now)
+    if (next !== -1) {
+      const state = startState(source.of, draft)
+      const begun: Task = { ...taskOf(now, next), state }
+      now = replaceTask(draft, now, next, state === 'offered' ? { ...begun, dueAt: draft.record.at } : begun)
+      beginTask(draft, now, next, source.of)
+    }
+  }
+  if (hasUnfinishedTask(now)) return undefined
+  draft.record.invocations = withoutItem(draft.record.invocations, now)
+  const error = isEnding() ? itemsOf(now.tasks).findLast(one => one.state === 'failed')?.error : undefined
+  if (error !== undefined) return { type: 'error', id: now.id, error, isOfCleanUp: true }
+  return { type: 'done', id: now.id, output: itemsOf(now.tasks).map(settledResult) }
+}
+
+function settledResult(task: Task): PromiseSettledResult<unknown> {
+  return task.state === 'failed'
+    ? { status: 'rejected', reason: task.error && errorAsData(task.error) }
+    : { status: 'fulfilled', value: task.output }
+}
+
+/** Marks an attempt whose result is stored elsewhere, so that it is not run again. */
+export function parkResult(draft: Draft, token: InvocationToken): void {
+  const invocation = invocationIn(draft.record.invocations, token)
+  const task = invocation && taskAt(invocation, token.task)
+  if (invocation !== undefined && task !== undefined)
+    replaceTask(draft, invocation, token.task, { ...task, state: 'parked' })
+}
+
+/**
+ * Milliseconds to wait after attempt number `attempt` failed: between half of the bounded exponential backoff and all
+ * of it. The jitter is a hash of the attempt's identity, so a replay gives the same wait, and attempts that failed
+ * together are retried at different times.
+ */
+export function backoffMs(policy: ActivityPolicy, jitterKey: string, attempt: number): number {
+  // After some thousand attempts the power is Infinity, and 0 times that is NaN.
+  if (policy.initialMs === 0) return 0
+  const boundedMs = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
+  const hash = createHash('sha1').update(`${jitterKey}.${attempt}`).digest().readUInt32BE(0)
+  return Math.round(boundedMs * (0.5 + hash / 2 ** 33))
+}

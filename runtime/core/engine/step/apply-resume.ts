@@ -1,0 +1,120 @@
+/**
+ * Continues an ended actor from a `ResumePoint` (actors/model/revision.ts).
+ *
+ * Invariants: unfinished tasks begin again under a new epoch, so that a late result of an earlier attempt is dropped, but
+ * under their old idempotency keys. Children keep their epochs, and with them the references that others have to them.
+ */
+
+import { decode } from '../../../../actors/codec/codec.js'
+import { NotStartedError, PerdureError } from '../../../../actors/errors/errors.js'
+import type { OperationOf } from '../../../../actors/model/command.js'
+import { originOf } from '../../../../actors/model/command-id.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../../actors/model/record.js'
+import type { ResumePoint } from '../../../../actors/model/revision.js'
+import { appended } from '../../../../actors/util/appended.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { type ActorInstance, revive } from './actor-instance.js'
+import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
+import { Draft } from './draft.js'
+import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
+
+export function prepareResume(revision: Revision<OperationOf<'prepareResume'>>): Revised {
+  const { command, deps } = revision
+  const draft = new Draft(withSameEnd(revision), command, deps)
+  draft.mayUse(FORMAT_OF.resume)
+  draft.record.resumePoint = command.order.point
+  return { draft, recorded: command }
+}
+
+export function resumeRoot(revision: Revision<OperationOf<'reset'>>): Revised {
+  return resumeAt(revision.command.order.point, withSameEnd(revision).record, revision)
+}
+
+/** Resumes a child or a started actor from its stored point. It will report its end under the operation's token. */
+export function resume(revision: Revision<OperationOf<'resume'>>): Revised {
+  const { before, command } = revision
+  if (before === undefined) throw new NotStartedError(command.target)
+  const { record } = before
+  const { child, link, resumePoint } = record
+  const { token } = command.order
+  if (resumePoint === undefined || (child?.token ?? link)?.actor !== token.actor) throw hasChanged(record)
+  const ended = { ...record, ...(child ? { child: { ...child, token } } : { link: token }) }
+  return resumeAt(resumePoint, ended, revision)
+}
+
+function withSameEnd({
+  before,
+  command,
+  deps,
+}: Revision<OperationOf<'prepareResume' | 'reset'>>): ActorInstance {
+  if (before === undefined) throw new NotStartedError(command.target)
+  if (!deps.isReplay && endOf(before.record) !== command.order.end) throw hasChanged(before.record)
+  return before
+}
+
+function hasChanged({ address: actorId }: ActorRecord): PerdureError {
+  const message = `${actorId} was not resumed: it was reset or started again while the retry was being prepared`
+  return new PerdureError('NotHandled', message, { actorId })
+}
+
+function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perform }: Revision): Revised {
+  const point = decode(encoded) as ResumePoint
+  const record = { ...recordAt(point, ended), timers: [], invocations: [], children: [] }
+  const draft = new Draft(revive(record, deps.bindings.of(record)), command, deps)
+  draft.mayUse(FORMAT_OF.resume)
+  if (point.freedIds !== undefined) forgetIds(draft, point.freedIds)
+  if (point.start !== undefined) startLogic(draft, point.start.input)
+  // An actor that keeps its end only reports it again.
+  else if (point.status !== 'active') applyEffects(draft, [])
+  else continueWork(draft, point, perform)
+  draft.handled = true
+  return { draft, recorded: command }
+}
+
+/** Lets callers use these ids again. In the index an expired row replaces that of the id. */
+function forgetIds(draft: Draft, ids: readonly string[]): void {
+  const { record } = draft
+  const older = new Set(ids)
+  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
+  record.recent = record.recent.filter(({ commandId }) => !older.delete(commandId)).map(one => ({ ...one }))
+  if (record.hasOlderIds !== true) return
+  const { seq, position, at } = record
+  for (const commandId of older) {
+    if (originOf(commandId) !== 'caller') continue
+    const command = { commandId, payload: '', seq, position, at, handled: false }
+    draft.movedIds = appended(draft.movedIds, { command, leftMs: -1 })
+  }
+}
+
+function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perform']): void {
+  const { record } = draft
+  const hasResult = new Set(point.commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
+  const timers = new Map(point.timers.map(timer => [timer.number, restoredTimer(draft, timer)]))
+  record.timers = [...timers.values()]
+  record.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))
+  record.children = point.children
+  for (const invocation of point.invocations)
+    if (!hasResult.has(invocation.epoch))
+      beginAgain(draft, { ...invocation, epoch: ++record.epoch, tasks: withFirstBegun(draft, invocation) })
+  for (const child of point.children) if (!hasResult.has(child.epoch)) resumeChild(draft, child)
+  draft.addSize([record.timers, record.invocations])
+  const { items } = draft.binding.logic
+  if (items !== undefined) applyStep(draft, items.resumeFailed(draft.state, draft.context))
+  for (const command of point.commands) {
+    if (record.status !== 'active') break
+    if (command.kind !== 'timer') perform(draft, command)
+    else
+      perform(draft, {
+        ...command,
+        timer: required(timers.get(command.timer), 'a point has its timers').number,
+      })
+  }
+}
+
+/** As many of the queued tasks begin as the invocation runs at once. */
+function withFirstBegun({ binding }: Draft, { src, tasks }: PlainInvocation): readonly Task[] {
+  const source = binding.logic.source(src)
+  let slots = source?.kind === 'each' ? source.concurrency : 1
+  return tasks.map(task => (task.state === 'queued' && slots-- > 0 ? { ...task, state: 'ready' } : task))
+}

@@ -1,0 +1,249 @@
+/** Applies the operations `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
+
+import { decode } from '../../../../actors/codec/codec.js'
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import {
+  AlreadyStartedError,
+  NotStartedError,
+  PerdureError,
+  QuarantinedError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import { childAddress, typeOf } from '../../../../actors/model/address.js'
+import type { OperationOf, RevisionOperation, UpgradeOperation } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import {
+  type ActorRecord,
+  childInstance,
+  type PlainInvocation,
+  type Task,
+} from '../../../../actors/model/record.js'
+import { type Archive, type RestorePoint, WorkInProgressError } from '../../../../actors/model/revision.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { type Relocated, readerOf, relocateMachine } from '../../../../machines/index.js'
+import { type ActorInstance, type Binding, revive } from './actor-instance.js'
+import { applyEffects, stop } from './apply-effects.js'
+import { resumeRoot } from './apply-resume.js'
+import { upgraded } from './apply-upgrade.js'
+import { firstRecord } from './create-actor.js'
+import { Draft, sendOperation, tokenOf } from './draft.js'
+import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
+
+export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
+  const { before, command, deps } = revision
+  const binding = bindingFor(revision)
+  if (before !== undefined) throw new AlreadyStartedError(command.target, before.record.status)
+  const point = decode(command.order.point) as RestorePoint
+  // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
+  const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
+  const last = { seq: hasNumberedIds ? point.seq : 0, at: point.at }
+  const record = firstRecord(command.target, point.version, last, deps)
+  const archive = deps.format >= FORMAT_OF.forkedArchives ? archiveOf(point) : undefined
+  const revised = restore(record, { ...point, state: (archive ?? point).state }, binding, revision)
+  if (archive !== undefined) copyArchive(revised.draft, archive)
+  return revised
+}
+
+function archiveOf({
+  address: actorId,
+  archive,
+  archiveExceeds: bytesMax,
+}: RestorePoint): Archive | undefined {
+  if (bytesMax === undefined) return archive
+  const message = `${actorId}: its messages exceed the ${bytesMax} bytes that a fork can copy: fork it at an earlier entry ('atSeq')`
+  throw new PerdureError('InvalidEvent', message, { actorId, details: { bytesMax } })
+}
+
+/** The record does not list these children, since it waits for nothing of them. */
+function copyArchive(draft: Draft, { children }: Archive): void {
+  const { address, version } = draft.record
+  const rerun = new Set(itemsOf(draft.record.children).map(({ id }) => id))
+  draft.mayUse(FORMAT_OF.forkedArchives)
+  for (const { id, src, input } of children.filter(one => !rerun.has(one.id)))
+    sendOperation(draft, childAddress(address, id), {
+      type: 'spawn',
+      srcs: [src],
+      input: draft.outgoing(`the copy of '${id}'`, input),
+      version,
+      token: tokenOf(draft, { id, epoch: ++draft.record.epoch }),
+      syncSnapshot: false,
+    })
+}
+
+export function reset(revision: Revision<OperationOf<'reset'>>): Revised {
+  const { target, order: operation } = revision.command
+  if (operation.end !== undefined) return resumeRoot(revision)
+  const binding = bindingFor(revision)
+  const before = existing(revision)
+  if (operation.incarnation !== before.record.incarnation)
+    throw new UnavailableError('it was restarted while its history was being read: try again', target)
+  const revised = restore(before.record, decode(operation.point) as RestorePoint, binding, revision)
+  // The owner has looked for a cancellation in the history, but one may have been applied since.
+  if (!revision.deps.isReplay && isCleaningUp(before) && !binding.logic.isCancelled?.(revised.draft.state))
+    throw cancellationInProgress(before.record, operation.toSeq)
+  return revised
+}
+
+/** Undefined if the actor has that version already. */
+export function upgrade(revision: Revision<UpgradeOperation>): Revised | undefined {
+  const binding = bindingFor(revision)
+  const before = existing(revision)
+  return before.record.version === revision.command.order.version
+    ? undefined
+    : upgraded(before, binding, revision)
+}
+
+/** The code that the actor runs after the operation. */
+function bindingFor({ command, deps }: Revision<RevisionOperation>): Binding {
+  const { target } = command
+  const { type, version } = command.order
+  if (deps.format < FORMAT_OF.revisions)
+    throw new UnavailableError(
+      `'${type}' needs a newer Perdure on every member of the cluster`,
+      target,
+      false,
+    )
+  return deps.bindings.find(typeOf(target), version, [], target)
+}
+
+function existing({ before, command: { target } }: Revision): ActorInstance {
+  if (before === undefined) throw new NotStartedError(target)
+  const { quarantine } = before.record
+  if (quarantine !== undefined) throw new QuarantinedError(target, quarantine.reason)
+  return before
+}
+
+function isCleaningUp({ record, binding, state }: ActorInstance): boolean {
+  return (
+    record.status === 'active' && record.link !== undefined && binding.logic.isCancelled?.(state) === true
+  )
+}
+
+/** A cancellation is sent once. If a reset undid it, the starter would wait forever for the actor to end. */
+export function cancellationInProgress({ address: actorId, link }: ActorRecord, toSeq: number): PerdureError {
+  const cancelledBy = required(link, 'an actor that was cancelled by its starter has a link').actor
+  return new PerdureError(
+    'NotHandled',
+    `${actorId}: cannot reset to entry ${toSeq}: ${cancelledBy} cancelled this actor after that entry, and its clean-up is ` +
+      'still running. Wait until it has ended, or terminate it first',
+    { actorId, details: { cancelledBy } },
+  )
+}
+
+/**
+ * Gives an actor the state of a restore point, for `reset` and `fork`.
+ *
+ * Invariants: epochs and timer numbers only grow, so a late result of undone work is dropped. Work that was in progress
+ * at the point continues if it still is and was not cancelled since; otherwise it runs again, and only with `rerun`.
+ *
+ * @param now for a fork, a record without state or work. @throws WorkInProgressError
+ */
+function restore(
+  now: ActorRecord,
+  point: RestorePoint,
+  binding: Binding,
+  { before, command, deps }: Revision<OperationOf<'reset' | 'fork'>>,
+): Revised {
+  const isSameActor = point.address === now.address && point.incarnation === now.incarnation
+  const present = [...now.invocations, ...now.children]
+  const running = isSameActor ? continuing(now, point.state) : new Set<number>()
+  const then = new Map([...point.invocations, ...point.children].map(one => [one.epoch, one]))
+  const again = [...then.values()].filter(({ epoch }) => !running.has(epoch))
+  assertMayRerun(point, command.order.rerun, again)
+  const epochOf = (index: number): number => now.epoch + 1 + index
+  const instances = new Map(
+    again.map(({ id }, index) => [id, childInstance(now.incarnation, epochOf(index))]),
+  )
+  const { state, relocate }: Relocated =
+    binding.behavior.kind === 'machine'
+      ? relocateMachine(point.state, { from: point.address, to: now.address, instances })
+      : {
+          state: binding.logic.reader?.relocated(point.state, point.address, now.address) ?? point.state,
+          relocate: value => value,
+        }
+  const revision = `${now.address} ${now.incarnation} ${now.seq}`
+  const adjusted =
+    deps.format >= FORMAT_OF.restoredCalls
+      ? binding.behavior.restored?.(state, [...instances.keys()], before?.state, revision)
+      : undefined
+  const draft = new Draft(
+    revive({ ...recordAt(point, now), state: adjusted ?? state }, binding),
+    command,
+    deps,
+  )
+  const { record } = draft
+  draft.mayUse(adjusted === undefined ? FORMAT_OF.revisions : FORMAT_OF.restoredCalls)
+  for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
+  // An upgrade since the point may have renamed them.
+  record.invocations = itemsOf(record.invocations).map(one => {
+    const { id, src } = required(then.get(one.epoch), 'an invocation that continues ran at the restore point')
+    return { ...one, id, src }
+  })
+  record.timers = point.timers.map(timer => restoredTimer(draft, timer, relocate))
+  record.epoch += again.length
+  const spawns = again.flatMap((one, index) => {
+    const epoch = epochOf(index)
+    if ('tasks' in one) {
+      beginAgain(draft, { ...relocate(one), epoch, tasks: relocate(one.tasks).map(asNewCall) })
+      return []
+    }
+    const start = relocate(required(one.start, 'a child that runs again has its input'))
+    return { type: 'spawn' as const, id: one.id, src: one.src, epoch, ...start }
+  })
+  draft.addSize([record.timers, record.invocations])
+  applyEffects(draft, spawns)
+  return { draft, recorded: command }
+}
+
+/** Without what an earlier call has left in it, such as its idempotency key. */
+function asNewCall(task: Task): Task {
+  const { input, state } = task
+  return state === 'done' || state === 'failed' ? task : { input, attempt: 1, state }
+}
+
+/** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
+export function continuing(now: ActorRecord, stateThen: Uint8Array): Set<number> {
+  const cancelled = new Set(endingOf(joined(now.state)))
+  for (const id of endingOf(stateThen)) cancelled.delete(id)
+  return new Set(
+    [...now.invocations, ...now.children].filter(({ id }) => !cancelled.has(id)).map(({ epoch }) => epoch),
+  )
+}
+
+/** The two states of a reset may be of different versions, and of different kinds of logic. */
+function endingOf(state: Uint8Array): readonly string[] {
+  return readerOf(state)?.ending(state) ?? []
+}
+
+function assertMayRerun(
+  point: RestorePoint,
+  rerun: boolean,
+  again: readonly (PlainInvocation | RestorePoint['children'][number])[],
+): void {
+  const refuse = (work: typeof again, why: string): void => {
+    if (work.length === 0) return
+    const ids = work.map(({ id }) => id)
+    throw new WorkInProgressError(
+      point.address,
+      ids,
+      names => `entry ${point.seq} has ${names} in progress, ${why}`,
+    )
+  }
+  const ending = new Set(endingOf(point.state))
+  refuse(
+    again.filter(({ id }) => ending.has(id)),
+    'which was cancelled and is running its clean-up: choose another entry',
+  )
+  refuse(
+    again.filter(
+      one => 'tasks' in one && one.tasks.some(({ state, resumes }) => state === 'linked' || resumes),
+    ),
+    'which started an actor whose key cannot be started twice: choose another entry',
+  )
+  if (!rerun) refuse(again, "which would run a second time: choose another entry, or allow that with 'rerun'")
+  refuse(
+    again.filter(one => !('tasks' in one) && one.start === undefined),
+    'a child whose input is no longer kept: choose another entry',
+  )
+}

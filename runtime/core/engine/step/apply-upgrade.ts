@@ -1,0 +1,111 @@
+/**
+ * Applies the operation `upgrade`: moves an active actor to another version of its definition, by that version's `migrate`. A
+ * workflow without one keeps its recorded steps and its work in progress, if the new code takes the same steps.
+ */
+
+import { copyKnown, normalize, toErrorValue } from '../../../../actors/codec/codec.js'
+import { PerdureError, UnavailableError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
+import type { UpgradeOperation } from '../../../../actors/model/command.js'
+import { type OldActor, upgradesByReplay } from '../../../../actors/model/definition.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { plainRecord } from '../../../../actors/model/record.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { runDeterministically } from '../../../../machines/index.js'
+import { type ActorInstance, type Binding, revive } from './actor-instance.js'
+import { applyEffects, stepLogic } from './apply-effects.js'
+import { Draft, timeOf } from './draft.js'
+import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from './reparse.js'
+import type { Revised, Revision } from './restored-work.js'
+
+interface Upgrading extends Revision<UpgradeOperation> {
+  readonly old: OldActor
+  readonly binding: Binding
+  readonly reparser: Reparser
+}
+
+export function upgraded(
+  before: ActorInstance,
+  binding: Binding,
+  revision: Revision<UpgradeOperation>,
+): Revised {
+  const { command, deps } = revision
+  const { order: operation, target: address } = command
+  const { attributes: _, ...record } = plainRecord(before.record)
+  const { status } = record
+  if (status !== 'active')
+    throw new PerdureError('NotHandled', `${address} is ${status}: only an active actor can be upgraded`, {
+      actorId: address,
+      details: { status },
+    })
+  const [from, to] = [before.binding.behavior, binding.behavior]
+  const moment = { address, position: deps.position, at: timeOf(record, command, deps) }
+  const reparser = deps.isReplay
+    ? recordedReparser(operation.reparsed)
+    : new SchemaReparser(from, to, moment, deps.limits)
+  const upgrading = { ...revision, old: { behavior: from, record }, binding, reparser }
+  const isReplayed = deps.isReplay ? operation.isReplayed === true : upgradesByReplay(from, to)
+  const { draft, ...how } = isReplayed ? byReplay(upgrading) : byMigrate(before, upgrading)
+  const reparsed = reparser.changed
+  draft.mayUse(FORMAT_OF.revisions)
+  if ((isReplayed || reparsed !== undefined) && !draft.mayUse(FORMAT_OF.workflowUpgrades))
+    throw new UnavailableError(
+      `an upgrade ${isReplayed ? "without 'migrate'" : 'in which a schema changes a stored event'} needs a newer Perdure on every member of the cluster`,
+      address,
+      false,
+    )
+  const recorded: UpgradeOperation = {
+    type: 'upgrade',
+    version: to.version,
+    ...how,
+    ...defined({ reparsed }),
+  }
+  return { draft, recorded: { ...command, order: recorded } }
+}
+
+function byReplay({ old, binding, reparser, command, deps }: Upgrading): { draft: Draft; isReplayed: true } {
+  const { migration, version } = binding.behavior
+  const workflow = required(migration.workflow, 'only a workflow is upgraded by a replay')
+  const state = workflow.convert(old, reparser, true)
+  const timers = convertDelayed(old.record.timers, reparser)
+  if (deps.isReplay !== true) workflow.assertReplays(old, state)
+  const draft = new Draft(revive({ ...old.record, version, state, timers }, binding), command, deps)
+  // The new code has its own context, and may wait for an event that is in the mailbox.
+  stepLogic(draft, workflow.resumption)
+  if (draft.record.status === 'error' && deps.isReplay !== true)
+    throw new Error(`the new version failed at once: ${toErrorValue(draft.thrown).message}`)
+  return { draft, isReplayed: true }
+}
+
+function byMigrate(
+  before: ActorInstance,
+  { old, binding, reparser, command, deps }: Upgrading,
+): { draft: Draft; migrated: unknown } {
+  const { order: operation } = command
+  const { migration, version } = binding.behavior
+  const draft = new Draft({ ...before, binding, record: { ...old.record, version } }, command, deps)
+  const { context } = draft
+  const run = (): unknown => normalize(migration.run(old, copyKnown(operation.start)))
+  const migrated = 'migrated' in operation ? operation.migrated : runDeterministically(context, run)
+  const record = {
+    ...old.record,
+    state: migration.workflow?.convert(old, reparser, false) ?? old.record.state,
+    timers: convertDelayed(old.record.timers, reparser),
+  }
+  const resumed = migration.resume(copyKnown(migrated), { ...old, record }, context)
+  const { state, effects } = resumed
+  const { stateBytesMax } = deps.limits
+  if (state.length > stateBytesMax)
+    throw new ValueTooLargeError(draft.record.address, 'its state', state.length, stateBytesMax)
+  draft.addSize([state, reparser.changed])
+  draft.record.state = state
+  draft.state = binding.logic.decode(state)
+  draft.record.invocations = resumed.invocations
+  draft.record.timers = resumed.timers
+  draft.record.status = binding.logic.status(draft.state)
+  draft.effects = effects
+  draft.unreceived = resumed.unreceived
+  draft.setFailedTask(resumed.failedTask)
+  applyEffects(draft, effects)
+  return { draft, migrated }
+}

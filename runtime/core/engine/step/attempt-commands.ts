@@ -1,0 +1,141 @@
+/**
+ * Makes the commands by which attempts report to their actors: results, heartbeats, hand-offs and losses.
+ */
+
+import type { Address } from '../../../../actors/model/address.js'
+import { numbersOfKey } from '../../../../actors/model/attempt-token.js'
+import type {
+  Command,
+  InvocationToken,
+  MemberSession,
+  OperationOf,
+  OperatorCommand,
+  Outcome,
+  ResultCommand,
+} from '../../../../actors/model/command.js'
+import type { ActivitySource } from '../../../../actors/model/logic.js'
+import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../../actors/model/record.js'
+import { carried } from '../../../../actors/model/trace-context.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { keyNumberOf } from './key-hashes.js'
+
+export interface Suspect {
+  readonly token: InvocationToken
+  readonly src: string
+  readonly task: Task
+  readonly trace: string | undefined
+}
+
+export interface AttemptRequest {
+  readonly token: InvocationToken
+  readonly task: Task
+  readonly idempotencyKey: string
+  readonly source: ActivitySource
+  readonly src: string
+  readonly deadlineAt: number
+  /** Trace context of the step that started its invocation. */
+  readonly trace: string | undefined
+}
+
+/** The attempt begins, has a heartbeat, is handed off to an external worker, or leaves or rejoins its queue. */
+export type AttemptReport = OperationOf<'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim'>
+
+export const TOO_LATE: Outcome = {
+  status: 'error',
+  error: {
+    name: 'Timeout',
+    message: 'its overall deadline passed before the attempt could begin',
+    code: 'Timeout',
+  },
+  retry: false,
+}
+
+/** Ends an attempt of a stopped invocation that is not running, or that has given up on its signal. */
+export const STOPPED: Outcome = {
+  status: 'error',
+  error: { name: 'Stopped', message: 'the step was stopped', code: 'Stopped' },
+  retry: false,
+}
+
+/** Unique name of an attempt. */
+export function nameOf({ actor, incarnation, epoch, task, attempt }: InvocationToken): string {
+  return `${actor}:${incarnation}.${epoch}.${task}.${attempt}`
+}
+
+export function reportCommand(operation: AttemptReport, trace: string | undefined): OperatorCommand {
+  const { type, token } = operation
+  const what = type === 'attempt' ? 'begin' : type
+  return {
+    kind: 'operator',
+    commandId: `${taskNameOf(token)}.${what}.${token.attempt}`,
+    sender: token.actor,
+    target: token.actor,
+    ...carried(trace),
+    order: operation,
+  }
+}
+
+export function resultOf(token: InvocationToken, outcome: Outcome, trace: string | undefined): ResultCommand {
+  const { actor, attempt } = token
+  const commandId = `${taskNameOf(token)}.${attempt}`
+  const result: ResultCommand = { kind: 'result', commandId, sender: actor, target: actor, token, outcome }
+  return trace === undefined ? result : { trace, ...result }
+}
+
+/** Whether it is what a running attempt sends: its outcome, a heartbeat or a hand-off. */
+export function isOfAttempt(command: Command): boolean {
+  if (command.kind !== 'operator') return command.kind === 'result'
+  return command.order.type === 'beat' || command.order.type === 'handOff'
+}
+
+/** Begins a suspect in a group with that many others; without the number, clears it of suspicion. */
+export function trialCommand({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
+  const operation = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
+  return reportCommand(operation, trace)
+}
+
+/** Records that these attempts of an actor continue on that member, and that its other attempts do not. */
+export function detachCommand(
+  target: Address,
+  at: MemberSession,
+  running: readonly InvocationToken[],
+): OperatorCommand {
+  const commandId = `${target}.away.${at.member}.${at.life}`
+  return { kind: 'operator', commandId, sender: target, target, order: { type: 'away', at, running } }
+}
+
+/**
+ * Records that the actor's attempts on that member have ended with an unknown outcome.
+ * @param isInOrder whether the member shut down gracefully
+ */
+export function memberGoneCommand(target: Address, at: MemberSession, isInOrder = false): OperatorCommand {
+  const commandId = `${target}.gone.${at.member}.${at.life}`
+  const operation = { type: 'gone', at, ...(isInOrder && { isInOrder }) } as const
+  return { kind: 'operator', commandId, sender: target, target, order: operation }
+}
+
+/** The same for all attempts of an invocation's task, and unique among the tasks of one store. The ids of its commands begin with it. */
+export function taskNameOf(token: Pick<InvocationToken, 'actor' | 'incarnation' | 'epoch' | 'task'>): string {
+  return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
+}
+
+/** The idempotency key of an unfinished task: an address and three numbers, on which tokens rely (actors/model/attempt-token.ts). */
+export function idempotencyKeyOf(
+  { address, incarnation }: Pick<ActorRecord, 'address' | 'incarnation'>,
+  invocation: Invocation,
+  index: number,
+): string {
+  const { key } = required(taskAt(invocation, index), 'an idempotency key is that of a task')
+  return key ?? `${address}:${incarnation}.${invocation.epoch}.${keyNumberOf(invocation, index)}`
+}
+
+/** False for a token that was given to another call at the position of this task: before a restore, or in another store. */
+export function hasKeyOf(token: InvocationToken, invocation: Invocation): boolean {
+  const { actor: address, incarnation, task, key } = token
+  return (
+    key === undefined || key === numbersOfKey(idempotencyKeyOf({ address, incarnation }, invocation, task))
+  )
+}
+
+/** Which attempts a scan of the records looks for. */
+export type PoolKind = 'users' | 'builtIn'

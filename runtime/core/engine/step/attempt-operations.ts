@@ -1,0 +1,254 @@
+/**
+ * The operations that move the attempts of activities between the states of their tasks. Each has a condition, and a step (apply-operation.ts).
+ *
+ * An attempt that was leased or handed off to an external worker is `elsewhere`. It does not depend on any process of the cluster, and
+ * ends by a result with its token or by the deadlines in the record.
+ */
+
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import type {
+  Command,
+  InvocationToken,
+  MemberSession,
+  OperationOf,
+} from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActivityPolicy, PolicyField } from '../../../../actors/model/logic.js'
+import { type ActorRecord, hasTask, type Invocation, type Task } from '../../../../actors/model/record.js'
+import { itemsOf, withItem } from '../../../../actors/util/shared-list.js'
+import { beginTask, startState } from './apply-effects.js'
+import { currentTask, isStopping } from './apply-result.js'
+import { type Draft, invocationOf, replaceTask, sendResult, taskOf, tokenOf } from './draft.js'
+import {
+  afterLosses,
+  isSuspect,
+  lostTask,
+  markInTrial,
+  OUTCOME_UNKNOWN,
+  withoutCrashCount,
+} from './lost-attempts.js'
+import { taskSource } from './policies.js'
+
+function taskFor(record: ActorRecord, token: InvocationToken): Task | undefined {
+  return token.incarnation === record.incarnation ? currentTask(record.invocations, token) : undefined
+}
+
+/** Undefined if the invocation is not of an activity. */
+function policyIn(
+  draft: Draft,
+  { src }: Invocation,
+  fields: readonly PolicyField[],
+): ActivityPolicy | undefined {
+  const source = draft.decisions.taskSource(draft.binding, src, fields)
+  return source?.kind === 'activity' ? source.policy : undefined
+}
+
+export function canBegin(record: ActorRecord, { token, begunWith }: OperationOf<'attempt'>): boolean {
+  const task = taskFor(record, token)
+  if (task?.state === 'started') return isSuspect(task) && begunWith === undefined
+  return task?.state === 'ready' || task?.state === 'waiting'
+}
+
+export function begin(draft: Draft, { token, begunWith }: OperationOf<'attempt'>): void {
+  const invocation = invocationOf(draft, token)
+  const source = taskSource(draft.binding.logic.source(invocation.src))
+  if (source !== undefined && source.kind !== 'activity')
+    return beginTask(draft, invocation, token.task, source)
+  const { dueAt: _, ...task } = taskOf(invocation, token.task)
+  let begun: Task = {
+    ...task,
+    state: source?.kind === 'activity' && source.policy.once ? 'started' : 'ready',
+  }
+  if (isSuspect(task)) begun = markInTrial(task, begunWith)
+  else if (task.state === 'waiting' && source !== undefined && startState(source, draft) === 'offered')
+    begun = { ...task, state: 'offered', dueAt: draft.record.at }
+  replaceTask(draft, invocation, token.task, begun)
+}
+
+export function beginWaiting(draft: Draft): void {
+  for (const invocation of itemsOf(draft.record.invocations))
+    for (const [index, { state, attempt }] of itemsOf(invocation.tasks).entries())
+      if (state === 'waiting')
+        begin(draft, { type: 'attempt', token: tokenOf(draft, invocation, index, attempt) })
+}
+
+export function canClaim(record: ActorRecord, { token }: OperationOf<'claim'>): boolean {
+  return taskFor(record, token)?.state === 'offered' && !isStopping(record, token)
+}
+
+/** A repeated `unclaim` must not end the lease of the next worker. */
+export function canUnclaim(record: ActorRecord, { token, lease }: OperationOf<'unclaim'>): boolean {
+  const task = taskFor(record, token)
+  if (lease === undefined) return task?.state === 'ready' && task.away === undefined
+  return task?.state === 'elsewhere' && task.lease?.id === lease
+}
+
+const DEADLINE_FIELDS = ['attemptMs', 'heartbeatMs'] as const
+
+export function claim(draft: Draft, operation: OperationOf<'claim' | 'unclaim'>): void {
+  const { token } = operation
+  const { at, position } = draft.record
+  const invocation = invocationOf(draft, token)
+  const policy = policyIn(draft, invocation, DEADLINE_FIELDS)
+  if (policy === undefined) return
+  const { dueAt: _, endsAt: __, lease: ___, ...task } = taskOf(invocation, token.task)
+  let next: Task
+  if (operation.type === 'unclaim') next = { ...task, state: 'offered', dueAt: at }
+  else if (operation.leaseMs === undefined) next = { ...task, state: 'ready' }
+  else next = elsewhere({ ...task, lease: { id: position, ms: operation.leaseMs } }, invocation, policy, at)
+  replaceTask(draft, invocation, token.task, next)
+}
+
+export function isInProgress(record: ActorRecord, { token }: OperationOf<'handOff' | 'beat'>): boolean {
+  const state = taskFor(record, token)?.state
+  return state === 'ready' || state === 'started' || state === 'elsewhere'
+}
+
+/** Whether the command is a heartbeat, which changes an attempt but not the actor's state. */
+export function isHeartbeat(command: Command): boolean {
+  return command.kind === 'operator' && command.order.type === 'beat'
+}
+
+export function report(draft: Draft, operation: OperationOf<'handOff' | 'beat'>): void {
+  const { token } = operation
+  const invocation = invocationOf(draft, token)
+  const policy = policyIn(draft, invocation, DEADLINE_FIELDS)
+  if (policy === undefined) return
+  let task = taskOf(invocation, token.task)
+  if (operation.type === 'handOff') task = withoutLease(task)
+  else if (operation.details !== undefined)
+    task = { ...task, heartbeat: draft.stored('the details of a heartbeat', operation.details) }
+  const isElsewhere = operation.type === 'handOff' || task.state === 'elsewhere'
+  replaceTask(
+    draft,
+    invocation,
+    token.task,
+    isElsewhere ? elsewhere(task, invocation, policy, draft.record.at) : task,
+  )
+}
+
+function withoutLease({ lease: _, ...task }: Task): Task {
+  return task
+}
+
+/** The longest time between two heartbeats; 0 when none is expected. */
+export function heartbeatDueMs({ lease }: Task, { heartbeatMs }: ActivityPolicy): number {
+  const leaseMs = lease?.ms ?? 0
+  return Math.min(leaseMs || heartbeatMs, heartbeatMs || leaseMs)
+}
+
+/** The task with the deadlines for the next heartbeat and for the result. */
+function elsewhere(task: Task, { deadlineAt }: Invocation, policy: ActivityPolicy, at: number): Task {
+  const endsAt = task.endsAt ?? Math.min(at + policy.attemptMs, deadlineAt)
+  const silenceMs = heartbeatDueMs(task, policy)
+  const dueAt = silenceMs === 0 ? endsAt : Math.min(at + silenceMs, endsAt)
+  return { ...onOwner(withoutCrashCount(task)), state: 'elsewhere', dueAt, endsAt }
+}
+
+/** The timeout error of an attempt that is elsewhere, and whether it may be retried, by the rules for an attempt that runs here. */
+export function overdue(
+  task: Task,
+  { src, deadlineAt }: Invocation,
+  once = false,
+): { error: ErrorValue; retry: boolean } {
+  const isSilent = task.dueAt !== task.endsAt
+  if (once && isSilent && task.lease !== undefined) return { error: OUTCOME_UNKNOWN, retry: false }
+  const what = isSilent ? 'no heartbeat in time' : 'no result in time'
+  return {
+    error: { name: 'Timeout', message: `${src}: ${what} from the external worker`, code: 'Timeout' },
+    retry: isSilent || (task.endsAt ?? deadlineAt) < deadlineAt,
+  }
+}
+
+export function canDetach({ invocations }: ActorRecord): boolean {
+  return hasTask(invocations, isHere)
+}
+
+/** Whether the attempt runs, or will run, on the owner of the shard. */
+function isHere({ state, away }: Task): boolean {
+  return away === undefined && (state === 'ready' || state === 'started')
+}
+
+/** Marks running attempts as detached. An attempt that is recorded as started but not running was never begun, and may begin again. */
+export function detach(draft: Draft, { at, running }: OperationOf<'away'>): void {
+  const { incarnation, invocations } = draft.record
+  for (const { id, epoch, tasks } of itemsOf(invocations))
+    for (const [index, task] of itemsOf(tasks).entries()) {
+      if (!isHere(task)) continue
+      const runs = running.some(
+        one =>
+          one.incarnation === incarnation &&
+          one.epoch === epoch &&
+          one.task === index &&
+          one.attempt === task.attempt,
+      )
+      const now = invocationOf(draft, { id, epoch })
+      if (runs) replaceTask(draft, now, index, { ...task, away: at })
+      else if (task.state === 'started') replaceTask(draft, now, index, { ...task, state: 'ready' })
+    }
+}
+
+export function areAt({ invocations }: ActorRecord, { at }: OperationOf<'gone'>): boolean {
+  return hasTask(invocations, task => isAt(task, at))
+}
+
+function isAt({ away }: Task, session: MemberSession): boolean {
+  return away !== undefined && away.member === session.member && away.life === session.life
+}
+
+export function loseDetached(draft: Draft, { at, isInOrder }: OperationOf<'gone'>): void {
+  for (const invocation of itemsOf(draft.record.invocations))
+    loseAttempts(draft, invocation, (task, policy) => {
+      if (!isAt(task, at)) return task
+      const isRepeated = isInOrder === true && !policy.once && draft.mayUse(FORMAT_OF.orderedLosses)
+      return isRepeated ? onOwner(task) : lostTask(task, policy, draft)
+    })
+}
+
+function onOwner({ away: _, ...task }: Task): Task {
+  return task
+}
+
+export function canRecover({ invocations }: ActorRecord, { until }: OperationOf<'recover'>): boolean {
+  return itemsOf(invocations).some(({ position }) => position <= until)
+}
+
+/** Counts attempts whose processes ended. Every attempt that may have begun counts as lost. */
+export function recover(draft: Draft, { until, earlier = [] }: OperationOf<'recover'>): void {
+  const { record } = draft
+  for (const invocation of itemsOf(record.invocations)) {
+    if (invocation.position > until) continue
+    const lost = [...earlier, until].filter(one => invocation.position <= one).length
+    const now: Invocation = { ...invocation, position: record.position }
+    record.invocations = withItem(record.invocations, now)
+    loseAttempts(draft, now, (task, policy) => afterLosses(task, lost, policy, draft))
+  }
+}
+
+function loseAttempts(
+  draft: Draft,
+  invocation: Invocation,
+  after: (task: Task, policy: ActivityPolicy) => Task,
+): void {
+  const policy = policyIn(draft, invocation, ['attempts'])
+  if (policy === undefined) return
+  let now = invocation
+  for (const [index, task] of itemsOf(invocation.tasks).entries()) {
+    const counted = after(task, policy)
+    if (counted === task) continue
+    now = replaceTask(draft, now, index, counted)
+    // A parked attempt is not run again, even if its error result is stepped in a later commit.
+    if (counted.state !== 'parked') continue
+    const error = policy.once ? OUTCOME_UNKNOWN : (counted.error ?? attemptsExhausted(counted))
+    sendResult(draft, tokenOf(draft, invocation, index, counted.attempt), {
+      status: 'error',
+      error,
+      retry: false,
+    })
+  }
+}
+
+function attemptsExhausted({ attempt }: Task): ErrorValue {
+  const message = `the process ended during attempt ${attempt}, the last allowed`
+  return { name: 'AttemptsExhausted', message, code: 'AttemptsExhausted' }
+}

@@ -1,0 +1,275 @@
+/**
+ * Finds the code for an actor: by type and version for a root actor, and by its path of sources for a child.
+ */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import { SetupError, UnavailableError, UnknownTypeError } from '../../../../actors/errors/errors.js'
+import { idOf, typeOf } from '../../../../actors/model/address.js'
+import { type Behavior, behavior, type Definition } from '../../../../actors/model/definition.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ChildSource, Policies } from '../../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { frozenLogic, readerOf } from '../../../../machines/index.js'
+import type { Binding } from './actor-instance.js'
+import { changedPolicies } from './policies.js'
+
+/** What the history of a version says about its present definition (runtime/core/engine/verify/version-history.ts). */
+export interface VersionState {
+  readonly generation: string | undefined
+  readonly originalPolicies: Policies | undefined
+  /** Whether this generation has also run with another fingerprint. */
+  readonly hasChanged: boolean
+  /** Names that its workflows have had under `actors` on other members, and lack here. Actors that have called one cannot run. */
+  readonly missingActors?: ReadonlySet<string>
+}
+
+/** What decides which code an actor runs. */
+interface ActorVersion
+  extends Pick<ActorRecord, 'address' | 'version'>,
+    Partial<Pick<ActorRecord, 'state' | 'invocations' | 'children'>> {
+  readonly generation?: string | undefined
+}
+
+export class Bindings {
+  readonly #given: ConstructorParameters<typeof Bindings>
+  readonly #states = new Map<string, VersionState>()
+  #lacksActors = false
+  readonly #current = new Map<string, Behavior>()
+  readonly #versions = new Map<string, Behavior>()
+  /** Code of root actors by type and version. Nested maps avoid building a string key for each lookup. */
+  readonly #roots = new Map<string, Map<string, Binding>>()
+  readonly #children = new Map<string, Binding>()
+  readonly #isFrozen: boolean
+  /** The types that the user defined. */
+  readonly types: readonly string[]
+  /** For a client that may be older than its runtime: whether it reads active actors of other versions without their code. */
+  readonly readsAnyVersion: boolean
+  /** Whether a definition has the option `reopen`. */
+  readonly reopensAny: boolean
+
+  /**
+   * @param isFrozen whether a step fails when it changes its arguments in place.
+   * @param builtIn Perdure's own definitions, which are not listed in `types`.
+   * @throws SetupError `InvalidDefinition` when two definitions have the same type and version, or two current ones
+   * the same type.
+   */
+  constructor(
+    definitions: readonly Definition[],
+    {
+      isFrozen = false,
+      builtIn = [],
+      readsAnyVersion = false,
+    }: {
+      readonly isFrozen?: boolean
+      readonly readsAnyVersion?: boolean
+      readonly builtIn?: readonly Definition[]
+    } = {},
+  ) {
+    this.#given = [definitions, { isFrozen, builtIn }]
+    this.#isFrozen = isFrozen
+    this.readsAnyVersion = readsAnyVersion
+    if (typeof definitions?.[Symbol.iterator] !== 'function')
+      throw new SetupError(
+        'InvalidDefinition',
+        `expected an array of definitions in 'actors', found ${typeof definitions}`,
+      )
+    if (definitions.length === 0)
+      throw new SetupError('InvalidDefinition', "expected at least one definition in 'actors', found none")
+    for (const definition of [...definitions, ...builtIn]) {
+      const given = definition[behavior]
+      if (given === undefined)
+        throw new SetupError(
+          'InvalidDefinition',
+          `expected a definition from defineActor in 'actors', found ${typeof definition}`,
+        )
+      if (this.#current.has(given.type))
+        throw new SetupError(
+          'InvalidDefinition',
+          `two definitions of actor type '${given.type}': list older versions under 'previous'`,
+        )
+      this.#current.set(given.type, given)
+      for (const one of [given, ...given.previous]) this.#addVersion(given.type, one)
+    }
+    this.types = definitions.map(({ type }) => type)
+    this.reopensAny = definitions.some(one => one[behavior].reopen !== undefined)
+  }
+
+  #addVersion(type: string, one: Behavior): void {
+    if (one.type !== type)
+      throw new SetupError(
+        'InvalidDefinition',
+        `'previous' of '${type}' lists a definition of another type, '${one.type}'`,
+      )
+    const name = `${type}@${one.version}`
+    if (this.#versions.has(name))
+      throw new SetupError(
+        'InvalidDefinition',
+        `two definitions of ${name}: give the newer one another version`,
+      )
+    this.#versions.set(name, one)
+  }
+
+  /** On first use, because the logic of a built-in type is made when it is read. */
+  #bindRoot(type: string, version: string): Binding | undefined {
+    const one = this.#versions.get(`${type}@${version}`)
+    if (one?.type !== type) return undefined
+    const binding = this.#bind(one, one, [])
+    this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
+    return binding
+  }
+
+  get all(): readonly Behavior[] {
+    return [...this.#versions.values()]
+  }
+
+  /** All versions of the types that the user defined. */
+  get defined(): readonly Behavior[] {
+    return this.all.filter(({ type }) => this.types.includes(type))
+  }
+
+  /** The same definitions, for a journal with histories of its own. */
+  copy(): Bindings {
+    return new Bindings(...this.#given)
+  }
+
+  /** Registers the version if it is not yet. To be called before its actors are loaded. */
+  setState(one: Behavior, state: VersionState): void {
+    const name = `${one.type}@${one.version}`
+    this.#versions.set(name, one)
+    this.#states.set(name, state)
+    this.#lacksActors ||= state.missingActors !== undefined
+    this.#roots.clear()
+    this.#children.clear()
+  }
+
+  stateOf(type: string, version: string): VersionState | undefined {
+    return this.#states.get(`${type}@${version}`)
+  }
+
+  /** The definition for new actors of a type. @throws UnknownTypeError */
+  current(type: string): Behavior {
+    const found = this.#current.get(type)
+    if (found === undefined) throw new UnknownTypeError(type, this.types)
+    return found
+  }
+
+  /** That version of a type if it is registered, else the newest. @throws UnknownTypeError */
+  definitionOf(type: string, version: string | undefined): Behavior {
+    return (
+      (version === undefined ? undefined : this.#versions.get(`${type}@${version}`)) ?? this.current(type)
+    )
+  }
+
+  has(type: string): boolean {
+    return this.#current.has(type)
+  }
+
+  /** Whether the events of a type go to NATS subjects, in a cluster that writes that format. */
+  isExported(type: string, format: number): boolean {
+    return format < FORMAT_OF.unexportedEvents || !this.has(type) || this.current(type).exportEvents !== false
+  }
+
+  hasVersion(type: string, version: string): boolean {
+    return this.#versions.has(`${type}@${version}`)
+  }
+
+  /** Whether its version is registered, with the structure that it ran. */
+  hasCode(actor: ActorVersion): boolean {
+    const { address, version, generation } = actor
+    const type = typeOf(address)
+    const state = this.stateOf(type, version)
+    return (
+      this.hasVersion(type, version) &&
+      state?.generation === generation &&
+      calledOf(actor, state?.missingActors) === undefined
+    )
+  }
+
+  /** @throws UnavailableError unless `hasCode` */
+  assertCode(actor: ActorVersion): void {
+    this.of(actor)
+  }
+
+  /** The code that a stored actor runs. @throws UnavailableError when it is not registered. */
+  of(actor: ActorVersion & Pick<ActorRecord, 'child'>): Binding {
+    const { address, version, generation, child } = actor
+    const { type } = idOf(address)
+    const root = this.find(type, version, [], address)
+    const called = this.#lacksActors ? calledOf(actor, this.stateOf(type, version)?.missingActors) : undefined
+    if (called !== undefined)
+      throw new UnavailableError(
+        `it has called '${called}', which ${type}@${version} lacks on this member`,
+        address,
+        false,
+      )
+    if (root.generation === generation)
+      return child === undefined ? root : this.find(type, version, child.srcs, address)
+    throw new UnavailableError(
+      `it ran ${type}@${version} with another structure than this runtime has, so its history cannot be replayed: ` +
+        'use the definition that it ran',
+      address,
+      false,
+    )
+  }
+
+  find(type: string, version: string, srcs: readonly string[], address: string): Binding {
+    const binding = this.#roots.get(type)?.get(version) ?? this.#bindRoot(type, version)
+    if (binding !== undefined && srcs.length === 0) return binding
+    const name = `${type}@${version}`
+    if (binding === undefined)
+      throw new UnavailableError(
+        `it is pinned to ${name}, which is not registered in this runtime; list it under 'previous' of '${type}'`,
+        address,
+        false,
+      )
+    const root = binding.behavior
+    const path = `${name}/${srcs.join('/')}`
+    const known = this.#children.get(path)
+    if (known !== undefined) return known
+    const found = this.#bind(root, childSource(root, srcs, address), srcs)
+    this.#children.set(path, found)
+    return found
+  }
+
+  #bind(
+    root: Behavior,
+    { logic, cancelEvent, parser }: Omit<ChildSource, 'kind'>,
+    srcs: readonly string[],
+  ): Binding {
+    const { generation, originalPolicies } = this.stateOf(root.type, root.version) ?? {}
+    return {
+      behavior: root,
+      logic: this.#isFrozen ? frozenLogic(logic) : logic,
+      cancelEvent,
+      parser,
+      generation,
+      changedPolicies: originalPolicies && changedPolicies(logic, srcs, originalPolicies),
+    }
+  }
+}
+
+/** The first of these names that the actor has called or is calling. */
+export function calledOf(
+  { state, invocations = [], children = [] }: ActorVersion,
+  names: ReadonlySet<string> | undefined,
+): string | undefined {
+  if (names === undefined || state === undefined) return undefined
+  const running = [...invocations, ...children].map(({ src }) => src)
+  const bytes = joined(state)
+  return [...running, ...(readerOf(bytes)?.stepNames(bytes) ?? [])].find(name => names.has(name))
+}
+
+function childSource(root: Behavior, srcs: readonly string[], address: string): ChildSource {
+  let found: ChildSource = { kind: 'child', logic: root.logic }
+  for (const src of srcs) {
+    const source = found.logic.source(src)
+    if (source?.kind !== 'child')
+      throw new UnavailableError(
+        `${root.type}@${root.version} has no child logic '${srcs.join("' / '")}'`,
+        address,
+        false,
+      )
+    found = source
+  }
+  return found
+}

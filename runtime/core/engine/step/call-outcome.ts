@@ -1,0 +1,55 @@
+/** What the state of a workflow says about one of its calls, for clients and for actors that have made it. */
+
+import { normalize, toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  CallRejectedError,
+  type ErrorValue,
+  howStopped,
+  NoReplyError,
+  type PerdureError,
+  type StopReasons,
+} from '../../../../actors/errors/errors.js'
+import { errorAsData, errorOf } from '../../../../actors/errors/wire-error.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { ActorStatus, CallState } from '../../../../actors/model/logic.js'
+
+export type CallOutcome = { readonly reply: unknown } | { readonly error: PerdureError }
+
+/** A workflow at or after a call. */
+interface Callee {
+  readonly address: Address
+  readonly status: ActorStatus
+  /** Only in status `error`. */
+  readonly error?: unknown
+  /** Only in status `stopped`. */
+  readonly reasons?: StopReasons | undefined
+}
+
+/** Undefined while the reply may still come. @param call as the state has it */
+export function outcomeOfCall(
+  id: string,
+  call: CallState | undefined,
+  callee: Callee,
+): CallOutcome | undefined {
+  const { address, status, reasons = {} } = callee
+  const none = (why: string, cause?: ErrorValue | Error) => ({
+    error: new NoReplyError(address, id, why, { status, ...reasons }, cause),
+  })
+  if (call?.status === 'replied') return { reply: normalize(call.value) }
+  if (call?.error !== undefined)
+    return { error: new CallRejectedError(address, id, errorOf(normalize(call.error))) }
+  if (call?.status === 'expired') return none('the workflow replied, but the reply is no longer kept')
+  if (call?.status === 'unanswered')
+    return none('the workflow received the event, and was continued as new or upgraded before it replied')
+  if (status === 'error') {
+    const error = toErrorValue(callee.error)
+    return none(
+      `the workflow has ended without replying, with the error ${error.name}: ${error.message}. ` +
+        'If it is retried, repeat the call under the same id',
+      errorAsData(error),
+    )
+  }
+  if (status !== 'active')
+    return none(`the workflow has ended without replying, in status '${status}'${howStopped(reasons)}`)
+  return call === undefined ? none('the workflow was reset, or the reply is no longer kept') : undefined
+}

@@ -1,0 +1,152 @@
+/**
+ * Creates actors: a root by a start command or by its first message, a child by its parent. Also decides whether a
+ * command starts a new actor at the address of one that has ended.
+ */
+
+import { decode, encodePayload } from '../../../../actors/codec/codec.js'
+import { AlreadyStartedError, NotStartedError } from '../../../../actors/errors/errors.js'
+import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../../actors/model/address.js'
+import type { Command, OperationOf, StartCommand } from '../../../../actors/model/command.js'
+import { implicitStartIdOf } from '../../../../actors/model/command-id.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { type ActorInstance, type Binding, NO_STATE } from './actor-instance.js'
+import type { Application, StepDeps, Writable } from './application.js'
+import type { Bindings } from './bindings.js'
+
+/**
+ * The start command to apply before this one, whose target does not exist. Undefined when the command must be
+ * refused.
+ * @param version default: the newest
+ */
+export function implicitStartFor(
+  command: Command,
+  deps: Pick<StepDeps, 'bindings'>,
+  version?: string,
+): StartCommand | undefined {
+  if (command.kind !== 'message' || parentOf(command.target) !== undefined) return undefined
+  const { type, key } = idOf(command.target)
+  if (!deps.bindings.has(type)) return undefined
+  const { create } = deps.bindings.definitionOf(type, version)
+  if (command.start === undefined && create === undefined) return undefined
+  const input = command.start === undefined ? decode(encodePayload(create!(key))) : command.start.input
+  const { target, sender, at, trace } = command
+  return {
+    kind: 'start',
+    commandId: implicitStartIdOf(command.commandId),
+    target,
+    input,
+    ...(version === undefined ? {} : { version }),
+    ...(sender === undefined ? {} : { sender }),
+    ...(at === undefined ? {} : { at }),
+    ...(trace === undefined ? {} : { trace }),
+  }
+}
+
+/** The actor that a start creates. It has no effect on an existing one, but an actor that waits for the end of that gets an error. */
+export function startSubject(
+  before: ActorInstance | undefined,
+  command: StartCommand,
+  deps: StepDeps,
+): ActorInstance | Application {
+  const { target, link, isDetached } = command
+  if (before !== undefined && !deps.isReplay && !mayReopen(before.record, deps)) {
+    const { address, status } = before.record
+    if (link === undefined) return { kind: 'existing' }
+    return { kind: 'refused', error: new AlreadyStartedError(address, status), needsNoLetter: true }
+  }
+  const { type, key } = idOf(target)
+  const version = command.version ?? deps.bindings.current(type).version
+  const record = firstRecord(addressOf(type, key), version, before?.record, deps)
+  if (link !== undefined && !isDetached) record.link = link
+  return newActor(record, deps.bindings.find(type, version, [], target))
+}
+
+export function newChild(
+  before: ActorInstance | undefined,
+  address: Address,
+  { version, srcs, token, syncSnapshot }: OperationOf<'spawn'>,
+  deps: StepDeps,
+): ActorInstance {
+  const record = firstRecord(address, version, before?.record, deps)
+  record.child = { srcs, token, syncSnapshot }
+  return newActor(record, deps.bindings.find(idOf(address).type, version, srcs, address))
+}
+
+function newActor(record: ActorRecord, binding: Binding): ActorInstance {
+  return { record, state: undefined, binding, weight: 0, isNew: true }
+}
+
+const NONE: readonly never[] = []
+
+/**
+ * What the first step of an actor begins with.
+ * @param last the last entry at that address. No entry's number is used twice there, and time never decreases.
+ */
+export function firstRecord(
+  address: Address,
+  version: string,
+  last: Pick<ActorRecord, 'seq' | 'at'> | undefined,
+  { position }: StepDeps,
+): Writable<ActorRecord> {
+  return {
+    address,
+    incarnation: position,
+    version,
+    seq: last?.seq ?? 0,
+    position,
+    at: last?.at ?? Number.NEGATIVE_INFINITY,
+    status: 'active',
+    state: NO_STATE,
+    timers: NONE,
+    invocations: NONE,
+    children: NONE,
+    epoch: 0,
+    timer: 0,
+    recent: NONE,
+  }
+}
+
+/** The refusal of a command without an actor. Most of these start one instead, so the error is created when it is read. */
+export class NotStarted {
+  readonly kind = 'refused'
+  readonly #address: Address
+  #error: NotStartedError | undefined
+
+  constructor(address: Address) {
+    this.#address = address
+  }
+
+  get error(): NotStartedError {
+    this.#error ??= new NotStartedError(this.#address)
+    return this.#error
+  }
+}
+
+/** By the `reopen` option of the newest definition. */
+export function mayReopen(
+  { address, status, child }: ActorRecord,
+  { bindings, format }: Pick<StepDeps, 'bindings' | 'format'>,
+): boolean {
+  if (status === 'active' || child !== undefined || format < FORMAT_OF.reopening) return false
+  const { reopen } = bindings.current(typeOf(address))
+  return reopen === 'ended' || (reopen === 'failed' && status !== 'done')
+}
+
+/**
+ * The `callerVersion` of a command that may start its actor.
+ * @param deploy of a member, which names its version only while members differ. Other clients do if the type has older versions.
+ */
+export function callerVersionFor(
+  command: Command,
+  bindings: Bindings,
+  deploy?: { isMixed(type: string): boolean },
+): string | undefined {
+  if (command.kind !== 'start' && command.kind !== 'message') return undefined
+  const type = typeOf(command.target)
+  if (deploy?.isMixed(type) === false || !bindings.has(type) || parentOf(command.target) !== undefined)
+    return undefined
+  const { version, previous, create } = bindings.current(type)
+  if (deploy === undefined && previous.length === 0) return undefined
+  return command.kind === 'start' || (command.start ?? create) !== undefined ? version : undefined
+}

@@ -1,0 +1,386 @@
+/**
+ * What one step makes of an actor: its next record, and what it sends. A draft is changed in place while the step runs, and then
+ * either finished or, if the step fails, discarded. The actor that it was made from stays as it was.
+ *
+ * Whatever adds to the record or sends a value does so through the draft, which checks the limits of size.
+ */
+
+import { encodedLength, takePayload } from '../../../../actors/codec/codec.js'
+import { ERROR_BYTES_MAX } from '../../../../actors/codec/error-value.js'
+import { lengthMaxOf, SplitBytes } from '../../../../actors/codec/split-bytes.js'
+import { ValueTooLargeError } from '../../../../actors/errors/errors.js'
+import { type Address, parentOf } from '../../../../actors/model/address.js'
+import type {
+  ActorEvent,
+  Command,
+  InvocationToken,
+  Operation,
+  Outcome,
+} from '../../../../actors/model/command.js'
+import type { JournalEntry, PublishedEvent } from '../../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { Effect, LogLine, Step, StepContext, TaskFailure } from '../../../../actors/model/logic.js'
+import {
+  type ActorRecord,
+  type Invocation,
+  invocationIn,
+  type Task,
+  taskAt,
+  withTask,
+} from '../../../../actors/model/record.js'
+import type { TimerSortKey } from '../../../../actors/model/sort-key.js'
+import { appended } from '../../../../actors/util/appended.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { withItem } from '../../../../actors/util/shared-list.js'
+import { seedWithActor } from '../../../../machines/index.js'
+import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
+import type { Act, Applied, FailedAttempt, MovedId, StepDeps, Writable } from './application.js'
+import { Decisions } from './entry.js'
+
+/** See upgrade-at-restart.ts. */
+export interface RestartUpgrader extends NonNullable<StepContext['upgrader']> {
+  /** Carries out the effect `upgrade`. */
+  apply(): void
+}
+
+/** What the clean-up of a workflow may at least use above a limit. */
+export const RESERVE_BYTES_MIN = 16 * 1024
+
+const NONE: readonly never[] = []
+
+export class Draft {
+  readonly before: ActorInstance
+  readonly deps: StepDeps
+  readonly decisions: Decisions
+  /** Trace context of the step, passed to the commands, timers and invocations that it creates. */
+  readonly trace: string | undefined
+  /** Sort key of the command, when the parent's step set timers after sending it (actors/model/sort-key.ts). */
+  place: TimerSortKey | undefined
+  upgrader: RestartUpgrader | undefined
+
+  // The actor after the step, as in an `ActorInstance`.
+  readonly record: Writable<ActorRecord>
+  state: unknown
+  binding: Binding
+  #weight: number
+
+  // What its logic has returned, as in a `Step`.
+  effects: readonly Effect[] = NONE
+  handled = true
+  thrown: unknown
+  code: Step<unknown>['code']
+  unreceived: readonly ActorEvent[] | undefined
+
+  // What follows from the step, as in `Applied`. Most steps have few kinds, so each list is allocated when it gets its first item.
+  sends: readonly Command[] = NONE
+  published: readonly PublishedEvent[] = NONE
+  acts: readonly Act[] = NONE
+  released: readonly Command[] = NONE
+  movedIds: readonly MovedId[] = NONE
+  failedAttempt: FailedAttempt | undefined
+  outgoingBytes = 0
+
+  constructor(
+    before: ActorInstance,
+    command: Command,
+    deps: StepDeps,
+    at = timeOf(before.record, command, deps),
+  ) {
+    this.before = before
+    this.deps = deps
+    this.trace = command.trace
+    this.record = nextRecord(before, deps.position, at)
+    this.decisions = new Decisions(deps, this.record)
+    this.state = before.state
+    this.binding = before.binding
+    this.#weight = before.weight
+  }
+
+  /** Whether the step may write that format (actors/model/formats.ts). */
+  mayUse(format: number): boolean {
+    return this.decisions.mayUse(format)
+  }
+
+  get context(): StepContext {
+    const { address, seq, at, incarnation, epoch, child, link } = this.record
+    const seed = seedOf(incarnation, seq)
+    // A workflow, the logic that has `cancel`, runs again from recorded seeds, also in a fork. So its seed names the actor.
+    const namesActor = this.binding.logic.cancel !== undefined && this.mayUse(FORMAT_OF.actorSeeds)
+    return {
+      self: address,
+      parent: parentOf(address) ?? link?.actor,
+      seq,
+      at,
+      seed: namesActor ? seedWithActor(seed, address) : seed,
+      incarnation,
+      parentIncarnation: (child?.token ?? link)?.incarnation,
+      epoch,
+      formats: this.decisions,
+      upgrader: this.upgrader,
+    }
+  }
+
+  /** Takes the state that the logic has returned. The caller applies the effects. @throws TooLargeError */
+  take(step: Step<unknown>): void {
+    const { state, effects, isUntouched, thrown, logs, unreceived, code, encoded, failedTask } = step
+    const { record, before } = this
+    const { logic } = this.binding
+    if (logs !== undefined) for (const line of logs) log(this, line)
+    this.thrown = thrown
+    this.code = code
+    this.unreceived = unreceived
+    if (code !== undefined && failedTask !== record.failedTask) this.setFailedTask(failedTask)
+    if (state !== this.state) {
+      this.state = state
+      this.#weight -= lengthMaxOf(record.state)
+      record.state = encoded ?? logic.encode(state)
+      const lengthMax = lengthMaxOf(record.state)
+      this.#weight += lengthMax
+      record.status = logic.status(state)
+      if (lengthMax > this.deps.limits.stateBytesMax) this.#assertStateFits()
+    } else if (isUntouched !== true && !before.isNew && before.state === state) this.state = keptState(before)
+    // There is one set of effects in each step, so the lists are rarely joined.
+    this.effects = this.effects.length === 0 ? effects : [...this.effects, ...effects]
+  }
+
+  setFailedTask(failure: TaskFailure | undefined): void {
+    if (failure === undefined) delete this.record.failedTask
+    else if (this.mayUse(FORMAT_OF.failedTasks)) this.record.failedTask = failure
+  }
+
+  /** The head of a split state counts only toward the limit of the record. */
+  #assertStateFits(): void {
+    const { state, address } = this.record
+    const { stateBytesMax } = this.deps.limits
+    const head = state instanceof SplitBytes ? state.head.length : 0
+    const exempt = head > 0 && this.mayUse(FORMAT_OF.longRecordedSteps) ? head : 0
+    if (lengthMaxOf(state) - exempt <= stateBytesMax) return
+    const length = state.length - exempt
+    // A workflow whose mailbox is full must still be able to clean up.
+    const isCleaningUp = this.code === 'ending' && this.record.status === 'active'
+    if (isCleaningUp && length <= stateBytesMax + RESERVE_BYTES_MIN && this.mayUse(FORMAT_OF.endings)) return
+    if (this.#exceeds(length, stateBytesMax, FORMAT_OF.errorsBeyondStateLimit))
+      throw new ValueTooLargeError(address, 'its state', length, stateBytesMax)
+  }
+
+  /** An actor may always end in an error, so from that format on the error's size is allowed on top of a limit. */
+  #exceeds(bytes: number, bytesMax: number, format: number): boolean {
+    if (bytes <= bytesMax) return false
+    return this.record.status !== 'error' || !this.mayUse(format) || bytes > bytesMax + ERROR_BYTES_MAX
+  }
+
+  /**
+   * Encodes and decodes a value, so that a live step and a replay see the same.
+   * @param isCopy whether it is such a value already @throws TooLargeError
+   */
+  stored(what: string, value: unknown, isCopy = false): unknown {
+    if (value === undefined || value === null || typeof value === 'boolean') return value
+    const { payloadBytesMax } = this.deps.limits
+    const taken = takePayload(value, isCopy)
+    if (taken.bytes > payloadBytesMax)
+      throw new ValueTooLargeError(this.record.address, what, taken.bytes, payloadBytesMax)
+    this.#weight += taken.bytes
+    return taken.value
+  }
+
+  /** As `stored`, for a value that is sent or published. @throws TooLargeError also when all of these exceed their limit */
+  outgoing(what: string, value: unknown): unknown {
+    const { stepSendsBytesMax } = this.deps.limits
+    const before = this.#weight
+    const stored = this.stored(what, value)
+    this.outgoingBytes += this.#weight - before
+    if (this.outgoingBytes <= stepSendsBytesMax) return stored
+    const all = 'all that one step sends and emits'
+    throw new ValueTooLargeError(this.record.address, all, this.outgoingBytes, stepSendsBytesMax)
+  }
+
+  /** Adds the size of a value that the record will hold. */
+  addSize(value: unknown): void {
+    this.#weight += encodedLength(value)
+  }
+
+  /** The record is measured only when its estimated size exceeds the limit. */
+  fits(): boolean {
+    const { recordBytesMax } = this.deps.limits
+    if (this.#weight > recordBytesMax) this.#weight = recordBytesOf(this.record)
+    return this.#weight <= recordBytesMax
+  }
+
+  /** @param reserve bytes that are allowed above the limit @throws TooLargeError */
+  assertFits(reserve = 0): void {
+    const bytesMax = this.deps.limits.recordBytesMax + reserve
+    if (!this.fits() && this.#exceeds(this.#weight, bytesMax, FORMAT_OF.errorsBeyondRecordLimit))
+      throw this.tooLarge()
+  }
+
+  /** The error for a record that does not fit. */
+  tooLarge(): ValueTooLargeError {
+    const { state, address } = this.record
+    const isMostlyRecorded = state instanceof SplitBytes && 2 * state.head.length > this.#weight
+    const advice = isMostlyRecorded ? 'call continueAsNew to drop the recorded steps' : undefined
+    return new ValueTooLargeError(
+      address,
+      'its record',
+      this.#weight,
+      this.deps.limits.recordBytesMax,
+      advice,
+    )
+  }
+
+  /** The fields that every entry has. */
+  entry(command: Command, outcome: JournalEntry['outcome'], value?: unknown): Writable<JournalEntry> {
+    const { address, seq, position, at } = this.record
+    return value === undefined
+      ? { address, seq, position, at, command, outcome }
+      : { address, seq, position, at, command, outcome, value }
+  }
+
+  /** Ends the step. The draft must not be changed afterwards. */
+  finish(entry: Writable<JournalEntry>, endedIn?: Applied['endedIn'], unreceivedCount = 0): Applied {
+    return {
+      kind: 'applied',
+      instance: new SteppedActor(this, this.#weight),
+      entry: this.decisions.addTo(entry),
+      sends: this.sends,
+      published: this.published,
+      acts: this.acts,
+      outgoingBytes: this.outgoingBytes,
+      released: this.released,
+      movedIds: this.movedIds,
+      endedIn,
+      failedAttempt: this.failedAttempt,
+      unreceivedCount,
+    }
+  }
+}
+
+/** A class, since V8 would allocate a literal in the old generation, where it keeps every replaced record and state alive. */
+class SteppedActor implements ActorInstance {
+  readonly record: ActorRecord
+  state: unknown
+  readonly binding: Binding
+  readonly weight: number
+
+  constructor({ record, state, binding }: Draft, weight: number) {
+    this.record = record
+    this.state = state
+    this.binding = binding
+    this.weight = weight
+  }
+}
+
+/** The time of a step. Even if the clock was set back, an actor's time never decreases and a timer never fires before its due time. */
+export function timeOf(record: ActorRecord, command: Command, { now }: StepDeps): number {
+  const requestedAt = command.at ?? now
+  const timer = command.kind === 'timer' ? record.timers.find(one => one.number === command.timer) : undefined
+  // A timer whose step failed is parked with an infinite due time.
+  const dueAt = timer !== undefined && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
+  return Math.max(record.at, requestedAt, dueAt)
+}
+
+/** Written out, so that records have few shapes. An optional field is absent rather than undefined: a step deletes it. */
+function nextRecord({ record, binding }: ActorInstance, position: number, at: number): ActorRecord {
+  const next: Writable<ActorRecord> = {
+    address: record.address,
+    incarnation: record.incarnation,
+    version: record.version,
+    seq: record.seq + 1,
+    position,
+    at,
+    status: record.status,
+    state: record.state,
+    timers: record.timers,
+    invocations: record.invocations,
+    children: record.children,
+    epoch: record.epoch,
+    timer: record.timer,
+    recent: record.recent,
+  }
+  if (binding.generation !== undefined) next.generation = binding.generation
+  if (record.child !== undefined) next.child = record.child
+  if (record.terminated !== undefined) next.terminated = record.terminated
+  if (record.cancelled !== undefined) next.cancelled = record.cancelled
+  if (record.quarantine !== undefined) next.quarantine = record.quarantine
+  if (record.link !== undefined) next.link = record.link
+  if (record.attributes !== undefined) next.attributes = record.attributes
+  if (record.watchers !== undefined) next.watchers = record.watchers
+  if (record.callers !== undefined) next.callers = record.callers
+  if (record.successor !== undefined) next.successor = record.successor
+  if (record.hasOlderIds) next.hasOlderIds = true
+  if (record.undelivered !== undefined) next.undelivered = record.undelivered
+  if (record.resumePoint !== undefined) next.resumePoint = record.resumePoint
+  if (record.failedTask !== undefined) next.failedTask = record.failedTask
+  return next
+}
+
+/** The 32-bit seed for a step's randomness, derived from the identity of the entry: a replay gets the same seed without storing it. */
+export function seedOf(incarnation: number, seq: number): number {
+  let h = Math.imul(incarnation ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(seq + 0x165667b1, 0xc2b2ae35)
+  h ^= h >>> 15
+  h = Math.imul(h, 0x2c1b3c6d)
+  h ^= h >>> 12
+  h = Math.imul(h, 0x297a2d39)
+  return (h ^ (h >>> 15)) >>> 0
+}
+
+export function log(draft: Draft, line: LogLine): void {
+  draft.acts = appended(draft.acts, { address: draft.record.address, line })
+}
+
+/** The id for the next command that the step sends; the same in every replay. */
+export function nextCommandId({ record, sends }: Draft): string {
+  return `${record.address}.${record.incarnation}.${record.seq}.${sends.length}`
+}
+
+export function send(draft: Draft, command: Command): void {
+  const { trace } = draft
+  draft.sends = appended(draft.sends, trace === undefined ? command : { ...command, trace })
+}
+
+export function sendOperation(draft: Draft, target: Address, operation: Operation): void {
+  const { address: sender, at } = draft.record
+  send(draft, { kind: 'operator', commandId: nextCommandId(draft), sender, target, at, order: operation })
+}
+
+/** @param at time of the outcome; absent for the reply to an ask, since the asking actor has a time of its own */
+export function sendResult(draft: Draft, token: InvocationToken, outcome: Outcome, at?: number): void {
+  send(draft, {
+    kind: 'result',
+    commandId: nextCommandId(draft),
+    sender: draft.record.address,
+    target: token.actor,
+    ...(at === undefined ? {} : { at }),
+    token,
+    outcome,
+  })
+}
+
+type Invoked = Pick<InvocationToken, 'id' | 'epoch'>
+
+/** For an attempt of one of the actor's tasks, or for a child. */
+export function tokenOf({ record }: Draft, { id, epoch }: Invoked, task = 0, attempt = 1): InvocationToken {
+  return { actor: record.address, incarnation: record.incarnation, id, epoch, task, attempt }
+}
+
+export function invocationOf({ record }: Draft, invoked: Invoked): Invocation {
+  return required(
+    invocationIn(record.invocations, invoked),
+    'a step changes only invocations that its actor has',
+  )
+}
+
+export function taskOf(invocation: Invocation, index: number): Task {
+  return required(taskAt(invocation, index), 'a step changes only tasks that their invocation has')
+}
+
+/** Returns the changed invocation. */
+export function replaceTask(
+  { record }: Draft,
+  invocation: Invocation,
+  index: number,
+  task: Task,
+): Invocation {
+  const changed = withTask(invocation, index, task)
+  record.invocations = withItem(record.invocations, changed)
+  return changed
+}

@@ -1,0 +1,219 @@
+/**
+ * What an entry holds for its replay, besides the command: the decisions of the step, which a replay repeats, and a digest, which
+ * `verify` compares.
+ *
+ * The digest is `<effects>` or `<effects>.<state>`, two short hashes that ignore what may differ in unchanged code. The first is
+ * empty for a step without effects, so an entry without a digest has had none. The second is on a sample of entries.
+ */
+
+import type { Address } from '../../../../actors/model/address.js'
+import type { JournalEntry, RestartUpgrade } from '../../../../actors/model/commit.js'
+import { type Capacity, FIRST_FORMAT, FORMAT_OF, type FormatGate } from '../../../../actors/model/formats.js'
+import type { Effect, Policies, PolicyField, TaskSource } from '../../../../actors/model/logic.js'
+import type { ActorRecord, Invocation } from '../../../../actors/model/record.js'
+import { appended } from '../../../../actors/util/appended.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { inputHash } from '../../../../machines/index.js'
+import { type Binding, isDelayedEvent } from './actor-instance.js'
+import type { StepDeps, Writable } from './application.js'
+import { HASH_CHARS, keyHashesOf } from './key-hashes.js'
+import { hasLegacyDigest, legacyDigest, legacyEffectsMax } from './legacy.js'
+import { pickValues, taskSource, withValues } from './policies.js'
+
+const NONE: readonly never[] = []
+
+/**
+ * Whatever a step takes from outside its actor and its command: the format of the cluster, the present code, limits and policies, and
+ * the identity of the store. A live step decides and notes each. A replay has `deps.recorded`, and takes them from there.
+ */
+export class Decisions implements FormatGate {
+  readonly #deps: StepDeps
+  /** That of the draft. */
+  readonly #record: ActorRecord
+  #format = FIRST_FORMAT
+  #patches: readonly string[] = NONE
+  #policies: Policies | undefined
+  #capacity: Capacity | undefined
+  #keyHashes = ''
+  #upgrade: RestartUpgrade | undefined
+
+  constructor(deps: StepDeps, record: ActorRecord) {
+    this.#deps = deps
+    this.#record = record
+  }
+
+  mayUse(format: number): boolean {
+    if (format > this.#deps.format) return false
+    if (format > this.#format) this.#format = format
+    return true
+  }
+
+  adoptsChange(change: string): boolean {
+    const { recorded } = this.#deps
+    if (recorded !== undefined && !recorded.patches?.includes(change)) return false
+    if (this.mayUse(FORMAT_OF.patches)) this.#patches = appended(this.#patches, change)
+    return true
+  }
+
+  get effectsMax(): number {
+    const { format, limits } = this.#deps
+    return format >= FORMAT_OF.queuedSteps ? limits.stepEffectsMax : legacyEffectsMax(limits)
+  }
+
+  capacity(): Capacity | undefined {
+    const { recorded, limits } = this.#deps
+    if (recorded !== undefined) return recorded.capacity
+    // Events that were sent with a delay are timers too, which the logic does not know.
+    let timers = limits.actorTimersMax
+    for (const timer of this.#record.timers) if (isDelayedEvent(timer)) timers--
+    return [limits.actorInvocationsMax, limits.actorChildrenMax, timers, this.effectsMax]
+  }
+
+  recordCapacity(): void {
+    this.#capacity = this.capacity()
+  }
+
+  /** The source of an invocation's tasks, in which `fields` have the values that are in force for this step (policies.ts). */
+  taskSource(binding: Binding, src: string, fields: readonly PolicyField[]): TaskSource | undefined {
+    const source = taskSource(binding.logic.source(src))
+    const changed = binding.changedPolicies?.get(src)
+    if (source === undefined) return undefined
+    const { recorded } = this.#deps
+    if (recorded !== undefined) {
+      // What the step has read before it changed its version is stored with that change.
+      const { policies } = (this.#upgrade === undefined && recorded.upgrade) || recorded
+      return withValues(source, { ...changed?.original, ...policies?.[src] })
+    }
+    const read = changed && fields.filter(field => changed.fields.includes(field))
+    if (changed === undefined || !read?.length) return source
+    // Older members could not replay the new values.
+    if (!this.mayUse(FORMAT_OF.changedPolicies)) return withValues(source, changed.original)
+    this.#policies = { ...this.#policies, [src]: { ...this.#policies?.[src], ...pickValues(source, read) } }
+    return source
+  }
+
+  /** For a new invocation of an activity (key-hashes.ts). Undefined if the step may not store them. */
+  keyHashes(invocation: Invocation): string | undefined {
+    const { storeId, recorded } = this.#deps
+    const identity = storeId ?? recorded?.keyHashes
+    const length = invocation.tasks.length * HASH_CHARS
+    if (length === 0 || identity === undefined || !this.mayUse(FORMAT_OF.storedKeys)) return undefined
+    const replayed = recorded?.keyHashes?.slice(this.#keyHashes.length, this.#keyHashes.length + length)
+    // Changed code may start more tasks than the entry has hashes for.
+    const hashes = replayed?.length === length ? replayed : keyHashesOf(identity, invocation)
+    this.#keyHashes += hashes
+    return hashes
+  }
+
+  /** The rest of the step runs on another version. */
+  changeVersion(upgrade: RestartUpgrade): void {
+    this.#upgrade = { ...upgrade, ...defined({ policies: this.#policies }) }
+    this.#policies = undefined
+  }
+
+  addTo(entry: Writable<JournalEntry>): JournalEntry {
+    if (this.#format > FIRST_FORMAT) entry.format = this.#format
+    if (this.#patches.length > 0) entry.patches = this.#patches
+    if (this.#policies !== undefined) entry.policies = this.#policies
+    if (this.#record.generation !== undefined) entry.generation = this.#record.generation
+    if (this.#capacity !== undefined) entry.capacity = this.#capacity
+    if (this.#keyHashes !== '') entry.keyHashes = this.#keyHashes
+    if (this.#upgrade !== undefined) entry.upgrade = this.#upgrade
+    return entry
+  }
+}
+
+const RADIX = 36
+const SEPARATOR = '.'
+
+interface Digested {
+  readonly decisions: Decisions
+  readonly binding: Binding
+  readonly state: unknown
+  readonly effects: readonly Effect[]
+}
+
+export function digestOf(
+  { decisions, binding, state, effects }: Digested,
+  withState: boolean,
+): string | undefined {
+  const isLegacy = !decisions.mayUse(FORMAT_OF.effectHashes)
+  if (!withState) return isLegacy ? undefined : effectsHash(effects)
+  const canonical = binding.logic.canonical(state, decisions)
+  if (isLegacy) return legacyDigest(canonical, effects)
+  return `${effectsHash(effects) ?? ''}${SEPARATOR}${inputHash(canonical).toString(RADIX)}`
+}
+
+/** Without log lines, which may change freely, and the names of actions: that of an inline function depends on the build. */
+function effectsHash(effects: readonly Effect[]): string | undefined {
+  if (effects.length === 0) return undefined
+  const compared: unknown[] = []
+  for (const effect of effects)
+    if (effect.type !== 'log') compared.push(effect.type === 'act' ? effect.type : effect)
+  return compared.length === 0 ? undefined : markOf(effects) + inputHash(compared).toString(RADIX)
+}
+
+/** A hash begins with one of these if the step has reached the outside, so that a retry knows it whatever the code does by then. */
+const MARKS = { sent: 'S', published: 'P' } as const
+
+function markOf(effects: readonly Effect[]): string {
+  let mark = ''
+  for (const { type } of effects) {
+    if (type === 'send' || type === 'act') return MARKS.sent
+    if (type === 'publish') mark = MARKS.published
+  }
+  return mark
+}
+
+/** The most that a step has done outside of its actor. `sent` includes custom actions. Undefined if its entry does not show that. */
+export function outsideEffectsOf(entry: JournalEntry): keyof typeof MARKS | 'none' | undefined {
+  if (hasLegacyDigest(entry)) return undefined
+  const mark = entry.digest?.[0]
+  return mark === MARKS.sent ? 'sent' : mark === MARKS.published ? 'published' : 'none'
+}
+
+/**
+ * Whether the digest covers the state: in entries at which the record is stored, and in one of every `every` entries of an actor.
+ * The first of these depends on a hash of the address, so that actors with few entries are sampled too, and every run selects
+ * the same entries.
+ */
+export function isSampled({ address, seq }: ActorRecord, binding: Binding, every: number): boolean {
+  if (binding.hasNoCode) return false
+  return seq % binding.behavior.snapshotEvery === 0 || every === 1 || (seq + offsetOf(address)) % every === 0
+}
+
+function offsetOf(address: Address): number {
+  let hash = 0
+  for (let index = 0; index < address.length; index++)
+    hash = Math.imul(hash ^ address.charCodeAt(index), 0x5bd1e995)
+  return (hash ^ (hash >>> 15)) >>> 0
+}
+
+export function coversState(entry: JournalEntry): boolean {
+  return entry.digest !== undefined && (hasLegacyDigest(entry) || entry.digest.includes(SEPARATOR))
+}
+
+export function coversEffects(entry: JournalEntry): boolean {
+  return entry.digest !== undefined || !hasLegacyDigest(entry)
+}
+
+/** False for an entry whose digest does not distinguish effects from state. */
+export function effectsDiffer(was: JournalEntry, is: JournalEntry): boolean {
+  return !hasLegacyDigest(was) && effectsIn(was) !== effectsIn(is)
+}
+
+function effectsIn({ digest = '' }: JournalEntry): string {
+  return digest.split(SEPARATOR)[0]!
+}
+
+/** What the digest of a replayed entry shows to differ, if anything. */
+export function digestDifference(was: JournalEntry, is: JournalEntry): string | undefined {
+  if (is.digest === was.digest || !coversEffects(was)) return undefined
+  if (hasLegacyDigest(was)) return 'the digest of state and effects differs'
+  const [before, now] = [was, is].map(effectsIn)
+  if (before === now) return 'the digest of its state differs'
+  if (before === '') return 'it has effects now, and had none'
+  return now === ''
+    ? 'it has no effects now, and had some'
+    : 'its effects differ: an activity, an input, a message or a delay'
+}

@@ -1,0 +1,109 @@
+/** Records a failed step, and notifies the actors that wait for it. */
+
+import { withIrregularFields } from '../../../../actors/codec/error-value.js'
+import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
+import type { Command, InvocationToken, ResultCommand } from '../../../../actors/model/command.js'
+import type { DeadLetter } from '../../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import { carried } from '../../../../actors/model/trace-context.js'
+import { isWorkflowMistake } from '../../../../machines/index.js'
+import { type ActorInstance, revive } from './actor-instance.js'
+import type { Application, StepDeps } from './application.js'
+import { parkResult } from './apply-result.js'
+import { Draft, sendResult, timeOf } from './draft.js'
+import { isUnfinishedCleanUp } from './full-record.js'
+import { remember } from './recent-commands.js'
+
+/**
+ * The state stays as it was, the entry holds the error, and the command becomes a dead letter. A failed timer or
+ * result is parked in the record, so that the dead letter can be redriven. An actor that waits for a reply gets the
+ * error.
+ */
+export function failed(
+  actor: ActorInstance,
+  command: Command,
+  deps: StepDeps,
+  thrown: TracedErrorValue,
+  at = timeOf(actor.record, command, deps),
+): Application {
+  // Only the entry holds the stack.
+  const { stack: _, ...error } = thrown
+  const deadLetter: DeadLetter = { position: deps.position, at, command: withoutStack(command), error }
+  if (actor.isNew) return failedStart(command, deadLetter, thrown, actor.record.child?.token)
+  // The step may have changed its state in place before it threw, so the state is decoded again.
+  const before = revive(actor.record, actor.binding)
+  actor.state = before.state
+  const draft = new Draft(before, command, deps, at)
+  park(draft, command)
+  remember(draft, command, error)
+  if (command.kind === 'message' && command.ask !== undefined)
+    sendResult(draft, command.ask.replyTo, { status: 'error', error: asStepFailed(error), retry: false })
+  if (command.kind === 'result') followWithError(draft, command, error)
+  const entry = draft.entry(command, 'failed')
+  entry.error = draft.mayUse(FORMAT_OF.errorStacks) ? thrown : error
+  return { ...draft.finish(entry), deadLetter, thrown }
+}
+
+/** Without the stack of the activity's error, so that redriving the letter does not log it again. */
+function withoutStack(command: Command): Command {
+  if (command.kind !== 'result' || command.outcome.status !== 'error') return command
+  const { stack: _, ...outcome } = command.outcome
+  return { ...command, outcome }
+}
+
+/**
+ * An actor that could not be created has no entry: only a dead letter, and an error result for the actor that started
+ * it.
+ */
+export function failedStart(
+  command: Command,
+  deadLetter: DeadLetter,
+  thrown: TracedErrorValue,
+  parent: InvocationToken | undefined,
+): Application {
+  const address = command.target
+  const { error, position } = deadLetter
+  const sends: Command[] = []
+  const token = parent ?? (command.kind === 'start' ? command.link : undefined)
+  if (token !== undefined)
+    sends.push({
+      kind: 'result',
+      // Stored and sent, so its last word stays.
+      commandId: `${address}.${position}.${STORED_NAME.failedStart}`,
+      sender: address,
+      target: token.actor,
+      ...(command.at === undefined ? {} : { at: command.at }),
+      ...carried(command.trace),
+      token,
+      outcome: { status: 'error', error, retry: false },
+    })
+  return { kind: 'startFailed', error: thrown, deadLetter, sends }
+}
+
+function park(draft: Draft, command: Command): void {
+  if (command.kind === 'timer')
+    draft.record.timers = draft.record.timers.map(one =>
+      one.number === command.timer ? { ...one, dueAt: Number.POSITIVE_INFINITY } : one,
+    )
+  if (command.kind === 'result') parkResult(draft, command.token)
+}
+
+/**
+ * After the actor's own code threw on a result, the invocation would wait forever, so an error result with the same
+ * token follows. Exceptions: a workflow whose code must be fixed waits for the fix, and when a dead letter is redriven
+ * the operator gets the error.
+ */
+function followWithError(draft: Draft, { token, outcome, redriven }: ResultCommand, error: ErrorValue): void {
+  if (redriven !== undefined || outcome.status === 'snapshot' || isWorkflowMistake(error)) return
+  if (outcome.status === 'error' && outcome.ends === 'actor') return
+  const ends = outcome.status === 'error' || isUnfinishedCleanUp(error) ? 'actor' : 'invocation'
+  sendResult(draft, token, { status: 'error', error: asStepFailed(error), retry: false, ends })
+}
+
+/** The error as machines receive it. If it already has a code, the original error becomes its cause. */
+function asStepFailed(error: ErrorValue): ErrorValue {
+  const { cause: _, errors: __, ...own } = error
+  if (withIrregularFields(error).code === undefined) return { ...error, code: 'StepFailed' }
+  return { ...own, code: 'StepFailed', cause: error }
+}

@@ -1,0 +1,73 @@
+/**
+ * A workflow whose record outgrows `recordBytesMax`. The step that does so is kept, since its result may be needed to undo it, and
+ * the operation `overflow` then stops the workflow as a cancellation does. Commands that are queued before that operation may use a
+ * reserve above the limit, and the clean-up has a second one. A step of the clean-up beyond that fails, and no code continues after it,
+ * so a retry with a higher limit can finish the clean-up.
+ *
+ * A replay has no limits. It needs no decision of the step, since the operation has an entry of its own.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { lengthMaxOf } from '../../../../actors/codec/split-bytes.js'
+import { type ErrorValue, TooLargeError } from '../../../../actors/errors/errors.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { recordBytesOf } from './actor-instance.js'
+import type { StepDeps } from './application.js'
+import { type Draft, log, RESERVE_BYTES_MIN, sendOperation } from './draft.js'
+
+const RESERVE_SHARE = 0.25
+const HALF_FULL =
+  'a workflow has filled half of its record, and will fail when it is full: call continueAsNew to drop the recorded steps'
+/** Stored in the errors of failed entries. */
+const WITH_CLEAN_UP = 'its record with the cleanup'
+const UNFINISHED = 'its finally blocks have not finished: raise limits.recordBytesMax, and retry it'
+
+/** Ends a step. @throws TooLargeError */
+export function checkRecordSize(draft: Draft, command: Command): void {
+  const { binding, before, record, deps } = draft
+  if (binding.logic.overflow === undefined || before.isNew) return draft.assertFits()
+  const bytesMax = deps.limits.recordBytesMax
+  const bytes = lengthMaxOf(record.state)
+  if (record.status === 'active' && 2 * bytes > bytesMax && 2 * lengthMaxOf(before.record.state) <= bytesMax)
+    log(draft, { level: 'warn', fields: { bytes, bytesMax }, message: HALF_FULL, isOnce: true })
+  if (draft.fits()) return
+  if (!mayUseReserve(draft, command) || !draft.mayUse(FORMAT_OF.endings)) return draft.assertFits()
+  const reserve = (draft.code === 'running' ? 1 : 2) * reserveOf(draft)
+  if (draft.code === 'ending' && record.status === 'active') {
+    const recordBytes = recordBytesOf(record)
+    if (recordBytes <= bytesMax + reserve) return
+    throw new TooLargeError(record.address, WITH_CLEAN_UP, recordBytes, bytesMax + reserve, UNFINISHED)
+  }
+  draft.assertFits(reserve)
+  if (draft.code === 'running')
+    sendOperation(draft, record.address, { type: 'overflow', error: toErrorValue(draft.tooLarge()) })
+}
+
+/** For a command that a child holds for its successor. It leaves a workflow the reserve of its clean-up. @throws TooLargeError */
+export function checkHeldSize(draft: Draft): void {
+  const hasReserve =
+    !draft.fits() && draft.binding.logic.overflow !== undefined && draft.mayUse(FORMAT_OF.endings)
+  draft.assertFits(hasReserve ? reserveOf(draft) : 0)
+}
+
+function reserveOf({ deps }: Draft): number {
+  return Math.max(RESERVE_BYTES_MIN, deps.limits.recordBytesMax * RESERVE_SHARE)
+}
+
+export function isUnfinishedCleanUp({ details }: ErrorValue): boolean {
+  return (details as { what?: unknown } | undefined)?.what === WITH_CLEAN_UP
+}
+
+/** For the operation `overflow`: a `continueAsNew` or a reset may have come before it. */
+export function isStillFull(record: ActorRecord, _: unknown, { isReplay, limits }: StepDeps): boolean {
+  return isReplay === true || recordBytesOf(record) > limits.recordBytesMax
+}
+
+/** An event for the mailbox is refused instead, and the code gets an error for results of an `each` that do not fit. */
+function mayUseReserve({ code, before, record, deps }: Draft, { kind }: Command): boolean {
+  if (code !== undefined) return true
+  if (kind === 'message') return record.status !== 'active'
+  return kind !== 'result' || before.weight > deps.limits.recordBytesMax
+}

@@ -1,0 +1,162 @@
+/**
+ * Commands that an actor holds in its record until it can take them. They move and are restored with the actor, and need no action by
+ * their senders. All are stored by `hold`, and stepped before any other command when a step releases them (`Applied.released`).
+ *
+ * - `quarantine`: a sender that waits for a reply gets an error at once. Commands without a waiting sender (stream commands, commands
+ *   from actors, results of its own work) are held until the release. Timers and attempts are already in the record.
+ * - `successor`: a parent may start a child at the address of one that is still running its clean-up. Until that has ended, its record
+ *   holds the `spawn` operation and the messages for the new child.
+ * - `undelivered`: an operator may retry or reset a failed actor, so it holds the commands whose senders learn only that they are
+ *   stored. A sender that learns that its event was not handled may send it again under the same id. An actor that was
+ *   stopped by its waiter holds only cancellations and terminations: its history shows the events, and a retry checks for those.
+ *
+ * Invariants: holding a command runs none of the actor's logic; replaying the entries, including those with the outcome
+ * `held`, gives the record.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { endRequestIn } from '../../../../actors/contract/command-verbs.js'
+import { IdConflictError, PerdureError } from '../../../../actors/errors/errors.js'
+import { ERASED } from '../../../../actors/model/audit.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { type ActorRecord, isInstance } from '../../../../actors/model/record.js'
+import { wasStoppedByWaiter } from '../../../../actors/model/revision.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { Application, Applied, StepDeps } from './application.js'
+import { parkResult } from './apply-result.js'
+import { Draft } from './draft.js'
+import { failedStart } from './failed-step.js'
+import { checkHeldSize } from './full-record.js'
+import { commandHash } from './recent-commands.js'
+
+/** Undefined for a command that the engine or an actor has sent. */
+type Sender = Pick<Delivery, 'wantsNoReply' | 'holdIfFailed'> | undefined
+
+/** Adds the command to the actor's record. @throws TooLargeError when the record would exceed its limit. */
+export function hold(before: ActorInstance, command: Command, deps: StepDeps): Applied {
+  const draft = new Draft(before, command, deps)
+  const { record } = draft
+  const { attempts: _, ...kept } = command
+  const { quarantine, successor = [], undelivered = [] } = record
+  if (isForSuccessor(record, command) && draft.mayUse(FORMAT_OF.successors))
+    record.successor = [...successor, kept]
+  else if (quarantine !== undefined) record.quarantine = { ...quarantine, held: [...quarantine.held, kept] }
+  else if (draft.mayUse(FORMAT_OF.undeliveredCommands)) record.undelivered = [...undelivered, kept]
+  draft.addSize(kept)
+  // The result is now stored in the record, so the attempt must not run again.
+  if (command.kind === 'result') parkResult(draft, command.token)
+  if (record.successor === before.record.successor) draft.assertFits()
+  else checkHeldSize(draft)
+  return draft.finish(draft.entry(command, 'held'))
+}
+
+/** If there is no room for the next child, its start fails, since its parent waits for it. @throws TooLargeError for a message */
+export function holdForSuccessor(before: ActorInstance, command: Command, deps: StepDeps): Application {
+  try {
+    return hold(before, command, deps)
+  } catch (thrown) {
+    if (command.kind !== 'operator' || command.order.type !== 'spawn') throw thrown
+    const error = toErrorValue(thrown)
+    const deadLetter = { position: deps.position, at: command.at ?? deps.now, command, error }
+    return failedStart(command, deadLetter, error, command.order.token)
+  }
+}
+
+/**
+ * For a command that was refused because of a quarantine, or that has had no effect: the entry that holds it, if the actor does that.
+ * @param application what applies otherwise
+ */
+export function holdInstead(
+  application: Application,
+  before: ActorInstance,
+  command: Command,
+  sender: Sender,
+  deps: StepDeps,
+): Application {
+  const { record } = before
+  const waits = sender !== undefined && sender.wantsNoReply !== true
+  const isAsk = command.kind === 'message' && command.ask !== undefined
+  if (application.kind === 'refused') {
+    const isHeld = record.quarantine !== undefined && (command.kind === 'result' || !(waits || isAsk))
+    return (isHeld ? holdIfRoom(before, command, deps) : undefined) ?? application
+  }
+  if (!mayHold(record) || deps.format < FORMAT_OF.undeliveredCommands) return application
+  const isEvent = command.kind === 'message' && !isAsk && record.status === 'error'
+  if (!isEvent && !isEndRequest(command)) return application
+  const repeated = repetitionOfHeld(record, command)
+  if (repeated !== undefined) return repeated
+  if (isEvent && ((waits && sender.holdIfFailed !== true) || command.isCall === true)) return application
+  return holdIfRoom(before, command, deps) ?? noRoom(record)
+}
+
+/** Whether the actor has ended, and a retry may resume it. */
+export function mayHold(record: ActorRecord): boolean {
+  return record.status === 'error' || wasStoppedByWaiter(record)
+}
+
+function holdIfRoom(before: ActorInstance, command: Command, deps: StepDeps): Applied | undefined {
+  const { quarantine, undelivered = [] } = before.record
+  // Results are sent only once, and their number is limited by the actor's invocations.
+  if (command.kind !== 'result' && (quarantine?.held ?? undelivered).length >= deps.limits.heldCommandsMax)
+    return undefined
+  try {
+    return hold(before, command, deps)
+  } catch {
+    // The record would be too large.
+    return undefined
+  }
+}
+
+/** A cancellation or termination from outside. Its receipt never says whether the actor was active. */
+function isEndRequest(command: Command): boolean {
+  const request = endRequestIn(command)
+  return request !== undefined && command.sender === undefined && request.reason !== ERASED
+}
+
+function repetitionOfHeld(record: ActorRecord, command: Command): Application | undefined {
+  const { address, seq, position, at, undelivered } = record
+  const { commandId } = command
+  const same = undelivered?.find(one => one.commandId === commandId && one.sender === command.sender)
+  if (same === undefined) return undefined
+  const payload = commandHash(same)
+  return payload === commandHash(command)
+    ? { kind: 'repeated', recent: { commandId, payload, seq, position, at, handled: false, created: false } }
+    : { kind: 'refused', error: new IdConflictError(address, commandId) }
+}
+
+function noRoom({ address: actorId, undelivered = [] }: ActorRecord): Application {
+  const message =
+    `${actorId} has failed, and has no room for more than the ${undelivered.length} commands that it holds: ` +
+    'retry or reset it, then send this one again'
+  return { kind: 'refused', error: new PerdureError('NotHandled', message, { actorId }) }
+}
+
+/** Whether the command is for the child that follows this one at its address. */
+export function isForSuccessor(record: ActorRecord, command: Command): boolean {
+  if (record.child === undefined || record.status !== 'active') return false
+  if (command.kind === 'operator') return command.order.type === 'spawn'
+  const instance = command.kind === 'message' ? command.instance : undefined
+  return record.successor !== undefined && instance !== undefined && !isInstance(record, instance)
+}
+
+/**
+ * Releases what an ended actor has held, unless it has failed or keeps its end in the step. An operator who resets it overrules a termination.
+ * Another actor that starts at its address gets only the events.
+ */
+export function releaseUndelivered(draft: Draft, { status, undelivered: held = [] }: ActorRecord): void {
+  if ((draft.record.status === 'error' || draft.record.status === status) && !draft.before.isNew) return
+  const isReleased = (one: Command) => (draft.before.isNew ? one.kind === 'message' : !isTermination(one))
+  delete draft.record.undelivered
+  draft.released = [...held.filter(isReleased), ...draft.released]
+}
+
+/** Whether it was terminated after its end. */
+export function holdsTermination({ undelivered = [] }: ActorRecord): boolean {
+  return undelivered.some(isTermination)
+}
+
+function isTermination(command: Command): boolean {
+  return endRequestIn(command)?.type === 'terminate'
+}

@@ -1,0 +1,268 @@
+/**
+ * Reads the history of an actor: replays an entry, finds its start input, and reconstructs past states by folding entries onto an
+ * earlier record. A fold has no side effects: those were dispatched when the entries were first committed.
+ */
+
+import { decode } from '../../../../actors/codec/codec.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import { FIRST_FORMAT } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { RestorePoint, StartInput } from '../../../../actors/model/revision.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { type ActorInstance, revive } from './actor-instance.js'
+import type { Application, StepDeps } from './application.js'
+import { applyCommand } from './apply-command.js'
+import type { Bindings } from './bindings.js'
+import { coversState } from './entry.js'
+import { failed } from './failed-step.js'
+import { hold } from './held-commands.js'
+import { withStartVersion } from './legacy.js'
+
+/**
+ * Replays a journal entry. A failed step is not run again, since its result is known. Limits that could fail a step
+ * are ignored: the step was within the limits of its time.
+ * @param journal for an entry that may be of the first releases
+ */
+export function replay(
+  before: ActorInstance | undefined,
+  stored: JournalEntry,
+  bindings: Bindings,
+  limits: Limits,
+  journal?: Pick<Journal, 'read'>,
+): Application {
+  const entry = journal === undefined ? stored : withStartVersion(stored, journal)
+  const deps: StepDeps = {
+    position: entry.position,
+    now: entry.at,
+    limits: withoutStepBounds(limits),
+    bindings,
+    format: entry.format ?? FIRST_FORMAT,
+    sendsMax: Number.POSITIVE_INFINITY,
+    sendsBytesMax: Number.POSITIVE_INFINITY,
+    digest: coversState(entry),
+    isReplay: true,
+    recorded: entry,
+  }
+  const version = versionBegunBy(entry)
+  if (version !== undefined)
+    bindings.assertCode({ address: entry.address, version, generation: entry.generation })
+  // The held command is stored unchanged: adding a time to it would make the record differ.
+  if (entry.outcome === 'held' && before !== undefined) return hold(before, entry.command, deps)
+  const command = { ...entry.command, at: entry.at }
+  const instance = before && withoutId(before, command)
+  if (entry.outcome !== 'failed' || instance === undefined) return applyCommand(instance, command, deps)
+  return failed(instance, command, deps, required(entry.error, 'a failed entry has its error'), entry.at)
+}
+
+/** The entry shows that the actor had forgotten this id by then, even if today's limits would keep it. */
+function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
+  const { record } = before
+  if (sender !== undefined || !record.recent.some(one => one.commandId === commandId)) return before
+  const recent = record.recent.filter(one => one.commandId !== commandId)
+  return { ...before, record: { ...record, recent } }
+}
+
+/** The version that the actor has from this entry on, if the entry sets one. */
+export function versionBegunBy({ command, upgrade }: JournalEntry): string | undefined {
+  if (upgrade !== undefined) return upgrade.version
+  if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
+  return 'version' in command.order ? command.order.version : undefined
+}
+
+/** Not Infinity: V8 would change the layout of all limits for it, and discard all optimized code that reads one. */
+const UNLIMITED = 2 ** 31 - 1
+
+const unlimitedBy = new WeakMap<Limits, Limits>()
+
+/** The limits without those that can fail a step. */
+function withoutStepBounds(limits: Limits): Limits {
+  let found = unlimitedBy.get(limits)
+  if (found === undefined) {
+    const max = UNLIMITED
+    found = {
+      ...limits,
+      stateBytesMax: max,
+      recordBytesMax: max,
+      payloadBytesMax: max,
+      stepSendsBytesMax: max,
+      stepEffectsMax: max,
+      format4StepEffectsMax: max,
+      actorTimersMax: max,
+      actorInvocationsMax: max,
+      actorChildrenMax: max,
+      childDepthMax: max,
+      eachItemsMax: max,
+    }
+    unlimitedBy.set(limits, found)
+  }
+  return found
+}
+
+/** An actor's entries after `after`, page by page, none after `until`. */
+export function* entriesOf(
+  journal: Journal,
+  address: Address,
+  after: number,
+  limits: Limits,
+  until = Number.POSITIVE_INFINITY,
+): Generator<JournalEntry> {
+  for (let last = after; last < until; ) {
+    const rows = Math.min(limits.pageRowsMax, until - last)
+    const page = journal.entries(address, last, rows, limits.readAheadBytesMax)
+    if (page.length === 0) return
+    for (const entry of page) {
+      if (entry.seq > until) return
+      yield entry
+    }
+    last = page.at(-1)!.seq
+  }
+}
+
+/** The last entry after `after` that the journal lacks because it began with a checkpoint; undefined if there is none. */
+export function lastEntryLost(address: Address, after: number, journal: Journal): number | undefined {
+  if (journal.historyFrom === 1) return undefined
+  const [first] = journal.entries(address, after, 1)
+  if (first === undefined) {
+    const stored = journal.read(address)
+    const seq = stored?.stale?.seq ?? stored?.record.seq ?? 0
+    return seq > after ? seq : undefined
+  }
+  const seq = first.seq - 1
+  if (seq <= after) return undefined
+  // If the entry before was once in this journal, it was pruned.
+  const base = journal.recordAt(address, seq)
+  return base?.seq === seq && base.position >= journal.historyFrom ? undefined : seq
+}
+
+/** The instance after entry `seq`, or after the last entry if the history is shorter. */
+export function foldOnto(
+  instance: ActorInstance,
+  seq: number,
+  journal: Journal,
+  bindings: Bindings,
+  limits: Limits,
+): ActorInstance {
+  const fold = new Fold(instance, { journal, bindings, limits })
+  return foldAll(fold, entriesOf(journal, instance.record.address, fold.seq, limits, seq)) ?? instance
+}
+
+/** The instance after entry `seq`; undefined if that precedes the actor's start or is no longer retained. */
+export function instanceAt(
+  address: Address,
+  seq: number,
+  journal: Journal,
+  bindings: Bindings,
+  limits: Limits,
+): ActorInstance | undefined {
+  const fold = foldTowards(address, seq, journal, bindings, limits)
+  return foldAll(fold, entriesOf(journal, address, fold.seq, limits, seq))
+}
+
+/** A fold that starts at the nearest record at or before `seq`. The caller feeds it the remaining entries. */
+export function foldTowards(
+  address: Address,
+  seq: number,
+  journal: Journal,
+  bindings: Bindings,
+  limits: Limits,
+): Fold {
+  const base = journal.recordAt(address, seq)
+  return new Fold(base && revive(base, bindings.of(base)), { journal, bindings, limits })
+}
+
+interface FoldDeps {
+  readonly journal: Pick<Journal, 'read'>
+  readonly bindings: Bindings
+  readonly limits: Limits
+}
+
+/** Rebuilds an instance one entry at a time, so that the caller can yield in between. */
+class Fold {
+  readonly #deps: FoldDeps
+  #instance: ActorInstance | undefined
+
+  constructor(base: ActorInstance | undefined, deps: FoldDeps) {
+    this.#instance = base
+    this.#deps = deps
+  }
+
+  get instance(): ActorInstance | undefined {
+    return this.#instance
+  }
+
+  /** The last entry applied; 0 before the first. */
+  get seq(): number {
+    return this.#instance?.record.seq ?? 0
+  }
+
+  /** Returns false if the entry cannot be applied because earlier ones were pruned. */
+  take(entry: JournalEntry): boolean {
+    if (entry.seq > this.seq + 1) this.#instance = undefined
+    if (this.#instance === undefined && entry.seq > 1 && !isStartEntry(entry)) return false
+    this.#instance = instanceAfter(this.#instance, entry, this.#deps)
+    return true
+  }
+}
+
+function foldAll(fold: Fold, entries: Iterable<JournalEntry>): ActorInstance | undefined {
+  for (const entry of entries) if (!fold.take(entry)) break
+  return fold.instance
+}
+
+/** The instance after one more entry; undefined if the earlier entries are missing. */
+export function instanceAfter(
+  before: ActorInstance | undefined,
+  entry: JournalEntry,
+  { journal, bindings, limits }: FoldDeps,
+): ActorInstance | undefined {
+  if (before === undefined && entry.seq > 1 && !isStartEntry(entry)) return undefined
+  const application = replay(before, entry, bindings, limits, journal)
+  return application.kind === 'applied' ? application.instance : before
+}
+
+export function isStartEntry(entry: JournalEntry): boolean {
+  const { command } = entry
+  if (entry.outcome === 'held') return false
+  if (command.kind !== 'operator') return command.kind === 'start'
+  return command.order.type === 'spawn' || command.order.type === 'fork'
+}
+
+/**
+ * The oldest retained entry at or after a position of the shard. Uses binary search, since the key may have been used
+ * before.
+ */
+export function entryFrom(
+  journal: Journal,
+  address: Address,
+  position: number,
+  lastSeq: number,
+): JournalEntry | undefined {
+  const [oldest] = journal.entries(address, 0, 1)
+  if (oldest === undefined || oldest.position >= position) return oldest
+  let [before, from] = [oldest.seq, lastSeq]
+  while (from - before > 1) {
+    const middle = Math.floor((before + from) / 2)
+    const [entry] = journal.entries(address, middle - 1, 1)
+    if (entry === undefined || entry.position >= position) from = middle
+    else before = middle
+  }
+  return journal.entries(address, before, 1)[0]
+}
+
+/** The input of a root actor; undefined when its first entry is not kept. */
+export function startOf(
+  { address, incarnation, seq }: ActorRecord,
+  journal: Journal,
+): StartInput | undefined {
+  const entry = entryFrom(journal, address, incarnation, seq)
+  if (entry?.position !== incarnation) return undefined
+  const { command } = entry
+  if (command.kind === 'start') return { input: command.input }
+  return command.kind === 'operator' && command.order.type === 'fork'
+    ? (decode(command.order.point) as RestorePoint).start
+    : undefined
+}

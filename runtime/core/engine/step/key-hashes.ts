@@ -1,0 +1,37 @@
+/**
+ * The hashes that make idempotency keys differ where positions do not: after a restore, and in another store. Each task of an activity
+ * has one, of the store's identity, the activity's name and the input. An invocation holds those of its tasks in one string.
+ *
+ * The entry holds them too. So a replay needs no identity, and gives a call its key also if changed code computes another input.
+ */
+
+import { sha256Of } from '../../../../actors/codec/digest.js'
+import type { Invocation } from '../../../../actors/model/record.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+
+const HASH_BYTES = 6
+/** In base64. */
+export const HASH_CHARS = 8
+/** Added to a hash, so that it has 15 digits and equals no index of a task. */
+const NUMBER_MIN = 1e14
+
+export function keyHashesOf(storeId: string, { src, tasks }: Invocation): string {
+  const items = itemsOf(tasks)
+  if (items.length === 1) return shortHash([storeId, src, 0, 0, items[0]?.input])
+  const hashes = new Set<string>()
+  for (const [index, { input }] of items.entries())
+    for (let collisions = 0; hashes.size <= index; collisions++)
+      hashes.add(shortHash([storeId, src, index, collisions, input]))
+  return [...hashes].join('')
+}
+
+function shortHash(parts: readonly unknown[]): string {
+  return sha256Of(parts, 'base64url').slice(0, HASH_CHARS)
+}
+
+/** The last number of a task's key: its hash, or in an invocation without hashes its index. */
+export function keyNumberOf({ keyHashes }: Invocation, index: number): number {
+  if (keyHashes === undefined) return index
+  const hash = keyHashes.slice(index * HASH_CHARS, (index + 1) * HASH_CHARS)
+  return NUMBER_MIN + Buffer.from(hash, 'base64url').readUIntBE(0, HASH_BYTES)
+}

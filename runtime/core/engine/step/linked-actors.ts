@@ -1,0 +1,234 @@
+/**
+ * Root actors that an actor asks, calls, or starts and waits for. Each has its own key, version and history, in the shard of its key.
+ * The command carries the token of the waiting task, and the reply or the actor's outcome is sent back under that token.
+ *
+ * Invariant: a task stays `linked` while its actor may have to be cancelled. Meanwhile its input is replaced by the
+ * actor's address.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { type Address, addressOf } from '../../../../actors/model/address.js'
+import { ERASED } from '../../../../actors/model/audit.js'
+import type { ActorEvent, InvocationToken, PassedReason } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { AskSource, StartSource } from '../../../../actors/model/logic.js'
+import type { ActorRecord, Invocation, Task } from '../../../../actors/model/record.js'
+import { OptionNames } from '../../../../actors/options/option-names.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { Call, Question, Start } from '../../../../machines/index.js'
+import {
+  type Draft,
+  invocationOf,
+  nextCommandId,
+  replaceTask,
+  send,
+  sendOperation,
+  sendResult,
+  taskOf,
+  tokenOf,
+} from './draft.js'
+
+/** Replaces the input of a linked task. */
+interface LinkedActor {
+  readonly address: Address
+  /** Whether the actor keeps running when the invocation is cancelled. */
+  readonly isAbandoned: boolean
+}
+
+/** Milliseconds between checks whether all members support a start command with a link, or a call. */
+const FORMAT_WAIT_MS = 5_000
+
+export function startLinked(draft: Draft, begun: Invocation, index: number, source: StartSource): void {
+  const { actorType, isWatch, isDetached } = source
+  const { address: sender, at } = draft.record
+  const invocation = invocationOf(draft, begun)
+  const task = taskOf(invocation, index)
+  const { attempt } = task
+  const link = tokenOf(draft, begun, index, attempt)
+  if (task.resumes) {
+    replaceTask(draft, invocation, index, { input: task.input, attempt, state: 'linked' })
+    return sendOperation(draft, (task.input as LinkedActor).address, { type: 'resume', token: link })
+  }
+  try {
+    const { key, input, cancel } = startIn(task.input)
+    assertNames(draft, START_NAMES, task.input)
+    if (isDetached && cancel !== undefined)
+      throw new TypeError('cancel: not allowed with { wait: false }, since such an actor is never cancelled')
+    const target = addressOf(actorType, key)
+    if (!draft.mayUse(isDetached ? FORMAT_OF.detachedStarts : FORMAT_OF.links)) {
+      replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: at + FORMAT_WAIT_MS })
+      return
+    }
+    const linked: LinkedActor = {
+      address: target,
+      isAbandoned: isWatch ?? isDetached ?? cancel === 'abandon',
+    }
+    replaceTask(draft, invocation, index, { input: linked, attempt, state: 'linked' })
+    if (isWatch) return sendOperation(draft, target, { type: 'watch', token: link })
+    const commandId = nextCommandId(draft)
+    send(draft, {
+      kind: 'start',
+      commandId,
+      sender,
+      target,
+      at,
+      input,
+      link,
+      ...(isDetached && { isDetached }),
+    })
+  } catch (error) {
+    replaceTask(draft, invocation, index, { ...task, state: 'parked' })
+    sendResult(draft, link, { status: 'error', error: toErrorValue(error), retry: false })
+  }
+}
+
+const START_NAMES = new OptionNames<Start<unknown>>('the input of starts', {
+  key: true,
+  input: true,
+  cancel: true,
+})
+
+/** Before format 5 wrong names in the input of a start or an ask were ignored. @throws TypeError */
+function assertNames(draft: Draft, names: OptionNames<never>, input: unknown): void {
+  const problem = names.problem(input)
+  if (problem !== undefined && draft.mayUse(FORMAT_OF.checkedInputNames)) throw new TypeError(problem.message)
+}
+
+const CANCEL: readonly unknown[] = ['wait', 'request', 'abandon']
+
+function startIn(given: unknown): Start<unknown> {
+  const { key, cancel } = fieldsOf(given)
+  if (typeof key !== 'string')
+    throw new TypeError(`an actor is started with { key, input }: expected a string key, found ${typeof key}`)
+  if (cancel !== undefined && !CANCEL.includes(cancel))
+    throw new TypeError(
+      `cancel: expected ${CANCEL.map(one => `'${one}'`).join(', ')}, found ${String(cancel)}`,
+    )
+  return given as Start<unknown>
+}
+
+function fieldsOf(input: unknown): Readonly<Record<string, unknown>> {
+  return typeof input === 'object' && input !== null ? (input as Record<string, unknown>) : {}
+}
+
+/** Cancels the actors that an invocation started, except abandoned ones. */
+export function cancelLinked(draft: Draft, invocation: Invocation): void {
+  for (const [index, task] of itemsOf(invocation.tasks).entries()) {
+    if (!isCancelled(task)) continue
+    const token = tokenOf(draft, invocation, index, task.attempt)
+    sendOperation(draft, (task.input as LinkedActor).address, {
+      type: 'cancel',
+      token,
+      ...passedReason(draft),
+    })
+  }
+}
+
+/** For the actors that this one asks to end. They are not erased with it. */
+export function passedReason(draft: Draft): PassedReason {
+  const senderReason = draft.record.terminated ?? draft.record.cancelled
+  const isPassed = senderReason !== undefined && senderReason !== ERASED
+  return isPassed && draft.mayUse(FORMAT_OF.passedReasons) ? { senderReason } : {}
+}
+
+/** Whether `cancelLinked` asks the actor of this task to end. */
+export function isCancelled({ state, input }: Task): boolean {
+  return state === 'linked' && !(input as LinkedActor).isAbandoned
+}
+
+/** The actor that a task of `starts` has started, also if its result is held or the task waits to resume it. */
+export function startedAddress({ input }: Task): Address | undefined {
+  return 'isAbandoned' in Object(input) ? (input as LinkedActor).address : undefined
+}
+
+/** The actor that a task has started and waits for. */
+export function linkedAddress({ state, input }: Task): Address | undefined {
+  return state === 'linked' ? (input as LinkedActor).address : undefined
+}
+
+export function ask(draft: Draft, invocation: Invocation, index: number, source: AskSource): void {
+  const { address: sender, at } = draft.record
+  const { input, attempt } = taskOf(invocation, index)
+  const replyTo = tokenOf(draft, invocation, index, attempt)
+  try {
+    if (source.selector === undefined) return call(draft, invocationOf(draft, invocation), replyTo, source)
+    const { key, event, argument } = questionIn(input, "an ask's")
+    assertNames(draft, QUESTION_NAMES, input)
+    const hasArgument = argument !== undefined && draft.mayUse(FORMAT_OF.askArguments)
+    const ask = { selector: source.selector, replyTo, ...(hasArgument && { argument }) }
+    const target = addressOf(source.actorType, key)
+    send(draft, { kind: 'message', commandId: nextCommandId(draft), sender, target, at, event, ask })
+  } catch (error) {
+    sendResult(draft, replyTo, { status: 'error', error: toErrorValue(error), retry: false })
+  }
+}
+
+function call(
+  draft: Draft,
+  invocation: Invocation,
+  replyTo: InvocationToken,
+  { actorType }: AskSource,
+): void {
+  const { address: sender, at } = draft.record
+  const { dueAt: _, ...task } = taskOf(invocation, replyTo.task)
+  const { key, event } = questionIn(task.input, "a call's")
+  assertNames(draft, CALL_NAMES, task.input)
+  const target = addressOf(actorType, key)
+  const mayCall = draft.mayUse(FORMAT_OF.actorCalls)
+  const next: Task = mayCall
+    ? { ...task, state: 'asked' }
+    : { ...task, state: 'waiting', dueAt: at + FORMAT_WAIT_MS }
+  replaceTask(draft, invocation, replyTo.task, next)
+  if (!mayCall) return
+  const commandId = callIdOf(draft.record, invocation, replyTo.task)
+  const { start: input } = task.input as Call<ActorEvent>
+  const start = input === undefined ? {} : { start: { input } }
+  send(draft, {
+    kind: 'message',
+    commandId,
+    sender,
+    target,
+    at,
+    event,
+    ...start,
+    isCall: true,
+    ask: { replyTo },
+  })
+}
+
+/** It stays the same when a retry makes the call again, and ends with the time before which the call was not sent. */
+export function callIdOf(
+  { address, incarnation }: ActorRecord,
+  invocation: Invocation,
+  index: number,
+): string {
+  const { epoch, startedAt } = invocation
+  return taskOf(invocation, index).key ?? `${address}:${incarnation}.${epoch}.${index}@${startedAt}`
+}
+
+export function timeOfCall(id: string): number {
+  return Number(id.slice(id.lastIndexOf('@') + 1))
+}
+
+const IN_CALLS = "set 'timeoutMs' in the options of calls()"
+const CALL_NAMES = new OptionNames<Call<ActorEvent>>(
+  'the input of calls',
+  { key: true, event: true, start: true },
+  { refused: { timeout: IN_CALLS, timeoutMs: IN_CALLS, input: "use 'start'" } },
+)
+
+const IN_ASKS = "set 'timeoutMs' in the options of asks()"
+const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
+  'the input of asks',
+  { key: true, event: true, argument: true },
+  { refused: { timeout: IN_ASKS }, ignored: { timeoutMs: IN_ASKS } },
+)
+
+function questionIn(given: unknown, whose: string): Question<ActorEvent> {
+  const { key, event } = fieldsOf(given)
+  const expected = `${whose} input is { key, event }: expected`
+  if (typeof key !== 'string') throw new TypeError(`${expected} a string key, found ${typeof key}`)
+  if (typeof fieldsOf(event).type !== 'string')
+    throw new TypeError(`${expected} an event with a type, found ${typeof event}`)
+  return given as Question<ActorEvent>
+}

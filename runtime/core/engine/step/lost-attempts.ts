@@ -1,0 +1,104 @@
+/**
+ * Counts attempts whose process ended before their outcome was recorded. Pure functions: used by the step that
+ * records the loss, and before it to predict the result.
+ */
+
+import { isQueued } from '../../../../actors/contract/queues.js'
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import { FORMAT_OF, type FormatGate } from '../../../../actors/model/formats.js'
+import type { ActivityPolicy } from '../../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../../actors/model/record.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { ActorInstance } from './actor-instance.js'
+import { taskSource } from './policies.js'
+
+/** An actor with its invocations. Its state is not needed to run them. */
+export type ActorWork = Pick<ActorInstance, 'record' | 'binding'>
+
+type Formats = Pick<FormatGate, 'mayUse'>
+
+/** The outcome of a lost attempt that may run at most once. */
+export const OUTCOME_UNKNOWN: ErrorValue = {
+  name: 'OutcomeUnknown',
+  message: 'the process that ran this activity ended before its result was recorded; it is run at most once',
+  code: 'OutcomeUnknown',
+}
+
+/**
+ * An attempt that was running when this many processes in a row ended is suspected of ending them. A lower number
+ * would delay thousands of harmless attempts.
+ */
+export const SUSPECT_CRASHES = 3
+
+/**
+ * Whether the attempt is started by an operation of its own, so that the record shows whether it was running when a process
+ * ended.
+ */
+export function isSuspect({ deaths = 0 }: Task): boolean {
+  return deaths >= SUSPECT_CRASHES
+}
+
+/**
+ * The task after its attempts were lost with this many owners of the shard; the same object when none may have begun.
+ */
+export function afterLosses(task: Task, lost: number, policy: ActivityPolicy, formats: Formats): Task {
+  let now = task
+  // A task that becomes a suspect did not begin on later owners: they would have recorded its loss first.
+  for (let times = 0; times < lost && isBegun(now, policy); times++) now = lostTask(now, policy, formats)
+  return now
+}
+
+function isBegun(task: Task, policy: ActivityPolicy): boolean {
+  return task.away === undefined && task.state === (policy.once || isSuspect(task) ? 'started' : 'ready')
+}
+
+/** The task after one loss. `parked` means that this was the last attempt and an error is its outcome. */
+export function lostTask({ away: _, ...task }: Task, policy: ActivityPolicy, formats: Formats): Task {
+  if (policy.once) return { ...task, state: 'parked' }
+  const isLast = task.attempt >= policy.attempts
+  const next: Task = isLast
+    ? { ...task, state: 'parked' }
+    : {
+        ...task,
+        attempt: task.attempt + 1,
+        state: isQueued(policy) && formats.mayUse(FORMAT_OF.queues) ? 'offered' : 'ready',
+      }
+  return formats.mayUse(FORMAT_OF.taskDeaths) ? { ...next, deaths: (task.deaths ?? 0) + 1 } : next
+}
+
+/** Removes the count of ended processes, since this attempt did not end one. */
+export function withoutCrashCount({ deaths: _, begunWith: __, ...task }: Task): Task {
+  return task
+}
+
+/** Marks a suspect as started in a group of `begunWith`; without that number, clears it after it ran long enough. */
+export function markInTrial(task: Task, begunWith: number | undefined): Task {
+  return begunWith === undefined
+    ? { ...withoutCrashCount(task), state: 'ready', deaths: SUSPECT_CRASHES - 1 }
+    : { ...task, state: 'started', begunWith }
+}
+
+/** The policy for the attempts of an invocation; undefined when it is not an activity. */
+export function policyOf({ binding }: ActorWork, invocation: Invocation): ActivityPolicy | undefined {
+  const source = taskSource(binding.logic.source(invocation.src))
+  return source?.kind === 'activity' ? source.policy : undefined
+}
+
+/** The actor as its record will be once its losses are counted; the same object when there are none. */
+export function withLosses(
+  actor: ActorWork,
+  formats: Formats,
+  lost: (invocation: Invocation) => number,
+): ActorWork {
+  const { record, binding } = actor
+  const invocations = itemsOf(record.invocations).map(invocation => {
+    const times = lost(invocation)
+    const policy = times === 0 ? undefined : policyOf(actor, invocation)
+    if (policy === undefined) return invocation
+    return {
+      ...invocation,
+      tasks: itemsOf(invocation.tasks).map(task => afterLosses(task, times, policy, formats)),
+    }
+  })
+  return { record: { ...record, invocations }, binding }
+}

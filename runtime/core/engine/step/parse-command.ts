@@ -1,0 +1,113 @@
+/**
+ * Parses the input or event of a command with the schemas of the actor that gets it.
+ *
+ * Invariant: a value is parsed once. Commands travel and wait as they were sent: in inboxes, in records that hold them and
+ * in dead letters. Only the entry of an applied step has the parsed value, and a replay runs no schema.
+ */
+
+import { takePayload } from '../../../../actors/codec/codec.js'
+import { InvalidEventError, TooLargeError, UnserialisableError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import { type Address, parentOf, typeOf } from '../../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../../actors/model/command.js'
+import type { Parsed } from '../../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { runDeterministically, seedWithActor } from '../../../../machines/index.js'
+import type { Binding } from './actor-instance.js'
+import type { Bindings } from './bindings.js'
+
+/** Gives the schemas other random numbers than the step. */
+const SEED_MASK = 0x7f4a7c15
+
+/**
+ * The command with the value that its schema returns. Schemas see the time of the step.
+ * @throws InvalidEventError, TooLargeError
+ */
+export function parseCommand(
+  command: Command,
+  { parser }: Binding,
+  { position, at }: { readonly position: number; readonly at: number },
+  limits: Limits,
+): Command {
+  if (parser === undefined) return command
+  const { target } = command
+  const parsed = (what: string, parse: () => Parsed): unknown => {
+    const seed = seedWithActor(position ^ SEED_MASK, target)
+    const { value, problem } = runDeterministically({ at, seed }, parse)
+    if (problem !== undefined) throw new InvalidEventError(target, `${what} to match its schema`, problem)
+    return storable(target, `what the schema returns for ${what}`, value, limits)
+  }
+  if (command.kind === 'start')
+    return { ...command, input: parsed('the input', () => parser.input(command.input)) }
+  if (command.kind === 'operator' && command.order.type === 'spawn') {
+    const spawn = command.order
+    return { ...command, order: { ...spawn, input: parsed('the input', () => parser.input(spawn.input)) } }
+  }
+  if (command.kind !== 'message') return command
+  // What a machine sends to `self` has the machine's own types, like what it raises.
+  if (command.sender === target && command.ask === undefined && parser.isOfMachine) return command
+  const { event } = command
+  return { ...command, event: parsed(`'${event.type}'`, () => parser.event(event)) as ActorEvent }
+}
+
+/**
+ * Runs asynchronous schemas for the step of a command that was not checked in this form. Problems are left to the step.
+ * @param isCopy whether the step will get an equal command instead of this one
+ */
+export async function awaitSchemas(command: Command, bindings: Bindings, isCopy: boolean): Promise<void> {
+  const type = typeOf(command.target)
+  if (!bindings.has(type) || parentOf(command.target) !== undefined) return
+  const { parser, previous } = bindings.current(type)
+  const start = command.kind === 'message' ? command.start : command.kind === 'start' ? command : undefined
+  if (start !== undefined) await parser?.checkInput(start.input, isCopy)
+  if (command.kind !== 'message') return
+  for (const one of [parser, ...previous.map(older => older.parser)])
+    await one?.checkEvent(command.event, isCopy)
+}
+
+/** Where the record of an actor is looked up. */
+export interface Records {
+  read(address: Address): { readonly record: ActorRecord } | undefined
+}
+
+/** Awaits the schemas of the events that the actor holds and this command may release. Undefined if there are none. */
+export function awaitHeldSchemas(
+  command: Command,
+  bindings: Bindings,
+  records: Records,
+): Promise<unknown> | undefined {
+  const held = heldForSchemas(command, bindings, records)
+  return held && Promise.all(held.map(one => awaitSchemas(one, bindings, true)))
+}
+
+/** The commands that an actor with schemas holds, if this one may release them. */
+export function heldForSchemas(
+  command: Command,
+  bindings: Bindings,
+  records: Records,
+): readonly Command[] | undefined {
+  if (!mayRelease(command, bindings)) return undefined
+  const { parser, previous } = bindings.current(typeOf(command.target))
+  if (parser === undefined && previous.every(older => older.parser === undefined)) return undefined
+  const { undelivered, quarantine } = records.read(command.target)?.record ?? {}
+  return quarantine?.held.length ? [...(undelivered ?? []), ...quarantine.held] : undelivered
+}
+
+function mayRelease(command: Command, bindings: Bindings): boolean {
+  const mayBeStart = bindings.reopensAny && (command.kind === 'start' || command.kind === 'message')
+  if (!(mayBeStart || command.kind === 'operator') || !bindings.has(typeOf(command.target))) return false
+  if (command.kind === 'operator') return command.order.type === 'reset' || command.order.type === 'release'
+  const { reopen, create } = bindings.current(typeOf(command.target))
+  return reopen !== undefined && (command.kind !== 'message' || (command.start ?? create) !== undefined)
+}
+
+export function storable(target: string, what: string, value: unknown, { payloadBytesMax }: Limits): unknown {
+  try {
+    const copy = takePayload(value)
+    if (copy.bytes > payloadBytesMax) throw new TooLargeError(target, what, copy.bytes, payloadBytesMax)
+    return copy.value
+  } catch (error) {
+    if (!(error instanceof UnserialisableError)) throw error
+    throw new InvalidEventError(target, `${what} to be storable`, error.message)
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Retries and deadlines that have changed within a version. A replay must use the values that were in force at its step. The
+ * journal keeps the **original** policies, with which the version first ran, and an entry holds the values that its step read and
+ * that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
+ */
+
+import { digest } from '../../../../actors/codec/digest.js'
+import {
+  type ActorLogic,
+  POLICY_FIELDS,
+  type Policies,
+  type PolicyField,
+  type PolicyValues,
+  type Source,
+  type TaskSource,
+} from '../../../../actors/model/logic.js'
+
+/** The source of an invocation's tasks: the source itself, or that of each item for an `each`. */
+export function taskSource(source: Source | undefined): TaskSource | undefined {
+  if (source === undefined || source.kind === 'child') return undefined
+  return source.kind === 'each' ? source.of : source
+}
+
+/** The policies of a logic's activities and asks, and of its children's, by their paths of source names. */
+export function policiesOf(logic: ActorLogic, path = '', ancestors: readonly ActorLogic[] = []): Policies {
+  if (ancestors.includes(logic)) return {}
+  return Object.fromEntries(
+    (logic.sourceNames ?? []).flatMap(name => {
+      const source = logic.source(name)
+      if (source?.kind === 'child')
+        return Object.entries(policiesOf(source.logic, `${path}${name}/`, [...ancestors, logic]))
+      const values = valuesOf(taskSource(source))
+      return values === undefined ? [] : [[path + name, values] as const]
+    }),
+  )
+}
+
+function valuesOf(source: TaskSource | undefined): PolicyValues | undefined {
+  if (source?.kind === 'ask') return { timeoutMs: source.timeoutMs }
+  if (source?.kind !== 'activity') return undefined
+  return Object.fromEntries(
+    Object.entries(source.policy).filter(([name]) => Object.hasOwn(POLICY_FIELDS, name)),
+  )
+}
+
+/** By source name, the fields whose values have changed, with the original values. A source that was added has none. */
+export type ChangedPolicies = ReadonlyMap<
+  string,
+  { readonly fields: readonly string[]; readonly original: PolicyValues }
+>
+
+/** Undefined if nothing has changed. @param srcs the logic's path from the root */
+export function changedPolicies(
+  logic: ActorLogic,
+  srcs: readonly string[],
+  originals: Policies,
+): ChangedPolicies | undefined {
+  const changed = (logic.sourceNames ?? []).flatMap(name => {
+    const path = [...srcs, name].join('/')
+    const original = Object.hasOwn(originals, path) ? originals[path]! : {}
+    const fields = Object.entries(valuesOf(taskSource(logic.source(name))) ?? {})
+      .filter(([field, value]) => digest(value) !== digest(original[field as PolicyField]))
+      .map(([field]) => field)
+    return fields.length === 0 ? [] : [[name, { fields, original }] as const]
+  })
+  return changed.length === 0 ? undefined : new Map(changed)
+}
+
+/** The values of those of `fields` that the source has. */
+export function pickValues(source: TaskSource, fields: readonly string[]): PolicyValues {
+  return Object.fromEntries(Object.entries(valuesOf(source) ?? {}).filter(([name]) => fields.includes(name)))
+}
+
+export function withValues(source: TaskSource, values: PolicyValues): TaskSource {
+  if (source.kind === 'activity') return { ...source, policy: { ...source.policy, ...values } }
+  return source.kind === 'ask' ? { ...source, ...values } : source
+}

@@ -1,0 +1,215 @@
+/**
+ * The command ids that an actor remembers, so that a repeated command gets the first outcome. Only commands from
+ * outside the engine are remembered, including results reported by external workers. Internal commands are identified
+ * by their token or commit, except the calls of actors, which a retry sends again.
+ *
+ * The record holds the newest ones. Older ones move to the journal's index, in the same commit, for as long as they may be repeated.
+ */
+
+import { digest } from '../../../../actors/codec/digest.js'
+import { type ErrorValue, IdConflictError } from '../../../../actors/errors/errors.js'
+import { type Limits, limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { ActorEvent, Command, MessageCommand } from '../../../../actors/model/command.js'
+import {
+  type IdIndex,
+  type IndexedId,
+  limitsIdsByCount,
+  originOf,
+  RESENT_ID_MS,
+  recordIdsMax,
+} from '../../../../actors/model/command-id.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord, RecentCommand } from '../../../../actors/model/record.js'
+import { requestOf } from '../../../../actors/model/revision.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { appended } from '../../../../actors/util/appended.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { Application, Applied, OlderIds } from './application.js'
+import { isExternalOperation } from './apply-operation.js'
+import { isActorCall } from './callers.js'
+import type { Draft } from './draft.js'
+import { parsedAsThen } from './legacy.js'
+
+/** Cached hashes of events that have only a type, and the length of such a type. */
+const CACHED_HASHES_MAX = 1_024
+const CACHED_TYPE_CHARS_MAX = 64
+/** No copy of a command is expected any more after this time. */
+const OUTAGE_MS_MAX = 24 * 3600_000
+
+/** Remembers a command, and takes the oldest ones out of the record. */
+export function remember(draft: Draft, command: Command, error: ErrorValue | undefined): void {
+  const isAppliedCall = isActorCall(command) && error === undefined && draft.handled
+  if (!isAppliedCall && (command.sender !== undefined || !isFromOutside(command))) return
+  // A redriven command, a repeated call or a further result of an attempt replaces its earlier outcome. Any other id is new.
+  const isAgain = command.redriven !== undefined || command.kind === 'result' || isAppliedCall
+  const others = isAgain
+    ? draft.record.recent.filter(one => one.commandId !== command.commandId)
+    : draft.record.recent
+  const since = draft.record.at - recordAgeMsOf(draft)
+  let expired = Math.max(0, others.length + 1 - recordIdsMax(draft.deps.limits))
+  while (expired < others.length && others[expired]!.at < since) expired++
+  for (let index = 0; index < expired; index++) moveToIndex(draft, others[index]!)
+  const kept = others.slice(expired)
+  kept.push(recentOf(draft, command, error))
+  draft.record.recent = kept
+}
+
+/** In event time, ids do not expire by the time of entries (`eventTimeLimits`). */
+function isAgeless({ recentCommandAgeMsMax }: Limits): boolean {
+  return recentCommandAgeMsMax === Number.MAX_SAFE_INTEGER
+}
+
+function recordAgeMsOf({ binding, deps: { limits } }: Draft): number {
+  const { rememberIdsMs } = binding.behavior
+  return rememberIdsMs === undefined || isAgeless(limits) ? limits.recentCommandAgeMsMax : rememberIdsMs
+}
+
+function moveToIndex(draft: Draft, command: RecentCommand): void {
+  const leftMs = leftMsOf(draft, command)
+  if (leftMs <= 0 || !draft.mayUse(FORMAT_OF.idIndex)) return
+  draft.record.hasOlderIds = true
+  draft.movedIds = appended(draft.movedIds, { command: forIndex(draft.record.address, command), leftMs })
+}
+
+/** The errors of a consumer group quote other actors, whose erasure does not reach its index. */
+function forIndex(address: Address, command: RecentCommand): RecentCommand {
+  const { error } = command
+  if (error === undefined || !address.startsWith('perdure:group/')) return command
+  return { ...command, error: { name: error.name, message: 'see the dead letter' } }
+}
+
+function leftMsOf(draft: Draft, { commandId, at }: RecentCommand): number {
+  const origin = originOf(commandId)
+  if (origin === 'local') return 0
+  // Counted from now, since a copy of the command may have waited in a stream during an outage.
+  if (origin === 'resent')
+    return draft.record.at - at < OUTAGE_MS_MAX || isAgeless(draft.deps.limits) ? RESENT_ID_MS : 0
+  const { rememberIdsMs } = draft.binding.behavior
+  if (rememberIdsMs === undefined && limitsIdsByCount(draft.deps.limits)) return 0
+  if (isAgeless(draft.deps.limits)) return rememberIdsMs ?? limits.recentCommandAgeMsMax
+  return at + recordAgeMsOf(draft) + 1 - draft.record.at
+}
+
+/** The ids of an ended actor stay known to the next one at its address, so that a repeated start does not begin yet another. */
+export function inheritIds(draft: Draft, { recent, hasOlderIds }: ActorRecord): void {
+  const isKept =
+    draft.record.child === undefined
+      ? draft.mayUse(FORMAT_OF.reopening)
+      : recent.length > 0 && draft.mayUse(FORMAT_OF.idIndex)
+  if (!isKept) return
+  draft.record.recent = recent
+  if (hasOlderIds) draft.record.hasOlderIds = true
+}
+
+/** The ids that a step has moved, as its commit holds them. @param now the time of the commit */
+export function indexedIdsOf({ entry: { address }, movedIds }: Applied, now: number): IndexedId[] {
+  return movedIds.map(({ command, leftMs }) => ({
+    address,
+    command,
+    expiresAt: Math.min(Math.ceil(now + leftMs), Number.MAX_SAFE_INTEGER),
+  }))
+}
+
+/** The commands in an index that count at a time. A generated id is never used for another command, so it counts until it is deleted. */
+export function olderIdsIn(index: IdIndex, now: number): OlderIds {
+  return (address, commandId) => {
+    const found = index(address, commandId)
+    return found && (now < found.expiresAt || originOf(commandId) !== 'caller') ? found.command : undefined
+  }
+}
+
+export function findId(
+  record: ActorRecord,
+  commandId: string,
+  olderId?: OlderIds,
+): RecentCommand | undefined {
+  const recent = record.recent.find(one => one.commandId === commandId)
+  if (recent !== undefined || record.hasOlderIds !== true || originOf(commandId) === 'local') return recent
+  return olderId?.(record.address, commandId)
+}
+
+/** For code outside of steps: the committed command that an actor remembers under an id. */
+export function rememberedCommand(
+  { journal, clock }: { readonly journal: Journal; readonly clock: Clock },
+  address: Address,
+  commandId: string | undefined,
+): RecentCommand | undefined {
+  if (commandId === undefined) return undefined
+  const record = journal.read(address)?.record
+  return record && findId(record, commandId, olderIdsIn(journal.indexedId.bind(journal), clock.now()))
+}
+
+function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined): RecentCommand {
+  const { commandId } = command
+  const { handled } = draft
+  const { seq, position, at } = draft.record
+  const payload = commandHash(command)
+  const recent: RecentCommand =
+    command.kind === 'start'
+      ? { commandId, payload, seq, position, at, handled, created: true }
+      : { commandId, payload, seq, position, at, handled }
+  return error === undefined ? recent : { ...recent, error }
+}
+
+function isFromOutside(command: Command): boolean {
+  return command.kind === 'operator' ? isExternalOperation(command.order) : command.kind !== 'timer'
+}
+
+/** Hash of the command's content, to detect that an id is reused for another command. */
+export function commandHash(command: Command): string {
+  if ('sentHash' in command && command.sentHash !== undefined) return command.sentHash
+  if (command.kind === 'start') return digest(['start', command.input])
+  if (command.kind === 'message') return messageHash(command)
+  if (command.kind === 'result') return digest(['result', command.outcome])
+  return digest(command.kind === 'operator' ? ['operator', requestOf(command.order)] : [command.kind])
+}
+
+/** Hashes of messages that have only a type. These are frequent and few, so they are cached. */
+const typeHashes = new BoundedMap<string, string>(CACHED_HASHES_MAX)
+
+function messageHash({ event, delayMs, isCall }: MessageCommand): string {
+  if (isCall === true) return digest(['call', event])
+  const { type } = event
+  if (delayMs !== undefined || type.length > CACHED_TYPE_CHARS_MAX || !isOnlyType(event))
+    return digest(['message', event, delayMs])
+  return typeHashes.get(type) ?? typeHashes.keep(type, digest(['message', event, undefined]))
+}
+
+function isOnlyType(event: ActorEvent): boolean {
+  for (const key in event) if (key !== 'type') return false
+  return true
+}
+
+/** The parsed command for the entry. A repetition is compared with the command as it was sent, since schemas may add ids and times. */
+export function withSentHash(parsed: Command, sent: Command, draft: Draft): Command {
+  const isInternal = sent.sender !== undefined && !isActorCall(sent)
+  if (parsed === sent || isInternal || (parsed.kind !== 'start' && parsed.kind !== 'message')) return parsed
+  const sentHash = commandHash(sent)
+  return sentHash !== commandHash(parsed) && draft.mayUse(FORMAT_OF.sentHashes)
+    ? { ...parsed, sentHash }
+    : parsed
+}
+
+/** The remembered outcome of this command id. @returns undefined when the actor does not remember it */
+export function repetition(
+  before: ActorInstance,
+  command: Command,
+  olderId?: OlderIds,
+): Application | undefined {
+  const isInternal = command.sender !== undefined && !isActorCall(command)
+  if (isInternal || command.redriven !== undefined || !isFromOutside(command)) return undefined
+  const recent = findId(before.record, command.commandId, olderId)
+  if (recent === undefined) return undefined
+  const { payload } = recent
+  if (
+    payload === commandHash(command) ||
+    payload === commandHash(parsedAsThen(command, before.binding, recent))
+  )
+    return { kind: 'repeated', recent }
+  // Another result for that attempt: its token decides whether it still counts.
+  if (command.kind === 'result') return undefined
+  return { kind: 'refused', error: new IdConflictError(before.record.address, command.commandId) }
+}

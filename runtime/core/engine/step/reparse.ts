@@ -1,0 +1,173 @@
+/**
+ * Passes the stored input and events of an actor through the schemas of the version that it is upgraded to.
+ *
+ * Invariants: the entry holds what the schemas have changed, so a replay runs none. A stored value is what the old schema
+ * returned, so a conversion that both schemas make, such as from euros to cents, is not made a second time.
+ */
+
+import { digest } from '../../../../actors/codec/digest.js'
+import { InvalidEventError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { ActorEvent, ReparsedValues } from '../../../../actors/model/command.js'
+import { type Behavior, type Conversion, upgradesByReplay } from '../../../../actors/model/definition.js'
+import type { Parsed, Parser } from '../../../../actors/model/logic.js'
+import { type ActorRecord, plainRecord, type Timer } from '../../../../actors/model/record.js'
+import { runDeterministically, seedWithActor } from '../../../../machines/index.js'
+import { type ActorInstance, isDelayedEvent } from './actor-instance.js'
+import { storable } from './parse-command.js'
+
+type Moment = Pick<ActorRecord, 'address' | 'position' | 'at'>
+
+export interface Reparser extends Conversion {
+  /** Undefined while no value has changed. */
+  readonly changed: ReparsedValues | undefined
+}
+
+/** Gives the values that the entry holds, if they are asked for in the same order. */
+export function recordedReparser(changed: ReparsedValues | undefined): Reparser {
+  const values = new Map(changed)
+  let count = 0
+  const next = <Value>(stored: Value): Value => {
+    const index = count++
+    return values.has(index) ? (values.get(index) as Value) : stored
+  }
+  return { input: next, event: next, changed }
+}
+
+/** Its methods throw InvalidEventError for a value that does not pass. */
+export class SchemaReparser implements Reparser {
+  readonly #from: Parser | undefined
+  readonly #to: Behavior
+  readonly #moment: Moment
+  readonly #limits: Limits
+  readonly #changed: [number, unknown][] = []
+  /** An asynchronous schema has one result ready for equal values. */
+  readonly #passed = new Map<string, Parsed>()
+  #count = 0
+
+  constructor(from: Behavior, to: Behavior, moment: Moment, limits: Limits) {
+    this.#from = from.parser
+    this.#to = to
+    this.#moment = moment
+    this.#limits = limits
+  }
+
+  get changed(): ReparsedValues | undefined {
+    return this.#changed.length === 0 ? undefined : this.#changed
+  }
+
+  input(input: unknown): unknown {
+    return this.#reparse(
+      INPUT,
+      input,
+      parser => parser.input(input),
+      parser => parser.schemas?.input,
+    )
+  }
+
+  event(event: ActorEvent, where: string): ActorEvent {
+    return this.#reparse(
+      `the event '${event.type}' ${where}`,
+      event,
+      parser => parser.event(event),
+      parser => parser.schemas?.events?.[event.type],
+    ) as ActorEvent
+  }
+
+  #reparse(
+    what: string,
+    stored: unknown,
+    parse: (parser: Parser) => Parsed,
+    schemaOf: (parser: Parser) => unknown,
+  ): unknown {
+    const index = this.#count++
+    const { parser, version } = this.#to
+    if (parser === undefined) return stored
+    const { address, position, at } = this.#moment
+    const run = (one: Parser): Parsed => {
+      const seed = seedWithActor(position, `${address} ${index}`)
+      const { value, problem } = runDeterministically({ at, seed }, () => parse(one))
+      const key = `${one === parser} ${what === INPUT} ${digest(stored)}`
+      if (problem !== undefined) return this.#passed.get(key) ?? { problem }
+      const passed = { value: storable(address, `what the schema returns for ${what}`, value, this.#limits) }
+      this.#passed.set(key, passed)
+      return passed
+    }
+    const refusal = (problem: string) =>
+      new InvalidEventError(address, `${what} to match its schema in version ${version}`, problem)
+    const oldSchema = this.#from && schemaOf(this.#from)
+    const parsed = run(parser)
+    const again = oldSchema === undefined ? { value: stored } : run(this.#from!)
+    if (parsed.problem !== undefined) {
+      if (oldSchema !== undefined && oldSchema === schemaOf(parser)) return stored
+      throw refusal(parsed.problem + (again.problem === undefined ? '' : `. ${ALREADY_CONVERTED}`))
+    }
+    const value =
+      again.problem === undefined ? convertedOnce(stored, again.value, parsed.value) : parsed.value
+    if (value === TWICE) throw refusal(`a value that it would convert a second time. ${ALREADY_CONVERTED}`)
+    if (!isEqual(value, stored)) this.#changed.push([index, value])
+    return value
+  }
+}
+
+const INPUT = 'its input'
+
+const ALREADY_CONVERTED =
+  'The stored value is what the old schema returned: let the new schema accept that, or use one schema object in both versions'
+
+const TWICE = Symbol('converted twice')
+
+/**
+ * `parsed`, but with the stored parts that the old schema has converted and the new one converts in the same way. `TWICE` if it
+ * converts one of them in another way.
+ * @param again what the old schema returns for `stored`. @param parsed what the new one returns
+ */
+function convertedOnce(stored: unknown, again: unknown, parsed: unknown): unknown {
+  if (stored === undefined || isEqual(stored, again)) return parsed
+  if (hasParts(stored) && hasParts(again) && hasParts(parsed)) {
+    const parts = Object.keys(parsed).map(key => [key, convertedOnce(stored[key], again[key], parsed[key])])
+    if (parts.some(([, part]) => part === TWICE)) return TWICE
+    if (!Array.isArray(parsed)) return Object.fromEntries(parts)
+    if (parsed.length === stored.length) return parts.map(([, part]) => part)
+  }
+  return isEqual(parsed, again) || isEqual(parsed, stored) ? stored : TWICE
+}
+
+function hasParts(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+}
+
+function isEqual(one: unknown, other: unknown): boolean {
+  return one === other || digest(one) === digest(other)
+}
+
+/** Runs the asynchronous ones among the schemas that an upgrade will ask, since its step cannot wait. */
+export async function awaitReparsing({ record, binding }: ActorInstance, to: Behavior): Promise<void> {
+  if (to.parser === undefined || record.status !== 'active' || record.version === to.version) return
+  const old = { record: plainRecord(record), behavior: binding.behavior }
+  const parsers = [to.parser, old.behavior.parser]
+  const checks: unknown[] = []
+  const checking: Conversion = {
+    input(input) {
+      for (const parser of parsers) checks.push(parser?.checkInput(input, true))
+      return input
+    },
+    event(event) {
+      for (const parser of parsers) checks.push(parser?.checkEvent(event, true))
+      return event
+    },
+  }
+  to.migration.workflow?.convert(old, checking, upgradesByReplay(old.behavior, to))
+  convertDelayed(old.record.timers, checking)
+  await Promise.all(checks)
+}
+
+/** The timers, with the events that were sent with a delay converted. */
+export function convertDelayed(timers: readonly Timer[], conversion: Conversion): readonly Timer[] {
+  return timers.map(timer =>
+    isDelayedEvent(timer)
+      ? { ...timer, event: conversion.event(timer.event, 'that was sent with a delay') }
+      : timer,
+  )
+}

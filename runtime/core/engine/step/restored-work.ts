@@ -1,0 +1,87 @@
+/** Gives an actor an earlier state, and sets its timers and begins its invocations again, for a reset, a fork or a retry. */
+
+import { Reference } from '../../../../actors/model/address.js'
+import type { Command, Operation, OperatorCommand } from '../../../../actors/model/command.js'
+import type {
+  ActorRecord,
+  Invocation,
+  PlainInvocation,
+  Task,
+  Timer,
+} from '../../../../actors/model/record.js'
+import type { RestorePoint, ResumePoint } from '../../../../actors/model/revision.js'
+import { required } from '../../../../actors/util/invariant.js'
+import type { Relocated } from '../../../../machines/index.js'
+import type { ActorInstance } from './actor-instance.js'
+import type { StepDeps } from './application.js'
+import { addInvocation, applyEffects, beginTask, startState } from './apply-effects.js'
+import type { Draft } from './draft.js'
+import { taskSource } from './policies.js'
+
+/** The arguments of `revise`, for an operation that replaces the state of an actor. */
+export interface Revision<Of = Operation> {
+  readonly before: ActorInstance | undefined
+  readonly command: OperatorCommand & { readonly order: Of }
+  readonly deps: StepDeps
+  /** Applies a further command within the step. */
+  readonly perform: (draft: Draft, command: Command) => void
+}
+
+/** The step of an operation that has replaced the state. */
+export interface Revised {
+  readonly draft: Draft
+  /** The command for the entry. */
+  readonly recorded: OperatorCommand
+}
+
+/** The record with the state of a point. Its timers, invocations and children are still the present ones. */
+export function recordAt(point: RestorePoint | ResumePoint, now: ActorRecord): ActorRecord {
+  const { version, status, state, terminated, cancelled, failedTask } = point
+  const { attributes: _, resumePoint: __, ...rest } = now
+  return { ...rest, version, status, state, terminated, cancelled, failedTask }
+}
+
+/** A timer whose time has passed gets the time that it had left, or a reset could never undo a time-out. */
+export function restoredTimer(
+  draft: Draft,
+  { leftMs, id, dueAt, event, to, instance }: RestorePoint['timers'][number],
+  relocate: Relocated['relocate'] = value => value,
+): Timer {
+  const { at } = draft.record
+  const due = leftMs !== undefined && dueAt <= at ? at + leftMs : dueAt
+  const target = to === undefined ? undefined : relocate(new Reference(to, instance))
+  return {
+    number: ++draft.record.timer,
+    id,
+    // A timer whose step had failed is tried again.
+    dueAt: Number.isFinite(due) ? due : at,
+    event: relocate(event),
+    position: draft.record.position,
+    ...(target !== undefined && { to: target.address }),
+    ...(target?.instance !== undefined && { instance: target.instance }),
+  }
+}
+
+/** Begins the tasks that are neither finished nor queued, with the whole time that the invocation had. */
+export function beginAgain(
+  draft: Draft,
+  { id, src, epoch, tasks, startedAt, deadlineAt }: PlainInvocation,
+): void {
+  if (tasks.length === 0) return applyEffects(draft, [{ type: 'invoke', id, src, epoch, input: [] }])
+  const source = required(
+    taskSource(draft.binding.logic.source(src)),
+    `the definition has '${src}', which the state has invoked`,
+  )
+  const isBegun = ({ state }: Task): boolean => state !== 'done' && state !== 'failed' && state !== 'queued'
+  const invocation: Invocation = {
+    id,
+    src,
+    epoch,
+    position: draft.record.position,
+    startedAt: draft.record.at,
+    deadlineAt: draft.record.at + (deadlineAt - startedAt),
+    tasks: tasks.map(task => (isBegun(task) ? { ...task, state: startState(source, draft) } : task)),
+  }
+  addInvocation(draft, invocation, source)
+  for (const [index, task] of tasks.entries()) if (isBegun(task)) beginTask(draft, invocation, index, source)
+}

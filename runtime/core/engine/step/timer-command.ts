@@ -1,0 +1,33 @@
+/**
+ * The command for a due timer. Its id contains the actor's incarnation, because a restarted child numbers its timers
+ * from 1 again and must not accept a due timer of the previous child.
+ */
+import type { TimerCommand } from '../../../../actors/model/command.js'
+import type { ActorRecord, Timer } from '../../../../actors/model/record.js'
+import { carried } from '../../../../actors/model/trace-context.js'
+
+export function timerCommand(record: ActorRecord, { number, trace }: Timer): TimerCommand {
+  const { address } = record
+  return {
+    kind: 'timer',
+    commandId: commandIdOf(record, number),
+    sender: address,
+    target: address,
+    ...carried(trace),
+    timer: number,
+  }
+}
+
+/** Earlier releases also applied the timers of a previous child at the same address, and a replay does as they did. */
+export function isTimerSet(
+  record: ActorRecord,
+  { commandId, timer }: TimerCommand,
+  isReplay = false,
+): boolean {
+  const isSet = record.status === 'active' && record.timers.some(({ number }) => number === timer)
+  return isSet && (isReplay || commandId === commandIdOf(record, timer))
+}
+
+function commandIdOf({ address, incarnation }: ActorRecord, number: number): string {
+  return `${address}.${incarnation}.timer.${number}`
+}

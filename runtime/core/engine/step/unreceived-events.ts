@@ -1,0 +1,57 @@
+/**
+ * The events that a workflow leaves at its end: those in its mailbox, and those whose delay has not passed. Their senders have an
+ * acknowledgement, so the step that ends the workflow reports them.
+ */
+
+import { encodedLength } from '../../../../actors/codec/codec.js'
+import type { ActorEvent, Command } from '../../../../actors/model/command.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { isDelayedEvent } from './actor-instance.js'
+import type { Writable } from './application.js'
+import { type Draft, log } from './draft.js'
+
+/** Of the events that an entry holds whole. Of the others it holds the type. */
+const ENTRY_BYTES_MAX = 64 * 1024
+const LOGGED_TYPES_MAX = 20
+
+/** Logs them, and adds them to the entry. Returns their number. @param before the record of the actor before the step */
+export function reportUnreceived(before: ActorRecord, draft: Draft, entry: Writable<JournalEntry>): number {
+  const events = hasEnded(before, draft, entry.command) ? leftBy(before, draft, entry.command) : undefined
+  if (events === undefined || events.length === 0) return 0
+  const types = [...new Set(events.map(({ type }) => type))].slice(0, LOGGED_TYPES_MAX)
+  const fields = { entry: draft.record.seq, status: draft.record.status, count: events.length, types }
+  const message = 'a workflow ended with events that it had not received'
+  log(draft, { level: 'warn', fields, message })
+  if (draft.mayUse(FORMAT_OF.unreceivedEvents)) entry.unreceived = shortened(events)
+  return events.length
+}
+
+/** A failed workflow may end again in the step that resumes it. A reset replaces the mailbox, as it does the rest of the state. */
+function hasEnded(before: ActorRecord, draft: Draft, command: Command): boolean {
+  if (draft.unreceived !== undefined) return true
+  if (before.status !== 'active' || draft.record.status === 'active') return false
+  return command.kind !== 'operator' || command.order.type !== 'reset'
+}
+
+/** Undefined for other kinds of actors. */
+function leftBy(before: ActorRecord, draft: Draft, command: Command): readonly ActorEvent[] | undefined {
+  const fired = command.kind === 'timer' ? command.timer : undefined
+  const delayed = before.timers.filter(timer => isDelayedEvent(timer) && timer.number !== fired)
+  // A workflow that is terminated takes no step, so its mailbox is still in its state.
+  const needsState = delayed.length > 0 || draft.record.status === 'stopped'
+  const mailbox =
+    draft.unreceived ?? (needsState ? draft.binding.logic.reader?.mailbox(draft.record.state) : undefined)
+  return mailbox && [...mailbox, ...delayed.map(({ event }) => event)]
+}
+
+function shortened(events: readonly ActorEvent[]): readonly ActorEvent[] {
+  let bytesLeft = ENTRY_BYTES_MAX
+  return events.map(event => {
+    const bytes = encodedLength(event)
+    if (bytes > bytesLeft) return { type: event.type }
+    bytesLeft -= bytes
+    return event
+  })
+}

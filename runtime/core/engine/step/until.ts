@@ -1,0 +1,134 @@
+/** Evaluates `until` conditions (`a.b`, `#tag`, `done` or a predicate), and detects waits that can never succeed. */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  type ErrorValue,
+  InvalidEventError,
+  NeverReachedError,
+  type PerdureError,
+} from '../../../../actors/errors/errors.js'
+import { stepFailed } from '../../../../actors/errors/wire-error.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { ActorSnapshot } from '../../../../actors/model/logic.js'
+import { nearestFirst, nearMiss } from '../../../../actors/util/similar-names.js'
+import { statePaths } from '../../../../journal/index.js'
+import { type StateNames, stateNames } from '../../../../machines/index.js'
+import type { ActorInstance } from './actor-instance.js'
+
+/** The snapshot fields that a condition reads. Some logics have no `value` or `tags`. */
+type ConditionFields = Partial<Pick<ActorSnapshot, 'value' | 'tags'>> & Pick<ActorSnapshot, 'status'>
+
+/** The source of valid state names. Actors on older versions may have other states. */
+export type Versioned = Pick<Behavior, 'version' | 'kind' | 'logic'> & {
+  readonly previous: readonly Versioned[]
+}
+
+/** A state that may be the actor's last. */
+type Last = Pick<ConditionFields, 'status' | 'value'> & {
+  readonly version: string
+  readonly seq: number
+  /** The error that ended the actor, if any. */
+  readonly error?: unknown
+  /** The error of a failed timer step, which left the actor in this state. */
+  readonly failure?: ErrorValue | undefined
+}
+
+const LISTED_NAMES_MAX = 8
+const ENDED = { done: 'it has ended', stopped: 'it was terminated' } as const
+const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: new Set() }
+
+/** @throws InvalidEventError for a malformed condition. */
+export function matchesUntil(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
+  if (typeof until !== 'string' || until === '' || until === '#')
+    throw new InvalidEventError(
+      actor,
+      "'until' to be a state path such as 'a.b', a '#tag' or 'done'",
+      `'${until}'`,
+    )
+  if (until.startsWith('#')) return ({ tags }) => tags?.has(until.slice(1)) === true
+  return ({ value, status }) =>
+    value === until || (until === 'done' && status !== 'active') || statePaths(value).includes(until)
+}
+
+/** @throws InvalidEventError, listing the valid states, if no version of the actor has this one. */
+export function assertKnownState(actor: Address, until: string, of: Versioned): void {
+  const versions = [of, ...of.previous]
+  if (versions.some(one => mayHave(one, until))) return
+  throw new InvalidEventError(actor, `'until' as ${listStateNames(until, versions)}`, `'${until}'`)
+}
+
+/** Explains that no version has the state or `#tag` of a filter; undefined if one may have it. */
+export function unknownStateProblem(name: string, of: Versioned): string | undefined {
+  const versions = [of, ...of.previous]
+  if (versions.some(one => mayHave(one, name))) return undefined
+  const nearest = nearMiss(name, [...stateNamesIn(versions)])
+  return `has no state or tag '${name}'${nearest === undefined ? '' : `; did you mean '${nearest}'?`}`
+}
+
+/** The source of a child's state names, which only its shard knows. */
+export function versionedChild({ record, binding }: ActorInstance): Versioned {
+  return { version: record.version, kind: 'machine', logic: binding.logic, previous: [] }
+}
+
+/**
+ * For a state that does not match: the error if no later state can match either, else undefined.
+ * @param until the condition, or undefined for a predicate
+ * @param of the actor's definition, if available
+ * @param commandId the command that came with the wait, which has been applied
+ */
+export function unreachableError(
+  actor: Address,
+  until: string | undefined,
+  { status, value, version, seq, error, failure }: Last,
+  of: Versioned | undefined,
+  commandId?: string,
+): PerdureError | undefined {
+  const never = (why: string) => new NeverReachedError(actor, until, why, { status, value, commandId })
+  if (failure !== undefined) return stepFailed(actor, seq, failure)
+  if (status === 'error') return stepFailed(actor, seq, toErrorValue(error))
+  if (status !== 'active') return never(`${ENDED[status]}${inState(value)}`)
+  if (until === undefined || of === undefined) return undefined
+  const own = of.version === version ? of : of.previous.find(one => one.version === version)
+  if (own === undefined || mayHave(own, until)) return undefined
+  return never(`it runs version '${version}', which has ${listStateNames(until, [own])}`)
+}
+
+function inState(value: unknown): string {
+  const paths = statePaths(value)
+  return paths.length === 0 ? '' : ` in state '${paths.at(-1)}'`
+}
+
+function mayHave(version: Versioned, until: string): boolean {
+  // The events that a workflow waits for are not known statically.
+  if (until === 'done' || (version.kind === 'workflow' && until.startsWith('#'))) return true
+  const names = namesOf(version)
+  if (names === undefined) return true
+  return until.startsWith('#') ? names.tags.has(until.slice(1)) : names.paths.has(until)
+}
+
+/** Undefined if the names are not known. */
+function namesOf({ kind, logic }: Versioned): Pick<StateNames, 'paths' | 'tags'> | undefined {
+  return stateNames(logic) ?? (kind === 'store' ? NO_STATES : undefined)
+}
+
+function stateNamesIn(versions: readonly Versioned[]): Set<string> {
+  const all = new Set<string>()
+  for (const { paths, tags } of versions.flatMap(one => namesOf(one) ?? [])) {
+    for (const path of paths) all.add(path)
+    for (const tag of tags) all.add(`#${tag}`)
+  }
+  return all
+}
+
+/** Lists the names most similar to `until` first. */
+function listStateNames(until: string, versions: readonly Versioned[]): string {
+  const all = stateNamesIn(versions).add('done')
+  const listed = nearestFirst(until, all)
+    .slice(0, LISTED_NAMES_MAX)
+    .map(name => `'${name}'`)
+  const more = all.size - listed.length
+  const [only] = listed
+  if (all.size === 1) return `${only}: it has no states`
+  return `one of ${listed.join(', ')}${more === 0 ? '' : ` or ${more} others`}`
+}

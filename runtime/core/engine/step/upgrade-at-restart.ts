@@ -1,0 +1,95 @@
+/**
+ * `upgradeAt: 'continueAsNew'`: the next run of a workflow begins on the newest version, in the step in which the old run ends.
+ * The logic asks for the decision, and puts the effect `upgrade` between the effects of the two runs.
+ *
+ * Invariants: the entry holds the decision, so a replay depends neither on the option nor on the newest version. If the input or a
+ * waiting event does not pass the new schemas, the step is what it would be without the option, and logs why.
+ */
+
+import { normalize } from '../../../../actors/codec/codec.js'
+import { PerdureError } from '../../../../actors/errors/errors.js'
+import type { ActorEvent } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { NextRun } from '../../../../actors/model/logic.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { required } from '../../../../actors/util/invariant.js'
+import type { Binding } from './actor-instance.js'
+import type { StepDeps } from './application.js'
+import { type Draft, log, type RestartUpgrader } from './draft.js'
+import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from './reparse.js'
+
+/** Undefined if the actor stays on its version in this step. A child has the version of its root, and a start the one that it names. */
+export function restartUpgrader(draft: Draft): RestartUpgrader | undefined {
+  const { record, deps } = draft
+  const { type } = draft.binding.behavior
+  if (record.child !== undefined || draft.before.isNew) return undefined
+  const version = deps.isReplay ? deps.recorded?.upgrade?.version : versionToAdopt(type, deps)
+  if (version === undefined || version === record.version) return undefined
+  return new Upgrader(draft, deps.bindings.find(type, version, [], record.address))
+}
+
+function versionToAdopt(type: string, { bindings, format }: StepDeps): string | undefined {
+  if (format < FORMAT_OF.workflowUpgrades || !bindings.has(type)) return undefined
+  const { version, migration } = bindings.current(type)
+  return migration.workflow?.isAtContinueAsNew === true ? version : undefined
+}
+
+class Upgrader implements RestartUpgrader {
+  readonly #draft: Draft
+  readonly #binding: Binding
+  #isAsked = false
+  /** Set once the logic has got its next run: what the schemas have changed, and the events of the timers by their numbers. */
+  #converted: { readonly reparser: Reparser; readonly delayed: ReadonlyMap<number, ActorEvent> } | undefined
+
+  constructor(draft: Draft, binding: Binding) {
+    this.#draft = draft
+    this.#binding = binding
+  }
+
+  nextRun(input: unknown, mailbox: () => readonly ActorEvent[]): NextRun | undefined {
+    if (this.#isAsked) return undefined
+    this.#isAsked = true
+    const { binding, record, deps } = this.#draft
+    const { behavior } = this.#binding
+    const reparser =
+      deps.recorded?.upgrade === undefined
+        ? new SchemaReparser(binding.behavior, behavior, record, deps.limits)
+        : recordedReparser(deps.recorded.upgrade.reparsed)
+    const stored = normalize(input)
+    try {
+      const next = {
+        logic: required(behavior.migration.workflow, 'a workflow continues as a workflow').logic,
+        input: reparser.input(stored),
+        events: mailbox().map(event => reparser.event(event, 'in its mailbox')),
+      }
+      const delayed = new Map(convertDelayed(record.timers, reparser).map(one => [one.number, one.event]))
+      this.#converted = { reparser, delayed }
+      return next
+    } catch (error) {
+      if (!(error instanceof PerdureError)) throw error
+      const message = `the workflow continues on version ${record.version}, and tries version ${behavior.version} again at its next continueAsNew: ${error.message}`
+      const fields = { version: record.version, newestVersion: behavior.version }
+      log(this.#draft, { level: 'warn', fields, message })
+      return undefined
+    }
+  }
+
+  apply(): void {
+    const draft = this.#draft
+    const { record } = draft
+    const { reparser, delayed } = required(
+      this.#converted,
+      'a logic changes its version after it has got its next run',
+    )
+    const { behavior, generation } = this.#binding
+    const reparsed = reparser.changed
+    draft.mayUse(FORMAT_OF.workflowUpgrades)
+    record.timers = record.timers.map(one => ({ ...one, event: delayed.get(one.number) ?? one.event }))
+    draft.addSize(reparsed)
+    draft.binding = this.#binding
+    record.version = behavior.version
+    if (generation === undefined) delete record.generation
+    else record.generation = generation
+    draft.decisions.changeVersion({ version: behavior.version, ...defined({ reparsed }) })
+  }
+}

@@ -1,0 +1,53 @@
+/** Loads actors whose code is not registered, from their records and the journal's index. */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { ActorLogic } from '../../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { Journal, ListedActor } from '../../../../actors/ports/journal.js'
+import { endedSnapshot, readerOf } from '../../../../machines/index.js'
+import { type ActorInstance, revive } from './actor-instance.js'
+import type { Bindings } from './bindings.js'
+
+/**
+ * The actor with a logic that leaves its state encoded. It can be read, and take the commands that do not reach its logic: all that
+ * an ended actor gets, and operations that change only the record.
+ * @param bindings for the options of the type's newest definition
+ */
+export function withoutCode(record: ActorRecord, journal: Journal, bindings?: Bindings): ActorInstance {
+  const { address, version, generation, status } = record
+  const state = joined(record.state)
+  const { value, tags = [] } = listedActor(journal, address) ?? {}
+  const refuse = (): never => {
+    throw new Error(`the code of ${typeOf(address)}@${version} is not registered`)
+  }
+  const logic: ActorLogic = {
+    initial: refuse,
+    step: refuse,
+    canonical: refuse,
+    status: () => status,
+    encode: () => state,
+    decode: () => state,
+    snapshot: () => endedSnapshot(state, { value, status, tags: new Set(tags) }),
+    source: () => undefined,
+    reader: readerOf(state),
+  }
+  const type = typeOf(address)
+  const newest = bindings?.has(type) ? bindings.current(type) : { snapshotEvery: limits.snapshotEvery }
+  const behavior = { ...newest, type, version, logic } as Behavior
+  return revive(record, { behavior, logic, generation, hasNoCode: true })
+}
+
+/** What the journal's index says about one actor: value and tags, which otherwise only the definition can compute. */
+export function listedActor(journal: Journal, address: Address): ListedActor | undefined {
+  const [found] = journal.list({ after: justBefore(address), limit: 1 })
+  return found?.address === address ? found : undefined
+}
+
+/** The greatest string below an address. Addresses are ASCII. */
+function justBefore(address: Address): string {
+  const last = address.length - 1
+  return `${address.slice(0, last)}${String.fromCharCode(address.charCodeAt(last) - 1)}\uffff`
+}

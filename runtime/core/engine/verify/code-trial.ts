@@ -1,0 +1,278 @@
+/**
+ * Tries this process's code on a sample of the waiting runs: it replays their recorded steps, which runs no activity, effect or log line.
+ *
+ * Nothing shows whether code is unchanged: a list or flag that `run` reads may change while the text of every function stays. So a
+ * takeover and a joining member, which can still be refused, always try (`assertRunsReplay`). Any other start tries the versions
+ * whose text differs from that of the start before, and only logs (`logBrokenRuns`).
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Api } from '../../../../actors/contract/contract.js'
+import { PerdureError, SetupError, UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { ReplayProblem } from '../../../../actors/model/logic.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { within } from '../../../../actors/ports/timers.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { Bindings } from '../step/bindings.js'
+import { type EarlierOwner, isBrokenAtEarlierRelease, readOfEarlierRelease } from './legacy.js'
+import { type RunLister, type SampledRun, sampleOf } from './run-sample.js'
+import { logicAt, mayReplay, replayProblemOf } from './waiting-run.js'
+
+/** A runtime, or the owner of one shard. */
+export type RunOwner = RunLister & EarlierOwner & Pick<Api, 'stats' | 'waitingRun'>
+
+interface TrialDeps {
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly logger: HostLogger
+}
+
+/** Roots in a sample, which the versions and owners share, and the least that each of them gets. */
+const SAMPLE_RUNS = 400
+const SHARE_RUNS_MIN = 8
+/** A sampled root and its descendants. */
+const FAMILY_RUNS_MAX = 32
+/** For replaying the sample, and again for asking the owners about it. */
+const PHASE_MS_MAX = 10_000
+const NAMED_RUNS_MAX = 20
+const NAMED_IN_MESSAGE_MAX = 5
+const PROBLEMS_IN_MESSAGE_MAX = 3
+const INCOMPLETE = 'the trial of this code on waiting runs is incomplete'
+
+interface TriedRun {
+  readonly address: Address
+  readonly owner: RunOwner
+  /** `type@version` of its root. */
+  readonly version: string
+  readonly problem: ReplayProblem | undefined
+  /** The number of runs that its root stands for. */
+  readonly weight: number
+}
+
+/** The versions of the user's types that have anything to replay. */
+function replayingVersions({ defined }: Bindings): readonly Behavior[] {
+  return defined.filter(({ logic }) => mayReplay(logic))
+}
+
+/**
+ * For a takeover or a join, while the owners still serve. A run counts against the code only if it replays with that of its owner.
+ * A version that repairs at least as many runs as it breaks is accepted, so that a deploy can be rolled back.
+ * @throws SetupError `InvalidDefinition`, unless `acceptBrokenRuns`
+ */
+export async function assertRunsReplay(
+  owners: readonly RunOwner[],
+  deps: TrialDeps & { readonly acceptBrokenRuns?: boolean | undefined },
+): Promise<void> {
+  const tried = await tryRuns(owners, replayingVersions(deps.bindings), SAMPLE_RUNS, deps)
+  const refusing = deps.acceptBrokenRuns === true ? [] : await newlyBroken(tried, deps)
+  if (refusing.length > 0) throw refusal(refusing, tried.length)
+  logProblems(tried, deps.logger)
+}
+
+interface StartDeps extends TrialDeps {
+  /** The number of journals that share the sample. */
+  readonly shards?: number
+  /** Whether `assertRunsReplay` has just tried this code. */
+  readonly isTried?: boolean
+}
+
+/** For a start on a journal, once its runtime runs. Never rejects. */
+export async function logBrokenRuns(owner: RunOwner, journal: () => Journal, deps: StartDeps): Promise<void> {
+  const { bindings, logger, shards = 1 } = deps
+  try {
+    const rewritten = replayingVersions(bindings).filter(
+      one => lastTried(one, journal()).sources !== one.sources,
+    )
+    if (deps.isTried !== true)
+      logProblems(await tryRuns([owner], rewritten, SAMPLE_RUNS / shards, deps), logger)
+    for (const one of rewritten)
+      journal().fingerprint(one.type, lastTried(one, journal()).nextKey, one.sources)
+  } catch (error) {
+    // If the runtime has stopped meanwhile, the next start tries again.
+    if (!(error instanceof UnavailableError)) logger.warn({ reason: toErrorValue(error).message }, INCOMPLETE)
+  }
+}
+
+/** Rows of fingerprints are never replaced, so each text gets a row after that with which the version first ran. */
+function lastTried({ type, version }: Behavior, journal: Journal) {
+  let sources = journal.findFingerprint(type, `${version} sources`)
+  for (let index = 0; ; index++) {
+    const nextKey = `${version} tried ${index}`
+    const next = journal.findFingerprint(type, nextKey)
+    if (next === undefined) return { sources, nextKey }
+    sources = next
+  }
+}
+
+/** The samples of one version at one owner. */
+interface Share {
+  readonly owner: RunOwner
+  readonly version: string
+  readonly runs: AsyncGenerator<SampledRun>
+}
+
+/** Never rejects. The shares take turns, so that each is covered if time runs out. */
+async function tryRuns(
+  owners: readonly RunOwner[],
+  versions: readonly Behavior[],
+  size: number,
+  deps: TrialDeps,
+): Promise<readonly TriedRun[]> {
+  if (versions.length === 0) return []
+  const tried: TriedRun[] = []
+  const roots = new Set<Address>()
+  /** Returns whether the share has more. */
+  const tryNext = async ({ owner, version, runs }: Share): Promise<boolean> => {
+    const { done, value } = await runs.next()
+    if (done === true) return false
+    if (roots.has(value.address)) return true
+    roots.add(value.address)
+    for await (const run of tryFamily(owner, value.address, deps))
+      tried.push({ ...run, owner, version, weight: value.weight })
+    return true
+  }
+  await inPhase(deps, async phase => {
+    const waiting = await sharesOf(owners, versions, size, deps.clock)
+    for (let share = waiting.shift(); share !== undefined && !phase.isOver; share = waiting.shift())
+      if (await tryNext(share).catch(phase.failed)) waiting.push(share)
+  })
+  return [...tried]
+}
+
+/** A shard without an owner is left out. Its next owner tries it as at any start. */
+async function sharesOf(
+  owners: readonly RunOwner[],
+  versions: readonly Behavior[],
+  size: number,
+  clock: Clock,
+): Promise<Share[]> {
+  const stats = await Promise.all(owners.map(owner => owner.stats().catch(() => undefined)))
+  const groups = owners.flatMap((owner, index) =>
+    (stats[index]?.actors ?? [])
+      .filter(({ status, count }) => status === 'active' && count > 0)
+      .filter(({ type, version }) => versions.some(one => one.type === type && one.version === version))
+      .map(actors => ({ owner, actors })),
+  )
+  const shareSize = Math.max(SHARE_RUNS_MIN, Math.floor(size / groups.length))
+  return groups.map(({ owner, actors }) => ({
+    owner,
+    version: `${actors.type}@${actors.version}`,
+    runs: sampleOf(owner, actors, shareSize, clock),
+  }))
+}
+
+async function* tryFamily(
+  owner: RunOwner,
+  root: Address,
+  { bindings, clock }: TrialDeps,
+): AsyncGenerator<Pick<TriedRun, 'address' | 'problem'>> {
+  const family = [root]
+  for (const address of family) {
+    // An owner in this process responds at once, and must be able to serve others too.
+    await new Promise<void>(resolve => clock.soon(resolve))
+    const run = await owner.waitingRun({ address }).catch(() => readOfEarlierRelease(owner, address))
+    const logic = run && logicAt(bindings, address, run)
+    if (run === undefined || logic === undefined || !mayReplay(logic)) continue
+    if (run.state !== undefined) yield { address, problem: replayProblemOf(logic, address, run.state) }
+    family.push(...run.children.slice(0, FAMILY_RUNS_MAX - family.length))
+  }
+}
+
+interface Phase {
+  isOver: boolean
+  /** Notes the error of a request. Returns whether its owner is still worth asking. */
+  failed(error: unknown): boolean
+}
+
+/** Limits the time of the work, and logs if something was left undone. */
+async function inPhase({ clock, logger }: TrialDeps, work: (phase: Phase) => Promise<void>): Promise<void> {
+  let reason: string | undefined
+  const phase: Phase = {
+    isOver: false,
+    failed(error) {
+      reason ??= toErrorValue(error).message
+      return !(error instanceof PerdureError && error.retryable)
+    },
+  }
+  if (!(await within(clock, PHASE_MS_MAX, () => work(phase))))
+    reason ??= `it took more than ${PHASE_MS_MAX} ms`
+  phase.isOver = true
+  if (reason !== undefined) logger.warn({ reason }, INCOMPLETE)
+}
+
+function isBroken({ problem }: TriedRun): boolean {
+  return problem !== undefined && problem.isWarning !== true
+}
+
+/** The runs that the code breaks, in versions of which it repairs fewer. */
+async function newlyBroken(tried: readonly TriedRun[], deps: TrialDeps): Promise<readonly TriedRun[]> {
+  const broken = tried.filter(isBroken)
+  if (broken.length === 0) return []
+  const versions = new Set(broken.map(({ version }) => version))
+  const fitting = tried.filter(run => !isBroken(run) && versions.has(run.version))
+  const brokenBefore = new Set<TriedRun>()
+  await inPhase(deps, async phase => {
+    for (const run of [...broken, ...fitting]) {
+      if (phase.isOver) return
+      await isBrokenAtOwner(run).then(isSo => isSo && brokenBefore.add(run), phase.failed)
+    }
+  })
+  const newly = broken.filter(run => !brokenBefore.has(run))
+  const repaired = fitting.filter(run => brokenBefore.has(run))
+  const weightOf = (runs: readonly TriedRun[], version: string) =>
+    runs.reduce((sum, run) => (run.version === version ? sum + run.weight : sum), 0)
+  return newly.filter(({ version }) => weightOf(newly, version) > weightOf(repaired, version))
+}
+
+/** Whether the run does not replay with the code of its owner either. */
+function isBrokenAtOwner({ owner, address }: TriedRun): Promise<boolean> {
+  return owner.waitingRun({ address, withReplay: true }).then(
+    run => run?.isBroken === true,
+    () => isBrokenAtEarlierRelease(owner, address),
+  )
+}
+
+function named(runs: readonly TriedRun[]): { readonly actor: Address; readonly what: string }[] {
+  return runs
+    .slice(0, NAMED_RUNS_MAX)
+    .map(({ address, problem }) => ({ actor: address, what: problem!.message }))
+}
+
+function refusal(broken: readonly TriedRun[], tried: number): SetupError {
+  const problems = [...new Set(broken.map(({ problem }) => problem!.message))].slice(
+    0,
+    PROBLEMS_IN_MESSAGE_MAX,
+  )
+  const lines = problems.map(message => {
+    const addresses = broken.filter(run => run.problem!.message === message).map(run => run.address)
+    const more = addresses.length - NAMED_IN_MESSAGE_MAX
+    return `${addresses.slice(0, NAMED_IN_MESSAGE_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}: ${message}`
+  })
+  return new SetupError(
+    'InvalidDefinition',
+    [
+      `${broken.length} of ${tried} waiting runs that were tried do not replay with this code, so the code that runs now goes on.`,
+      ...lines,
+      "To start anyway, and let these runs stop at their next step, set 'acceptBrokenRuns' (--accept-broken-runs)",
+    ].join('\n'),
+    { tried, broken: broken.length, runs: named(broken) },
+  )
+}
+
+function logProblems(tried: readonly TriedRun[], logger: HostLogger): void {
+  const broken = tried.filter(isBroken)
+  if (broken.length > 0)
+    logger.error(
+      { tried: tried.length, broken: broken.length, runs: named(broken) },
+      "waiting runs do not replay with this code, and stop at their next step: 'perdure verify' names all of them",
+    )
+  const differing = tried.filter(({ problem }) => problem?.isWarning === true)
+  if (differing.length > 0)
+    logger.warn(
+      { tried: tried.length, differing: differing.length, runs: named(differing) },
+      'waiting runs replay with other inputs than they were recorded with, which their definition allows',
+    )
+}

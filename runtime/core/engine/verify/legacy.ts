@@ -1,0 +1,38 @@
+/** For owners of earlier releases, which lack the verb `waitingRun`: the same information, from the verbs that they have. */
+
+import type { Api } from '../../../../actors/contract/contract.js'
+import { hasFailedTimer, type WaitingRun } from '../../../../actors/contract/views.js'
+import { type Address, parentOf } from '../../../../actors/model/address.js'
+import { evenlySpaced, replayable } from './waiting-run.js'
+
+export type EarlierOwner = Pick<Api, 'get' | 'restorePoint' | 'history' | 'timeline'>
+
+/** `get` leaves out long recorded steps, and `restorePoint` serves only roots. So a child with a long history has no state here. */
+export async function readOfEarlierRelease(
+  owner: EarlierOwner,
+  address: Address,
+): Promise<WaitingRun | undefined> {
+  const view = await owner.get({ address })
+  if (view?.status !== 'active' || view.state === undefined) return undefined
+  const isRoot = parentOf(address) === undefined
+  const { state } = isRoot && !replayable(view.state) ? await owner.restorePoint({ address }) : view
+  const srcs = isRoot ? [] : await namesOfChild(owner, address)
+  if (srcs === undefined) return undefined
+  const children = evenlySpaced(view.children ?? [])
+  return { version: view.version, srcs, state: replayable(state), children }
+}
+
+async function namesOfChild(owner: EarlierOwner, address: Address): Promise<readonly string[] | undefined> {
+  const command = (await owner.history({ address, limit: 1 }))[0]?.command
+  return command?.kind === 'operator' && command.order.type === 'spawn' ? command.order.srcs : undefined
+}
+
+/** Either a step has failed already, or the owner's code does not reproduce the history, from which it builds a timeline. */
+export async function isBrokenAtEarlierRelease(owner: EarlierOwner, address: Address): Promise<boolean> {
+  const view = await owner.get({ address })
+  if (view === undefined) return false
+  if (hasFailedTimer(view) || view.pending?.some(({ state }) => state === 'parked')) return true
+  // Releases before format 5 have no timeline.
+  const timeline = await owner.timeline({ address, limit: 1 }).catch(() => undefined)
+  return timeline?.incomplete?.includes('has another result with the present code') === true
+}

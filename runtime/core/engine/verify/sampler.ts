@@ -1,0 +1,172 @@
+/**
+ * Verification in production: periodically replays one recently committed actor from a persisted snapshot, and compares
+ * the result with what was committed.
+ *
+ * It works in slices of a few entries, within a bounded fraction of the time. It writes nothing itself: a difference is
+ * logged, and optionally leads to a quarantine of the actor.
+ *
+ * Invariants: sampling is deterministic, so a run is reproducible. An actor whose version is not registered is skipped.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { type Address, rootOf } from '../../../../actors/model/address.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { Extension, Host } from '../commit/extension.js'
+import type { Difference } from '../ports/observer.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { VerifyingReplay } from './verify.js'
+
+/** Entries of one actor that a sample verifies. */
+const SAMPLE_ENTRIES_MAX = 512
+/** Differing actors that are remembered, so that each is reported once. */
+const REPORTED_ACTORS_MAX = 1_000
+
+type SamplerDeps = Pick<
+  ShardOptions,
+  'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'observer' | 'verify' | 'hosts'
+>
+
+/** Knuth's multiplicative hash constant, applied to a commit's position. */
+const SPREAD = 2_654_435_761
+
+export class Sampler implements Extension {
+  readonly #deps: SamplerDeps
+  readonly #host: Pick<Host, 'submit'>
+  /** Actors whose difference was already reported. */
+  readonly #reported = new Set<Address>()
+  /** The candidate among the actors committed since the last sample. */
+  #picked: Address | undefined
+  #commits = 0
+  #cancel: (() => void) | undefined
+  #pauseMs: number
+  #isOver = false
+
+  constructor(deps: SamplerDeps, host: Pick<Host, 'submit'>) {
+    this.#deps = deps
+    this.#host = host
+    this.#pauseMs = deps.limits.verifyEveryMs * this.#hosts
+  }
+
+  /** Offers the actors of a durable commit as candidates. */
+  committed({ records, first }: Commit): void {
+    if (records.length === 0 || this.#isOver) return
+    const at = (first * SPREAD) >>> 0
+    // Reservoir sampling: each commit since the last sample is equally likely.
+    if (at % ++this.#commits === 0) this.#picked = records[at % records.length]!.record.address
+    this.#cancel ??= this.#deps.clock.after(this.#pauseMs, () => this.#begin())
+  }
+
+  stop(): void {
+    this.#isOver = true
+    this.#cancel?.()
+  }
+
+  #begin(): void {
+    const address = this.#picked
+    this.#picked = undefined
+    this.#commits = 0
+    const run = { ms: 0, replay: undefined as VerifyingReplay | undefined }
+    if (address === undefined) return this.#pause(0)
+    this.#timed(run, () => {
+      run.replay = this.#replayOf(address)
+      return run.replay !== undefined
+    })
+    if (run.replay === undefined) this.#pause(run.ms)
+    else this.#slice(address, run.replay, run)
+  }
+
+  /** Replays a few entries, then yields. */
+  #slice(address: Address, replay: VerifyingReplay, run: { ms: number }): void {
+    if (this.#isOver) return
+    const { journal, limits, clock } = this.#deps
+    const hasMore = this.#timed(run, () => {
+      if (replay.entries >= SAMPLE_ENTRIES_MAX) return this.#ended(address, replay, undefined)
+      // Since the last slice its history may have been pruned, or the actor removed.
+      const { record } = replay
+      if (
+        record &&
+        replay.entries > 0 &&
+        journal.entries(address, record.seq - 1, 1)[0]?.position !== record.position
+      )
+        return this.#ended(address, replay, undefined)
+      const entries = journal.entries(address, replay.seq, limits.readShareEntriesMax)
+      for (const entry of entries) {
+        const difference = replay.take(entry)
+        if (difference !== undefined) return this.#ended(address, replay, difference)
+      }
+      return entries.length > 0 || this.#ended(address, replay, replay.end())
+    })
+    if (hasMore) clock.soon(() => this.#slice(address, replay, run))
+    else this.#pause(run.ms)
+  }
+
+  /** Times `work` and only logs its errors. The engine will detect an unreadable journal by itself. */
+  #timed(run: { ms: number }, work: () => boolean): boolean {
+    const { clock, logger } = this.#deps
+    const began = clock.elapsed()
+    try {
+      return work()
+    } catch (error) {
+      logger.warn({ error: toErrorValue(error) }, 'an actor could not be replayed for verification')
+      return false
+    } finally {
+      run.ms += clock.elapsed() - began
+    }
+  }
+
+  #pause(ms: number): void {
+    const { limits, clock } = this.#deps
+    const restMs = Math.min((ms * 100) / limits.verifyPercentMax, limits.verifyRestMsMax)
+    this.#pauseMs = Math.max(limits.verifyEveryMs, restMs) * this.#hosts
+    this.#cancel =
+      this.#picked === undefined || this.#isOver ? undefined : clock.after(this.#pauseMs, () => this.#begin())
+  }
+
+  get #hosts(): number {
+    return Math.max(1, this.#deps.hosts?.() ?? 1)
+  }
+
+  /**
+   * Starts from the second newest snapshot, or the first entry. Undefined if the actor was deleted or its version is
+   * not registered.
+   */
+  #replayOf(address: Address): VerifyingReplay | undefined {
+    const { journal, bindings, limits } = this.#deps
+    const stored = journal.read(address)
+    if (stored === undefined || !bindings.hasCode(stored.record)) return undefined
+    const newest = journal.recordAt(address, stored.record.seq - 1)
+    const older = newest && journal.recordAt(address, newest.seq - 1)
+    const isNear = stored.record.seq - (older?.seq ?? 0) <= SAMPLE_ENTRIES_MAX
+    const base = isNear && (older ?? stored.record).version === stored.record.version ? older : newest
+    if (base !== undefined && !bindings.hasCode(base)) return undefined
+    // Without a snapshot, the replay starts at the first retained entry.
+    const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
+    return new VerifyingReplay(address, instance, { journal, bindings, limits })
+  }
+
+  /** Reports the result. Returns false to end the replay. */
+  #ended(actor: Address, { entries }: VerifyingReplay, difference: Difference | undefined): false {
+    const { observer, logger, verify } = this.#deps
+    const isNew = difference !== undefined && !this.#reported.has(actor)
+    observer?.verified?.(entries, isNew ? difference : undefined)
+    if (!isNew) return false
+    if (this.#reported.size >= REPORTED_ACTORS_MAX) this.#reported.clear()
+    this.#reported.add(actor)
+    logger.error({ ...difference }, 'a replayed actor differs from what was committed')
+    if (verify?.quarantine === true) this.#quarantine(difference)
+    return false
+  }
+
+  #quarantine({ actor, seq }: Difference): void {
+    const target = rootOf(actor)
+    const reason = `a sample of ${actor} differs at entry ${seq}`
+    this.#host.submit({
+      kind: 'operator',
+      commandId: `${target}.sampled.${seq}`,
+      sender: target,
+      target,
+      order: { type: 'quarantine', reason },
+    })
+  }
+}

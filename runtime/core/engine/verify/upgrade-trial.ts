@@ -1,0 +1,158 @@
+/** Tries the upgrade of actors to their newest version, as `upgrade` would. Writes nothing and runs no activity. */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { UpgradePreview } from '../../../../actors/contract/upgrade.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
+import { type Behavior, type RepeatedSteps, upgradesByReplay } from '../../../../actors/model/definition.js'
+import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
+import { type ActorRecord, plainRecord } from '../../../../actors/model/record.js'
+import { isWorkInProgress } from '../../../../actors/model/revision.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+import { startOf } from '../step/history.js'
+import { awaitReparsing } from '../step/reparse.js'
+import { listAll, type VerifyDeps } from './verify.js'
+
+export interface UpgradeTrial {
+  readonly type: string
+  readonly from: string
+  readonly to: string
+  /** Actors that can be upgraded now, that must finish some work first, and that fail. */
+  ready: number
+  busy: number
+  failed: number
+  /** The first of those that fail. */
+  readonly failures: { readonly actor: Address; readonly what: string }[]
+  /** The finished activities that workflows would run again. Absent if there are none. */
+  repeats?: RepeatedActivity[]
+}
+
+interface RepeatedActivity {
+  readonly activity: string
+  /** False if that depends on later results and events. */
+  readonly isCertain: boolean
+  actors: number
+  /** The first of them. */
+  readonly actor: Address
+}
+
+interface TrialDeps extends VerifyDeps {
+  readonly now: number
+}
+
+const FAILURES_MAX = 20
+const NO_REPEATS: RepeatedSteps = { repeats: [], mayRepeat: [] }
+
+/** One trial for each older version that has active actors and is upgraded in that way. */
+export async function tryUpgrades(by: UpgradePreview['by'], deps: TrialDeps): Promise<UpgradeTrial[]> {
+  const { journal, bindings } = deps
+  const trials: UpgradeTrial[] = []
+  for (const { type, version: from, status } of journal.counts()) {
+    if (status !== 'active' || !bindings.hasVersion(type, from)) continue
+    const newest = bindings.current(type)
+    const isPossible =
+      by === 'migrate'
+        ? newest.migration.isDefined
+        : upgradesByReplay(bindings.definitionOf(type, from), newest)
+    if (newest.version === from || !isPossible) continue
+    const trial: UpgradeTrial = { type, from, to: newest.version, ready: 0, busy: 0, failed: 0, failures: [] }
+    const query = { type, version: from, status, roots: true, limit: deps.limits.pageRowsMax }
+    for (const { address } of listAll(journal, query)) await count(trial, address, deps)
+    trials.push(trial)
+  }
+  return trials
+}
+
+async function count(trial: UpgradeTrial, actor: Address, deps: TrialDeps): Promise<void> {
+  const { status, problem, repeats, mayRepeat } = await outcomeOf(
+    () => deps.journal.read(actor)!.record,
+    deps,
+  )
+  trial[status]++
+  if (status === 'failed' && trial.failed <= FAILURES_MAX) trial.failures.push({ actor, what: problem! })
+  for (const activity of [...repeats, ...mayRepeat]) {
+    const isCertain = repeats.includes(activity)
+    trial.repeats ??= []
+    const known = trial.repeats.find(one => one.activity === activity && one.isCertain === isCertain)
+    if (known === undefined) trial.repeats.push({ activity, isCertain, actors: 1, actor })
+    else known.actors++
+  }
+}
+
+export async function previewUpgrade(record: ActorRecord, deps: TrialDeps): Promise<UpgradePreview> {
+  const newest = deps.bindings.current(typeOf(record.address))
+  const by = upgradesByReplay(deps.bindings.of(record).behavior, newest) ? 'replay' : 'migrate'
+  const upgrade = { from: record.version, to: newest.version, by } as const
+  if (upgrade.from === upgrade.to) return { ...upgrade, status: 'current', ...NO_REPEATS }
+  return { ...upgrade, ...(await outcomeOf(() => record, deps)) }
+}
+
+interface Outcome extends RepeatedSteps {
+  readonly status: 'ready' | 'busy' | 'failed'
+  readonly problem?: string
+}
+
+/** @param read may throw, for a damaged record */
+async function outcomeOf(read: () => ActorRecord, deps: TrialDeps): Promise<Outcome> {
+  try {
+    // A quarantined actor is tried as it will be after its release.
+    const { quarantine: _, ...record } = read()
+    const before = revive(record, deps.bindings.of(record))
+    const newest = deps.bindings.current(typeOf(record.address))
+    await awaitReparsing(before, newest)
+    const restarts = isRestarted(before.binding.behavior, newest)
+    try {
+      const after = upgraded(before, deps)
+      return { status: 'ready', ...(restarts ? repeatsAfter(before, after) : NO_REPEATS) }
+    } catch (error) {
+      if (!isWorkInProgress(error)) throw error
+      // `migrate` will see a later state, so any call up to there may be made again.
+      const names = restarts ? before.binding.logic.reader?.stepNames(joined(record.state)) : undefined
+      const calls = names?.filter(name => newest.logic.source(name))
+      return { status: 'busy', problem: error.message, repeats: [], mayRepeat: [...new Set(calls)] }
+    }
+  } catch (error) {
+    return { status: 'failed', problem: toErrorValue(error).message, ...NO_REPEATS }
+  }
+}
+
+function isRestarted(from: Behavior, { migration }: Behavior): boolean {
+  return migration.isDefined && migration.workflow !== undefined && from.migration.workflow !== undefined
+}
+
+function upgraded(before: ActorInstance, { journal, bindings, limits, now }: TrialDeps): ActorInstance {
+  const { address: target } = before.record
+  const { version } = bindings.current(typeOf(target))
+  const start = startOf(before.record, journal)
+  const operation = { type: 'upgrade', version, ...(start && { start }) } as const
+  const application = applyCommand(
+    { ...before, record: { ...before.record, recent: [] } },
+    { kind: 'operator', commandId: 'trial', target, order: operation },
+    {
+      position: journal.position + 1,
+      now,
+      limits,
+      bindings,
+      format: CURRENT_FORMAT,
+      sendsMax: limits.pendingCommandsMax,
+      sendsBytesMax: limits.pendingBytesMax,
+    },
+  )
+  if (application.kind === 'refused') throw application.error
+  return application.kind === 'applied' ? application.instance : before
+}
+
+function repeatsAfter(before: ActorInstance, { record, state, binding }: ActorInstance): RepeatedSteps {
+  const { behavior } = before.binding
+  const workflow = required(binding.behavior.migration.workflow, 'only a workflow repeats steps')
+  const context = {
+    self: record.address,
+    parent: undefined,
+    seq: record.seq,
+    at: record.at,
+    seed: record.seq,
+  }
+  return workflow.repeatedSteps({ behavior, record: plainRecord(before.record) }, state, context)
+}

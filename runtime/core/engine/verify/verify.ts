@@ -1,0 +1,295 @@
+/**
+ * Verifies a journal by replaying each actor's entries with the current code and comparing the results with what was
+ * committed. A difference names the actor and the entry. Writes nothing.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { digest } from '../../../../actors/codec/digest.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import { plainRecord } from '../../../../actors/model/record.js'
+import type { Journal, ListedActor, StoredRecord } from '../../../../actors/ports/journal.js'
+import { inputHash } from '../../../../machines/index.js'
+import type { Difference } from '../ports/observer.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import type { Applied } from '../step/application.js'
+import type { Bindings } from '../step/bindings.js'
+import { coversEffects, coversState, digestDifference } from '../step/entry.js'
+import { entriesOf, isStartEntry, lastEntryLost, replay, versionBegunBy } from '../step/history.js'
+
+const REPLAYS_MAX = 5
+
+export interface VerifyReport {
+  readonly actors: number
+  readonly entries: number
+  /** Entries whose digest of the state was compared. */
+  readonly digests: number
+  /**
+   * Entries that had effects, such as an activity, a message or a timer; and those of them whose effects were compared. Before
+   * format 6 only a sample of entries has a hash of them.
+   */
+  readonly effects: { readonly entries: number; readonly compared: number }
+  readonly differences: readonly Difference[]
+  /** Ended actors that were not replayed, because their code is not among the definitions. Absent: none. */
+  readonly withoutCode?: number
+  /** Actors whose first entries are missing, because the journal was started from a checkpoint. Absent: none. */
+  readonly incomplete?: { readonly actors: number; readonly historyFrom: number }
+}
+
+export interface VerifyDeps {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+}
+
+/** Replays every actor of a journal. */
+export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limits): VerifyReport {
+  const deps = { journal, bindings, limits }
+  let [actors, entries, digests, withoutCode, incomplete] = [0, 0, 0, 0, 0]
+  const effects = { entries: 0, compared: 0 }
+  const differences: Difference[] = []
+  for (const { address, status } of listAll(journal, { limit: limits.pageRowsMax })) {
+    if (isIncomplete(address, journal)) incomplete++
+    // With a type missing altogether, the definitions are more likely the wrong ones.
+    if (status !== 'active' && bindings.has(typeOf(address)) && isRetired(address, deps)) {
+      withoutCode++
+      continue
+    }
+    const { verified, difference } = verifyActor(address, deps)
+    actors++
+    entries += verified.entries
+    digests += verified.digests
+    effects.entries += verified.effects
+    effects.compared += verified.effectsCompared
+    if (difference !== undefined) differences.push(difference)
+  }
+  return {
+    actors,
+    entries,
+    digests,
+    effects,
+    differences,
+    ...(withoutCode > 0 && { withoutCode }),
+    ...(incomplete > 0 && { incomplete: { actors: incomplete, historyFrom: journal.historyFrom } }),
+  }
+}
+
+/** A running runtime may prune or remove the history meanwhile. The replay then begins again. */
+function verifyActor(
+  address: Address,
+  deps: VerifyDeps,
+): { verified: VerifyingReplay; difference?: Difference } {
+  const firstPosition = () => deps.journal.entries(address, 0, 1)[0]?.position
+  for (let tries = 1; ; tries++) {
+    const first = firstPosition()
+    const verified = new VerifyingReplay(address, undefined, deps)
+    const difference = verified.takeAll()
+    if (difference === undefined || first === firstPosition() || tries === REPLAYS_MAX)
+      return { verified, difference }
+  }
+}
+
+/** The actors of a query, read in pages of its `limit`. */
+export function* listAll(
+  journal: Journal,
+  query: Parameters<Journal['list']>[0] & { readonly limit: number },
+): Generator<ListedActor> {
+  for (let page = journal.list(query); ; ) {
+    yield* page
+    const last = page[query.limit - 1]
+    if (last === undefined) return
+    page = journal.list({ ...query, after: last.address })
+  }
+}
+
+function isIncomplete(address: Address, journal: Journal): boolean {
+  try {
+    return lastEntryLost(address, 0, journal) !== undefined
+  } catch {
+    // The replay reports the damage.
+    return false
+  }
+}
+
+function isRetired(address: Address, { journal, bindings }: VerifyDeps): boolean {
+  const stored = readableRecord(address, journal)
+  return stored !== undefined && stored.stale === undefined && !bindings.hasCode(stored.record)
+}
+
+function readableRecord(address: Address, journal: Journal): StoredRecord | undefined {
+  try {
+    return journal.read(address)
+  } catch {
+    // The replay reports the damage.
+    return undefined
+  }
+}
+
+/** Replays one actor and compares the result of each entry. */
+export class VerifyingReplay {
+  entries = 0
+  digests = 0
+  /** Entries that had effects, and those of them with a hash of these. */
+  effects = 0
+  effectsCompared = 0
+  readonly #address: Address
+  readonly #deps: VerifyDeps
+  #instance: ActorInstance | undefined
+  #agreedUntil = 0
+  /** The last entry taken, while entries of a retired version are skipped. */
+  #skippedTo: number | undefined
+
+  /** @param base the instance to start from; undefined to start at the first retained entry. */
+  constructor(address: Address, base: ActorInstance | undefined, deps: VerifyDeps) {
+    this.#address = address
+    this.#deps = deps
+    this.#instance = base
+    this.#agreedUntil = base?.record.seq ?? 0
+  }
+
+  /** The last entry replayed. */
+  get seq(): number {
+    return this.#skippedTo ?? this.#instance?.record.seq ?? 0
+  }
+
+  get record(): ActorInstance['record'] | undefined {
+    return this.#instance?.record
+  }
+
+  /** Replays all retained entries, up to the first difference. */
+  takeAll(): Difference | undefined {
+    const { journal, limits } = this.#deps
+    // Read first, since a running runtime may add entries.
+    const stored = readableRecord(this.#address, journal)
+    const readSeq = stored?.stale === undefined ? stored?.record.seq : undefined
+    for (const entry of entriesOf(journal, this.#address, this.seq, limits)) {
+      if (this.seq === readSeq && readableRecord(this.#address, journal)?.record.seq !== readSeq) break
+      const difference = this.take(entry)
+      if (difference !== undefined) return difference
+    }
+    return this.end(stored)
+  }
+
+  /** Replays the next entry. Must not be called again after a difference. */
+  take(entry: JournalEntry): Difference | undefined {
+    const { journal, bindings, limits } = this.#deps
+    this.entries++
+    try {
+      if (this.#skips(entry)) return undefined
+      if (this.#instance === undefined && entry.seq > 1) this.#instance = baseBefore(entry, journal, bindings)
+      const application = replay(this.#instance, entry, bindings, limits, journal)
+      if (application.kind !== 'applied')
+        return this.#differs(entry.seq, `the command is ${application.kind} now, and was ${entry.outcome}`)
+      const what = difference(entry, application.entry)
+      if (what !== undefined) return this.#differs(entry.seq, what)
+      const hadEffects = hasEffects(application, this.#instance)
+      if (hadEffects) this.effects++
+      if (hadEffects && coversEffects(entry)) this.effectsCompared++
+      if (coversState(entry)) {
+        this.digests++
+        this.#agreedUntil = entry.seq
+      }
+      this.#instance = application.instance
+      return undefined
+    } catch (error) {
+      return this.#differs(entry.seq, toErrorValue(error).message)
+    }
+  }
+
+  /**
+   * An actor that was upgraded or started again has entries of a version that need not be registered any more. These
+   * are skipped, up to the next persisted snapshot of a registered version.
+   */
+  #skips(entry: JournalEntry): boolean {
+    const { journal, bindings } = this.#deps
+    const { address, seq } = entry
+    const isReplaced = (version: string | undefined, generation: string | undefined): boolean => {
+      if (version === undefined || bindings.hasCode({ address, version, generation })) return false
+      const now = journal.read(address)?.record
+      return now?.version !== version || now.generation !== generation
+    }
+    let skips = isReplaced(versionBegunBy(entry), entry.generation)
+    if (!skips && this.#instance === undefined && !isStartEntry(entry)) {
+      const base = journal.recordAt(address, seq - 1)
+      skips =
+        isReplaced(base?.version, base?.generation) ||
+        (this.#skippedTo !== undefined && base?.seq !== seq - 1)
+    } else if (this.#skippedTo !== undefined) skips = true
+    if (skips) this.#instance = undefined
+    this.#skippedTo = skips ? seq : undefined
+    return skips
+  }
+
+  /** After the last entry: compares the record itself. */
+  end(stored?: StoredRecord): Difference | undefined {
+    if (this.#skippedTo !== undefined) return undefined
+    const what = recordDifference(this.#address, this.#deps.journal, this.#instance, stored)
+    return what === undefined ? undefined : this.#differs(this.seq, what)
+  }
+
+  #differs(seq: number, what: string): Difference {
+    return { actor: this.#address, seq, agreedUntil: this.#agreedUntil, what }
+  }
+}
+
+/** Describes how the stored record differs from the replayed one. */
+function recordDifference(
+  address: Address,
+  journal: Journal,
+  instance: ActorInstance | undefined,
+  known: StoredRecord | undefined,
+): string | undefined {
+  try {
+    const stored = known ?? journal.read(address)
+    if (stored === undefined) return undefined
+    if (stored.stale !== undefined) return `its record is damaged: ${stored.stale.reason}`
+    // The journal was created from a checkpoint, which omits this actor's history.
+    if (instance === undefined && stored.record.position < journal.historyFrom) return undefined
+    // Pruning keeps the last entry.
+    if (instance === undefined)
+      return `its record is at entry ${stored.record.seq}, but none of its entries is retained`
+    const committed = revive(stored.record, instance.binding)
+    // Compare only as many recent command ids as both have, since that limit may have changed.
+    const idsMax = Math.min(instance.record.recent.length, stored.record.recent.length)
+    if (recordDigest(instance, idsMax) === recordDigest(committed, idsMax)) return undefined
+    return 'the replayed record differs from the committed one'
+  } catch (error) {
+    return toErrorValue(error).message
+  }
+}
+
+function baseBefore(entry: JournalEntry, journal: Journal, bindings: Bindings): ActorInstance | undefined {
+  const base = journal.recordAt(entry.address, entry.seq - 1)
+  return base === undefined ? undefined : revive(base, bindings.of(base))
+}
+
+function difference(was: JournalEntry, is: JournalEntry): string | undefined {
+  if (is.outcome !== was.outcome) return `the outcome is '${is.outcome}' now, and was '${was.outcome}'`
+  if (is.seq !== was.seq) return `the entry number is ${is.seq} now, and was ${was.seq}`
+  if (digest(is.value) !== digest(was.value))
+    return `it leads to state ${formatState(is.value)} now, and led to ${formatState(was.value)}`
+  return digestDifference(was, is)
+}
+
+/** Ignores stack frames, which differ between a live step and its replay. */
+function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): number {
+  // Attributes and `hasOlderIds` depend on the definition and limits at the time of the step, so they are not compared.
+  const { state: _, recent, attributes: __, hasOlderIds: ___, ...rest } = plainRecord(record)
+  const newest = recent.slice(recent.length - idsMax)
+  return inputHash({ ...rest, recent: newest, state: binding.logic.canonical(state) })
+}
+
+/** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
+function hasEffects(
+  { instance: { record }, sends, published, acts }: Applied,
+  before: ActorInstance | undefined,
+): boolean {
+  const { epoch, timer } = before?.record ?? { epoch: 0, timer: 0 }
+  return sends.length + published.length + acts.length > 0 || record.epoch !== epoch || record.timer !== timer
+}
+
+/** An entry has a state value only if it changed. */
+function formatState(value: unknown): string {
+  return value === undefined ? '(unchanged)' : JSON.stringify(value)
+}

@@ -1,0 +1,226 @@
+/**
+ * The outlines with which a version of a type has run, and the rules for changing a definition within its version.
+ *
+ * Outlines with which the same actors can continue form a **generation**. Any other change starts a new generation, which is
+ * allowed only while the version has no active actors. A record names its generation, so an ended actor of another one is read
+ * like one whose version is not registered.
+ *
+ * Invariants: a history only grows; all active actors of a version in a journal have the same generation.
+ */
+
+import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import { decode, encode } from '../../../../actors/codec/codec.js'
+import { digest } from '../../../../actors/codec/digest.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Behavior, Outline } from '../../../../actors/model/definition.js'
+import type { Policies } from '../../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { outlineChanges } from '../../../../machines/index.js'
+import { calledOf, type VersionState } from '../step/bindings.js'
+import { policiesOf } from '../step/policies.js'
+import { listAll } from './verify.js'
+
+/** A definition as it was run. Earlier releases stored only its fingerprint. */
+export interface StoredOutline {
+  readonly fingerprint: string
+  /** Absent: the first. */
+  readonly generation?: string
+  /** One that is too large to store is replaced by its digest. */
+  readonly outline?: Outline
+  /** Only the first outline of a generation has them. */
+  readonly policies?: Policies
+}
+
+/** Oldest first. */
+export type VersionHistory = readonly StoredOutline[]
+
+type Version = Pick<Behavior, 'type' | 'version'>
+
+/** An outline must fit a message of NATS. */
+const OUTLINE_CHARS_MAX = 200_000
+const GENERATION_CHARS = 8
+const CHANGES_LISTED_MAX = 12
+const PAGE_ACTORS = 1_000
+
+export function packOutline(stored: StoredOutline): string {
+  return deflateRawSync(encode(stored)).toString('base64')
+}
+
+export function unpackOutline(packed: string): StoredOutline {
+  return decode(inflateRawSync(Buffer.from(packed, 'base64'))) as StoredOutline
+}
+
+export function readHistory(journal: Journal, { type, version }: Version): VersionHistory {
+  const history: StoredOutline[] = []
+  for (;;) {
+    const packed = journal.findFingerprint(type, `${version} outline ${history.length}`)
+    if (packed === undefined) break
+    history.push(unpackOutline(packed))
+  }
+  const fingerprint = history.length === 0 ? journal.findFingerprint(type, version) : undefined
+  return fingerprint === undefined ? history : [{ fingerprint }]
+}
+
+/** Stores what the journal lacks. Does nothing to a journal that is opened for reading. */
+export function writeHistory(journal: Journal, { type, version }: Version, history: VersionHistory): void {
+  for (const [index, stored] of history.entries()) {
+    // Earlier releases compare this row.
+    if (index === 0) journal.fingerprint(type, version, stored.fingerprint)
+    const key = `${version} outline ${index}`
+    if (journal.findFingerprint(type, key) === undefined) journal.fingerprint(type, key, packOutline(stored))
+  }
+}
+
+/** The history, ending with this definition. The same object if it does so already. */
+export function withDefinition(history: VersionHistory, one: Behavior): VersionHistory {
+  const { fingerprint } = one
+  const last = history.at(-1)
+  if (last?.fingerprint === fingerprint && last.outline !== undefined) return history
+  // A fingerprint alone is completed when its definition is seen.
+  const isFirst = last === undefined || (history.length === 1 && last.fingerprint === fingerprint)
+  const earlier = isFirst ? [] : history
+  const compatible = earlier.findLast(
+    stored => stored === lastOf(earlier, stored.generation) && breakingChanges(stored, one)?.length === 0,
+  )
+  const generation =
+    isFirst || compatible !== undefined ? compatible?.generation : fingerprint.slice(0, GENERATION_CHARS)
+  const hasPolicies = earlier.some(
+    stored => stored.generation === generation && stored.policies !== undefined,
+  )
+  const stored = {
+    fingerprint,
+    outline: one.outline(),
+    ...defined({ generation, policies: hasPolicies ? undefined : policiesOf(one.logic) }),
+  }
+  const fits = packOutline(stored).length <= OUTLINE_CHARS_MAX
+  return [...earlier, fits ? stored : { ...stored, outline: digest(stored.outline) }]
+}
+
+function newestOf(history: VersionHistory): StoredOutline {
+  return required(history.at(-1), 'a history ends with the definition that runs')
+}
+
+function lastOf(history: VersionHistory, generation: string | undefined): StoredOutline | undefined {
+  return history.findLast(stored => stored.generation === generation)
+}
+
+/** Undefined if something has changed and the outline is not known. */
+function breakingChanges(
+  { fingerprint, outline }: StoredOutline,
+  one: Behavior,
+): readonly string[] | undefined {
+  if (fingerprint === one.fingerprint) return []
+  if (typeof outline === 'string') return outline === digest(one.outline()) ? [] : undefined
+  return outline && outlineChanges(outline, one.outline()).breaking
+}
+
+/** @param history ends with the definition that runs */
+export function versionStateOf(history: VersionHistory): VersionState {
+  const { generation, fingerprint } = newestOf(history)
+  const own = history.filter(stored => stored.generation === generation)
+  return {
+    generation,
+    originalPolicies: own.find(stored => stored.policies !== undefined)?.policies,
+    hasChanged: own.some(stored => stored.fingerprint !== fingerprint),
+  }
+}
+
+/**
+ * @param history ends with `one`
+ * @throws SetupError `InvalidDefinition` if active actors of the journal cannot continue with the definition
+ */
+export function assertActorsContinue(history: VersionHistory, one: Behavior, journal: Journal): void {
+  assertSameGeneration(history, one, journal)
+  assertNoneRemoved(history, one, journal)
+}
+
+/** @throws SetupError `InvalidDefinition` */
+export function assertSameGeneration(history: VersionHistory, one: Behavior, journal: Journal): void {
+  if (history.length === 1) return
+  const { type, version } = one
+  const [first] = activeRecords(one, journal, 1)
+  if (first === undefined) return
+  if (first.generation !== newestOf(history).generation) {
+    const count = journal.count({ type, version, status: 'active', roots: true })
+    const affected =
+      count > 1 ? `${count} active actors, such as ${first.address},` : `the active actor ${first.address}`
+    throw structureChanged(one, lastOf(history, first.generation) ?? history[0]!, `${affected} started on`)
+  }
+}
+
+function assertNoneRemoved(history: VersionHistory, one: Behavior, journal: Journal): void {
+  const { type, version } = one
+  const checked = `${version} checked ${history.length}`
+  const removed = removedActors(history, one)
+  if (removed.size === 0 || journal.findFingerprint(type, checked) !== undefined) return
+  for (const record of activeRecords(one, journal, PAGE_ACTORS)) {
+    const used = calledOf(record, removed)
+    if (used !== undefined)
+      throw refusal(one, history[0]!, `the active actor ${record.address} started on`, [
+        `actors.${used} was removed, and that actor has called it`,
+      ])
+  }
+  journal.fingerprint(type, checked, one.fingerprint)
+}
+
+/** The names that other outlines of the definition's generation have under a workflow's `actors`, and it lacks. */
+export function removedActors(history: VersionHistory, one: Behavior): ReadonlySet<string> {
+  const { generation } = newestOf(history)
+  return new Set(
+    history.flatMap(stored =>
+      stored.generation === generation &&
+      stored.fingerprint !== one.fingerprint &&
+      stored.outline !== undefined
+        ? outlineChanges(stored.outline, one.outline()).removedActors
+        : [],
+    ),
+  )
+}
+
+function* activeRecords({ type, version }: Version, journal: Journal, limit: number): Generator<ActorRecord> {
+  for (const { address } of listAll(journal, { type, version, status: 'active', after: '', limit })) {
+    const record = readableRecord(journal, address)
+    if (record !== undefined) yield record
+  }
+}
+
+/** A damaged record is reported when its actor is loaded. */
+function readableRecord(journal: Journal, address: Address): ActorRecord | undefined {
+  try {
+    return journal.read(address)?.record
+  } catch (error) {
+    if (error instanceof SetupError && error.code === 'JournalCorrupt') return undefined
+    throw error
+  }
+}
+
+/** @param users who uses the stored structure, completing "the one that …" */
+export function structureChanged(one: Behavior, stored: StoredOutline, users: string): SetupError {
+  return refusal(one, stored, users, breakingChanges(stored, one))
+}
+
+function refusal(
+  { type, version, fingerprint }: Behavior,
+  stored: StoredOutline,
+  users: string,
+  changes: readonly string[] | undefined,
+): SetupError {
+  const listed = (changes ?? []).slice(0, CHANGES_LISTED_MAX)
+  if (changes !== undefined && changes.length > listed.length)
+    listed.push(`${changes.length - listed.length} more`)
+  const unknown =
+    stored.outline === undefined
+      ? '. An earlier release stored only its fingerprint, so the changes cannot be listed. If you have only added activities to a ' +
+        'workflow, or changed retries or deadlines, start this release once with the unchanged definition. Otherwise:'
+      : '.'
+  return new SetupError(
+    'InvalidDefinition',
+    `${type}@${version} has another structure than the one that ${users}${listed.length === 0 ? unknown : `: ${listed.join('; ')}.`} ` +
+      "Give the changed definition a new version and list the old one under 'previous', so that active actors finish on it",
+    { type, version, expected: stored.fingerprint, found: fingerprint, changes: listed },
+  )
+}

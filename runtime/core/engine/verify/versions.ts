@@ -1,0 +1,165 @@
+/** Checks the registered definitions against a journal: that they match those on which its actors were started. */
+
+import { SetupError } from '../../../../actors/errors/errors.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { isEdited } from '../../../../machines/index.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { Bindings } from '../step/bindings.js'
+import {
+  assertActorsContinue,
+  assertSameGeneration,
+  readHistory,
+  removedActors,
+  type VersionHistory,
+  versionStateOf,
+  withDefinition,
+  writeHistory,
+} from './version-history.js'
+
+/** The histories on which the members of a cluster agree, for each of a member's definitions. */
+export type SharedHistories = ReadonlyMap<Behavior, VersionHistory>
+
+/**
+ * The check at startup, and when a shard is claimed. Also warns once of each edit of a version's functions.
+ * @throws SetupError as `checkDefinitions` does
+ */
+export function admitDefinitions(
+  bindings: Bindings,
+  journal: Journal,
+  logger: HostLogger,
+  shared?: SharedHistories,
+): void {
+  for (const { type, version, sources } of checkDefinitions(bindings, journal, shared)) {
+    const key = `${version} warned ${sources}`
+    if (journal.findFingerprint(type, key) !== undefined) continue
+    logger.warn(
+      { type, version },
+      'the functions of this version have changed since it was first run, and active actors now run the changed code: give incompatible changes a new version',
+    )
+    journal.fingerprint(type, key, sources)
+  }
+}
+
+/** Otherwise a rollback that drops a version shows only when one of its actors gets a command or a timer, maybe weeks later. */
+export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logger: HostLogger): void {
+  for (const { type, version, status, count } of journal.counts())
+    if (status === 'active' && bindings.has(type) && !bindings.hasVersion(type, version))
+      logger.warn(
+        { type, version, actors: count },
+        "active actors wait for a version that is missing: list it under 'previous' in the definition",
+      )
+}
+
+/**
+ * Compares the definitions with the journal's histories of their versions, and prepares `bindings` for that journal. Adds them to
+ * the histories if all are accepted, unless the journal is opened for reading.
+ * @returns the versions with the same structure whose functions were edited
+ * @throws SetupError `InvalidDefinition` if active actors cannot continue with a definition
+ */
+export function checkDefinitions(
+  bindings: Bindings,
+  journal: Journal,
+  shared?: SharedHistories,
+): readonly Behavior[] {
+  const histories = bindHistories(bindings, journal, shared)
+  for (const [one, history] of histories) {
+    if (shared === undefined) {
+      assertActorsContinue(history, one, journal)
+      continue
+    }
+    // An older member may get a shard from a newer one. Only the actors that have called a new activity must wait then.
+    assertSameGeneration(history, one, journal)
+    const missingActors = removedActors(history, one)
+    if (missingActors.size > 0) bindings.setState(one, { ...versionStateOf(history), missingActors })
+  }
+  return [...histories].flatMap(([one, history]) => {
+    writeHistory(journal, one, history)
+    return wasEdited(one, history, journal) ? [one] : []
+  })
+}
+
+/**
+ * Whether the functions of a version were edited since it first ran; another build is no edit. Stores their hash and profile if the
+ * journal lacks them. Earlier releases stored only the hash, which cannot distinguish the two.
+ */
+function wasEdited(one: Behavior, history: VersionHistory, journal: Journal): boolean {
+  const { type, version, fingerprint, sources, sourceProfile } = one
+  const suffix = fingerprint === history[0]?.fingerprint ? '' : ` ${fingerprint}`
+  const isSameText = journal.fingerprint(type, `${version} sources${suffix}`, sources) === sources
+  if (sourceProfile === undefined) return false
+  const key = `${version} profile${suffix}`
+  const first = journal.findFingerprint(type, key) ?? journal.fingerprint(type, key, sourceProfile())
+  return !isSameText && isEdited(first, sourceProfile())
+}
+
+/** Prepares `bindings` to replay the journal's entries. Returns the history of each definition, ending with it. */
+export function bindHistories(
+  bindings: Bindings,
+  journal: Journal,
+  shared?: SharedHistories,
+): SharedHistories {
+  const histories = new Map<Behavior, VersionHistory>()
+  for (const one of [...bindings.defined, ...continuedVersions(bindings, journal)]) {
+    const history = historyIn(journal, one, shared?.get(one))
+    bindings.setState(one, versionStateOf(history))
+    histories.set(one, history)
+  }
+  return histories
+}
+
+/** The history that counts for a journal, ending with the definition. */
+export function historyIn(journal: Journal, one: Behavior, shared: VersionHistory = []): VersionHistory {
+  const own = readHistory(journal, one)
+  return withDefinition(isPrefix(own, shared) ? shared : own, one)
+}
+
+/** For a standby's journal. Versions that have never changed need no history to be replayed. */
+export function copyHistories(journal: Journal, shared: SharedHistories): void {
+  for (const [one, history] of shared)
+    if (history.length > 1 && isPrefix(readHistory(journal, one), history))
+      writeHistory(journal, one, history)
+}
+
+/** If not, the journal's own history counts: it has come from a backup, and its entries refer to it. */
+function isPrefix(own: VersionHistory, shared: VersionHistory): boolean {
+  return own.every(({ fingerprint }, index) => fingerprint === shared[index]?.fingerprint)
+}
+
+/**
+ * A definition without a version is named by its fingerprint, which changes with a policy or an added activity. It also runs the
+ * actors of the earlier fingerprints that it can continue.
+ */
+function continuedVersions(bindings: Bindings, journal: Journal): readonly Behavior[] {
+  if (bindings.defined.every(({ versioned }) => versioned)) return []
+  const versions = new Map(
+    journal.counts().map(({ type, version }) => [`${type}@${version}`, { type, version }]),
+  )
+  return [...versions.values()].flatMap(({ type, version }) => {
+    if (!bindings.has(type) || bindings.current(type).versioned || bindings.hasVersion(type, version))
+      return []
+    const one = { ...bindings.current(type), version }
+    const own = readHistory(journal, one)
+    if (own[0]?.fingerprint !== version) return []
+    const history = withDefinition(own, one)
+    try {
+      assertActorsContinue(history, one, journal)
+    } catch (error) {
+      if (error instanceof SetupError && error.code === 'InvalidDefinition') return []
+      throw error
+    }
+    return history.at(-1)!.generation === undefined ? [one] : []
+  })
+}
+
+/** In production a version must be given. @throws SetupError */
+export function assertVersioned(bindings: Bindings): void {
+  const unversioned = bindings.all.find(one => !one.versioned)
+  if (unversioned === undefined) return
+  throw new SetupError(
+    'InvalidDefinition',
+    `${unversioned.type} has no version: in production defineActor needs 'version', so that active actors keep the ` +
+      'definition they started on when the code changes',
+    { type: unversioned.type },
+  )
+}

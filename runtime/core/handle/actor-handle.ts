@@ -1,0 +1,366 @@
+/** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It keeps no state of the actor. */
+
+import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
+import { ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
+import type { AskReply, EraseReply } from '../../../actors/contract/views.js'
+import {
+  heldIn,
+  InvalidEventError,
+  NotStartedError,
+  RemovedError,
+  StoppedError,
+} from '../../../actors/errors/errors.js'
+import { stepFailed } from '../../../actors/errors/wire-error.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import { type Address, childAddress, parentOf } from '../../../actors/model/address.js'
+import type { Command, StartCommand } from '../../../actors/model/command.js'
+import { type Behavior, behavior } from '../../../actors/model/definition.js'
+import type { ActorLogic } from '../../../actors/model/logic.js'
+import { isWorkInProgress } from '../../../actors/model/revision.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import type { OptionNames } from '../../../actors/options/option-names.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import type { ActorDefinition } from '../../../machines/index.js'
+import { assertKnownState } from '../engine/step/until.js'
+import { inOwnContext } from '../util/async-context.js'
+import { admitReason, endCommand, messageCommand, startCommand, withStart } from './admission.js'
+import { callOptions } from './call-options.js'
+import { durableSnapshot, selected } from './durable-snapshot.js'
+import { committedIn } from './encoded-state.js'
+import { eventsOf } from './events.js'
+import {
+  Condition,
+  ENDED,
+  firstFromNow,
+  firstSince,
+  isErased,
+  replyToCall,
+  stopReasonsAt,
+} from './first-state.js'
+import { afterReplies, inOrder, STORED, submitInOrder } from './send-order.js'
+import { type ActorService, type CommittedState, outlineOf, type Recipient } from './service.js'
+import { changesOf } from './states.js'
+import type {
+  ActorHandle,
+  Applied,
+  DurableSnapshot,
+  HistoryEntry,
+  PendingWork,
+  Receipt,
+  Until,
+  Wait,
+} from './types.js'
+import { Deadline } from './wait.js'
+
+const NO_OPTIONS = Object.freeze({})
+
+type ToSnapshot<L extends AnyActorLogic> = (committed: CommittedState) => DurableSnapshot<L>
+
+type Selected<S, K extends keyof S> = S[K] extends (...args: never[]) => infer R ? R : never
+
+export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle<L, S> {
+  readonly id: `${string}/${string}`
+  readonly #service: ActorService
+  readonly #to: Recipient
+  readonly #toSnapshot: ToSnapshot<L>
+
+  /** @param toSnapshot converts the actor's states into the snapshots that users get */
+  constructor(
+    address: Address,
+    behavior: Behavior,
+    service: ActorService,
+    toSnapshot: ToSnapshot<L> = durableSnapshot<L>,
+  ) {
+    this.id = address as `${string}/${string}`
+    this.#service = service
+    this.#to = { address, behavior, service }
+    this.#toSnapshot = toSnapshot
+  }
+
+  child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N> {
+    const { logic, ...rest } = definition[behavior]
+    // Inputs and events of a child are checked by its own machine, not by a schema here.
+    const child = { ...rest, logic, checkEvent: () => undefined, retainMs: this.#to.behavior.retainMs }
+    const toSnapshot: ToSnapshot<C> = committed => durableSnapshot<C>(readBy(logic, committed))
+    return new LocalActorHandle<C, N>(childAddress(this.id, id), child, this.#service, toSnapshot)
+  }
+
+  async start(
+    input: InputFrom<L>,
+    options: Wait & { id?: string; until?: Until<L> } = {},
+  ): Promise<Applied<L> & { created: boolean }> {
+    this.#assertNames(callOptions.start, options)
+    if (parentOf(this.id) !== undefined)
+      throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
+    const { until } = options
+    const condition = until === undefined ? undefined : this.#conditionOf(until)
+    const deadline = new Deadline(this.#to, options)
+    const command = startCommand(this.#to, input, options)
+    let applied: AppliedCommand
+    try {
+      applied = await submitInOrder(this.#to, command, until === undefined ? STORED : pathIn(until), deadline)
+    } catch (error) {
+      if (heldIn(error) === undefined) throw error
+      return heldStart(await command, error)
+    }
+    const { handled, created } = applied
+    const snapshot =
+      condition === undefined
+        ? this.#toSnapshot(applied)
+        : (condition.match(applied) ?? (await firstSince(this.#to, applied, condition, deadline)))
+    return { handled, snapshot, created, ...receipt(applied) }
+  }
+
+  async send(
+    event: EventFromLogic<L>,
+    options: { id?: string; start?: InputFrom<L>; delayMs?: Duration } = NO_OPTIONS,
+  ): Promise<Receipt> {
+    this.#assertNames(callOptions.send, options)
+    const command = messageCommand(this.#to, event, withStart(this.#to, options))
+    try {
+      return receipt(await submitInOrder(this.#to, command, STORED))
+    } catch (error) {
+      if (heldIn(error) === undefined) throw error
+      return heldReceipt(await command, error)
+    }
+  }
+
+  async ask(
+    event: EventFromLogic<L>,
+    options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = NO_OPTIONS,
+  ): Promise<Applied<L>> {
+    this.#assertNames(callOptions.ask, options)
+    const { until } = options
+    const condition = until === undefined ? undefined : this.#conditionOf(until)
+    const deadline = new Deadline(this.#to, options)
+    const command = messageCommand(this.#to, event, withStart(this.#to, options))
+    const applied = await submitInOrder(this.#to, command, pathIn(until), deadline)
+    const snapshot =
+      condition === undefined
+        ? this.#toSnapshot(applied)
+        : (condition.match(applied) ?? (await firstSince(this.#to, applied, condition, deadline)))
+    return { handled: applied.handled, snapshot, ...receipt(applied) }
+  }
+
+  async call(event: EventFromLogic<L>, options: Wait & { id?: string; start?: InputFrom<L> } = {}) {
+    this.#assertNames(callOptions.call, options)
+    const deadline = new Deadline(this.#to, options)
+    const command = messageCommand(this.#to, event, { ...withStart(this.#to, options), isCall: true })
+    const applied = await submitInOrder(this.#to, command, undefined, deadline)
+    return (await replyToCall(this.#to, this.#service.api, applied, deadline)) as never
+  }
+
+  /** @throws InvalidEventError for a string that matches no state. */
+  #conditionOf(until: Until<L> | typeof ENDED): Condition<DurableSnapshot<L>> {
+    const { behavior } = this.#to
+    // A child's snapshot shows the version of its root.
+    const of = parentOf(this.id) === undefined ? behavior : undefined
+    const own = typeof until === 'function' ? inOwnContext(until) : until
+    const condition = new Condition(this.id, own, this.#toSnapshot, of)
+    if (typeof until === 'string') assertKnownState(this.id, until, behavior)
+    return condition
+  }
+
+  async select<K extends keyof S>(name: K, ...[argument]: readonly unknown[]) {
+    return (await selected(this.#to, String(name), argument, this.#toSnapshot)) as Selected<S, K>
+  }
+
+  async getSnapshot(options: { atSeq?: number } = {}): Promise<DurableSnapshot<L> | undefined> {
+    this.#assertNames(callOptions.getSnapshot, options)
+    const committed = await this.#service.getState(this.id, options.atSeq)
+    return committed && this.#toSnapshot(committed)
+  }
+
+  async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
+    this.#assertNames(callOptions.waitFor, options)
+    return firstFromNow(this.#to, this.#conditionOf(until), new Deadline(this.#to, options))
+  }
+
+  async output(options: Wait = {}): Promise<OutputFrom<L>> {
+    this.#assertNames(callOptions.output, options)
+    // A workflow may take years; for others the timeout is that of every wait.
+    const { behavior, service } = this.#to
+    const { timeoutMs = behavior.kind === 'workflow' ? TIMEOUT_MS_MAX : undefined, signal } = options
+    const deadline = new Deadline(this.#to, { timeoutMs, signal })
+    const ended = await firstFromNow(this.#to, this.#conditionOf(ENDED), deadline)
+    const { status, output, error } = ended as unknown as {
+      status: string
+      output: OutputFrom<L>
+      error: unknown
+    }
+    if (status === 'done') return output
+    if (status === 'error') throw stepFailed(this.id, ended.seq, toErrorValue(error))
+    if (await isErased(this.id, service.api)) throw new RemovedError(this.id)
+    throw new StoppedError(this.id, ended.seq, await stopReasonsAt(this.id, service.api, ended.seq))
+  }
+
+  subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {
+    this.#assertListener('subscribe', listener)
+    const next = inOwnContext((committed: CommittedState) => listener(this.#toSnapshot(committed)))
+    return { unsubscribe: this.#service.watch(this.id, { next }).stop }
+  }
+
+  changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
+    this.#assertNames(callOptions.changes, options)
+    return changesOf(this.id, this.#service, options, this.#toSnapshot)
+  }
+
+  events(options: { after?: string; signal?: AbortSignal } = {}): ReturnType<ActorHandle<L, S>['events']> {
+    this.#assertNames(callOptions.events, options)
+    return eventsOf(this.id, this.#service, options) as ReturnType<ActorHandle<L, S>['events']>
+  }
+
+  on(type: string, listener: (event: never) => void): Subscription {
+    this.#assertListener('on', listener)
+    // A promise from an async listener is passed on, so that its rejection is reported. All listeners get the same event.
+    const notify = inOwnContext(listener)
+    const unsubscribe = this.#service.followEvents(this.id, event =>
+      type === '*' || event.type === type ? notify(ownCopy(event) as never) : undefined,
+    )
+    return { unsubscribe }
+  }
+
+  #assertListener(method: string, listener: unknown): void {
+    if (typeof listener === 'function') return
+    const isObserver = typeof listener === 'object' && listener !== null && 'next' in listener
+    const found = isObserver
+      ? "an observer: pass its 'next', and await output() for the end"
+      : typeof listener
+    throw new InvalidEventError(this.id, `a function as the listener of ${method}`, found)
+  }
+
+  async *history(options: { afterSeq?: number } = {}): AsyncIterable<HistoryEntry> {
+    this.#assertNames(callOptions.history, options)
+    yield* this.#service.entries(this.id, options.afterSeq ?? 0)
+  }
+
+  async cancel(reason: string, options: { id?: string } = {}): Promise<Receipt> {
+    this.#assertNames(callOptions.cancel, options)
+    return receipt(await submitInOrder(this.#to, endCommand('cancel', this.#to, reason, options)))
+  }
+
+  async terminate(reason: string): Promise<Receipt> {
+    return receipt(await submitInOrder(this.#to, endCommand('terminate', this.#to, reason)))
+  }
+
+  async erase(options: { wait?: boolean } = {}): Promise<EraseReply> {
+    this.#assertNames(callOptions.erase, options)
+    const { wait = false } = options
+    return inOrder(this.#to, { address: this.id, wait }, request => this.#service.api.erase(request))
+  }
+
+  async retry(): Promise<number> {
+    return (await afterReplies(this.#to, () => this.#service.api.retry({ address: this.id }))).begun
+  }
+
+  async quarantine(reason: string): Promise<Receipt> {
+    const { api, limits } = this.#service
+    const request = { address: this.id, reason: admitReason(this.id, reason, limits) }
+    return inOrder(this.#to, request, given => api.quarantine(given))
+  }
+
+  async release(): Promise<Receipt> {
+    return inOrder(this.#to, { address: this.id }, request => this.#service.api.release(request))
+  }
+
+  async pending(): Promise<readonly PendingWork[]> {
+    const committed = await this.#service.getState(this.id)
+    if (committed === undefined) throw new NotStartedError(this.id)
+    const beats = new Map(
+      committed.heartbeats?.map(({ id, task = 0, details }) => [`${task} ${id}`, details]),
+    )
+    return (committed.waiting?.().pending ?? []).map(({ id, src, state, attempt, task, error, dueAt }) => {
+      const heartbeat = beats.get(`${task ?? 0} ${id}`)
+      return {
+        ...{ id, src, state, attempt },
+        ...(task !== undefined && { task }),
+        ...(error !== undefined && { lastError: ownCopy(error) }),
+        ...(heartbeat !== undefined && { heartbeat: ownCopy(heartbeat) }),
+        ...(state === 'waiting' && { nextAt: new Date(dueAt!) }),
+      }
+    })
+  }
+
+  async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
+    this.#assertNames(callOptions.reset, to)
+    const request = { ...to, address: this.#root }
+    return this.#revised(await afterReplies(this.#to, () => this.#service.api.reset(request)))
+  }
+
+  async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
+    this.#assertNames(callOptions.fork, from)
+    const request = { ...from, key, address: this.#root }
+    return this.#revised(await afterReplies(this.#to, () => this.#service.api.fork(request)))
+  }
+
+  async upgrade(options: { timeoutMs?: Duration; id?: string } = {}): Promise<Applied<L>> {
+    this.#assertNames(callOptions.upgrade, options)
+    const request = { ...options, address: this.#root, version: this.#to.behavior.version }
+    const deadline = new Deadline(this.#to, options)
+    const upgrade = () => this.#service.api.upgrade({ ...request, timeoutMs: Math.ceil(deadline.leftMs()) })
+    // The owner waits only a few seconds for each request.
+    for (;;) {
+      try {
+        return this.#revised(await afterReplies(this.#to, upgrade, deadline))
+      } catch (error) {
+        if (!isWorkInProgress(error) || deadline.leftMs() === 0) throw error
+      }
+    }
+  }
+
+  #assertNames(names: OptionNames<never>, options: unknown): void {
+    if (options !== NO_OPTIONS) names.assertForCall(options, this.id, this.#service.logger)
+  }
+
+  get #root(): Address {
+    if (parentOf(this.id) === undefined) return this.id
+    throw new InvalidEventError(this.id, 'a root actor to reset, fork or upgrade', 'a child')
+  }
+
+  #revised({ handled, snapshot: view, id, position, durability, duplicate }: AskReply): Applied<L> {
+    const snapshot = this.#toSnapshot(committedIn(view, this.#service.bindings))
+    return { handled, snapshot, id, position, durability, duplicate }
+  }
+}
+
+/** The receipt for an applied command. */
+export function receipt(applied: AppliedCommand): Receipt {
+  return {
+    id: applied.commandId,
+    position: applied.position,
+    durability: applied.durability ?? 'disk',
+    duplicate: applied.duplicate,
+  }
+}
+
+/** The receipt for a command that a cluster holds until a member has its actor's code. @throws any other error */
+function heldReceipt({ commandId: id }: Command, error: unknown): Receipt {
+  const held = heldIn(error)
+  if (held === undefined) throw error
+  return { id, position: held.position, durability: 'replicated', duplicate: false, held: true }
+}
+
+/** `snapshot` is not enumerable, so that the result can be copied and logged. @throws any error but `CommandHeldError` */
+function heldStart<Started>(command: StartCommand, error: unknown): Started {
+  const started = { handled: true, ...heldReceipt(command, error), created: heldIn(error)!.isFirst }
+  return Object.defineProperty(started, 'snapshot', {
+    get: () => {
+      throw error
+    },
+  }) as Started
+}
+
+/** The owner can wait for a state that is named, but not for a predicate. */
+function pathIn(until: unknown): string | undefined {
+  return typeof until === 'string' ? until : undefined
+}
+
+/** A child's state, decoded with the child's own definition; the service may know only that of the root. */
+function readBy(logic: ActorLogic, committed: CommittedState): CommittedState {
+  const { seq, version, at, state } = committed
+  const snapshot = logic.snapshot(logic.decode(state))
+  const { status } = outlineOf(committed)
+  const converted =
+    snapshot.status === status ? snapshot : Object.create(snapshot, { status: { value: status } })
+  return { snapshot: converted, seq, version, at, state }
+}

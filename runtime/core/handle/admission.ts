@@ -1,0 +1,333 @@
+/**
+ * Checks what callers pass in (events, inputs, ids, waits), and makes commands of it. Payloads are encoded and decoded once, so the engine
+ * gets the value that a replay will read from the journal.
+ */
+
+import { type PayloadCopy, takeIncoming } from '../../../actors/codec/codec.js'
+import { callerOf } from '../../../actors/contract/command-verbs.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import {
+  InvalidEventError,
+  InvalidKeyError,
+  UnserialisableError,
+  ValueTooLargeError,
+} from '../../../actors/errors/errors.js'
+import { DELAY_MS_MAX, type Limits, TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import {
+  type ActorEvent,
+  COMMAND_ID_CHARS_MAX,
+  IF_ACTIVE,
+  type MessageCommand,
+  type Operation,
+  type OperatorCommand,
+  type StartCommand,
+} from '../../../actors/model/command.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import { A_DURATION, type Duration, toMs } from '../../../actors/options/duration.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
+import { isReservedType } from '../../../machines/index.js'
+
+/** What a client needs to make commands. */
+export interface Sender {
+  readonly limits: Limits
+  /** For warnings about calls. */
+  readonly logger?: WarningLogger | undefined
+  /** A new, unique command id. */
+  mintId(): string
+  /** Whether the actor has applied a command with this id. False if the runtime cannot be asked that. @throws UnavailableError while it is away */
+  remembers(address: Address, commandId: string): boolean | Promise<boolean>
+}
+
+/** The target of a command, with the definition that checks it. */
+export interface Target<Service = Sender> {
+  readonly address: Address
+  readonly behavior: Behavior
+  readonly service: Service
+}
+
+interface CommandOptions {
+  readonly id?: string
+  readonly trace?: string
+  readonly caller?: Caller
+}
+
+export interface MessageOptions extends CommandOptions {
+  readonly start?: { readonly input: unknown }
+  readonly delayMs?: Duration
+  readonly isCall?: boolean
+  readonly ifActive?: boolean
+}
+
+/** Whether the command was applied before. Then no schema refuses it, though one may have changed or depend on the time. */
+type IsRepeat = () => boolean | Promise<boolean>
+
+/** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function startCommand(
+  to: Target,
+  input: unknown,
+  options: CommandOptions,
+): StartCommand | Promise<StartCommand> {
+  const { address, behavior, service } = to
+  const id = commandIdOf(to, options.id)
+  const isRepeat = repeatCheck(to, options.id)
+  return mapMaybePromise(
+    admitInput(address, input, behavior, service.limits, service.logger, isRepeat),
+    input => toStartCommand({ address, id, input, trace: options.trace, caller: options.caller }),
+  )
+}
+
+/** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function messageCommand(
+  to: Target,
+  event: unknown,
+  options: MessageOptions,
+): MessageCommand | Promise<MessageCommand> {
+  const { address, behavior, service } = to
+  const { limits } = service
+  const { start, trace, isCall, ifActive, caller } = options
+  const id = commandIdOf(to, options.id)
+  const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
+  const isRepeat = repeatCheck(to, options.id)
+  return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger, isRepeat), event =>
+    start === undefined
+      ? toMessageCommand({ address, id, event, delayMs, trace, isCall, ifActive, caller })
+      : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger, isRepeat), input =>
+          toMessageCommand({
+            address,
+            id,
+            event,
+            delayMs,
+            trace,
+            isCall,
+            ifActive,
+            caller,
+            start: { input },
+          }),
+        ),
+  )
+}
+
+/** @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function endCommand(
+  type: 'terminate' | 'cancel',
+  to: Target,
+  reason: string,
+  { id, trace, caller }: CommandOptions = {},
+): OperatorCommand {
+  const { address, service } = to
+  return toEndCommand(type, {
+    address,
+    id: commandIdOf(to, id),
+    reason: admitReason(address, reason, service.limits),
+    trace,
+    caller,
+  })
+}
+
+/** A handle's `start` is the input itself; a command's is `{ input }`. */
+export function withStart(
+  to: Target,
+  options: Omit<MessageOptions, 'start'> & { start?: unknown },
+): MessageOptions {
+  const { start } = options
+  if (start !== undefined) return { ...options, start: { input: start } }
+  return 'start' in options && startsWithoutInput(to)
+    ? { ...options, start: { input: undefined } }
+    : (options as Omit<MessageOptions, 'start'>)
+}
+
+/** Whether `start: undefined` is the actor's input. For others it is an option that was left out. */
+function startsWithoutInput({ address, behavior }: Target): boolean {
+  return behavior.readsInput !== true && behavior.create === undefined && parentOf(address) === undefined
+}
+
+function commandIdOf({ address, service }: Target, id: string | undefined): string {
+  return id === undefined ? service.mintId() : admitCommandId(address, id)
+}
+
+function repeatCheck(to: Target, id: string | undefined): IsRepeat | undefined {
+  return id === undefined ? undefined : () => to.service.remembers(to.address, id)
+}
+
+/** @throws InvalidEventError, TooLargeError */
+export function admitEvent(
+  actor: Address,
+  event: unknown,
+  of: Behavior,
+  limits: Limits,
+  logger?: WarningLogger,
+  isRepeat?: IsRepeat,
+): ActorEvent | Promise<ActorEvent> {
+  if (typeof event !== 'object' || event === null || Array.isArray(event))
+    throw new InvalidEventError(
+      actor,
+      "an event: an object with a 'type'",
+      Array.isArray(event) ? 'an array' : describe(event),
+    )
+  const { type } = event as { type?: unknown }
+  if (typeof type !== 'string' || type === '')
+    throw new InvalidEventError(actor, "an event with a non-empty string as its 'type'", describe(type))
+  if (isReservedType(type))
+    throw new InvalidEventError(actor, 'an application event type', `'${type}', which is reserved`)
+  const stored = admitPayload(
+    actor,
+    'the event',
+    of.packEvent?.(event as ActorEvent) ?? event,
+    limits,
+  ) as ActorEvent
+  return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored, logger), isRepeat)
+}
+
+/** @throws InvalidEventError, TooLargeError */
+export function admitInput(
+  actor: Address,
+  input: unknown,
+  of: Behavior,
+  limits: Limits,
+  logger?: WarningLogger,
+  isRepeat?: IsRepeat,
+): unknown {
+  const stored = admitPayload(actor, 'the input', of.packInput?.(input) ?? input, limits)
+  return checked(actor, stored, 'the input to match its schema', of.checkInput(stored, logger), isRepeat)
+}
+
+/** The value, once its schema has accepted it. Synchronous unless the schema is asynchronous, or has refused it and a runtime must be asked. */
+function checked<Given>(
+  actor: Address,
+  given: Given,
+  expected: string,
+  wrong: string | undefined | Promise<string | undefined>,
+  isRepeat: IsRepeat | undefined,
+): Given | Promise<Given> {
+  if (wrong instanceof Promise) return wrong.then(found => checked(actor, given, expected, found, isRepeat))
+  if (wrong === undefined) return given
+  return mapMaybePromise(isRepeat?.() ?? false, isApplied => {
+    if (!isApplied) throw new InvalidEventError(actor, expected, wrong)
+    return given
+  })
+}
+
+/** @throws InvalidKeyError */
+export function admitCommandId(actor: Address, id: string): string {
+  if (typeof id !== 'string' || id === '')
+    throw new InvalidKeyError('command id', 'a non-empty string', describe(id), actor)
+  if (id.length > COMMAND_ID_CHARS_MAX)
+    throw new InvalidKeyError(
+      'command id',
+      `at most ${COMMAND_ID_CHARS_MAX} characters`,
+      `${id.length}`,
+      actor,
+    )
+  return id
+}
+
+/** @throws InvalidEventError, TooLargeError */
+export function admitReason(actor: Address, reason: string, limits: Limits): string {
+  if (typeof reason !== 'string' || reason.trim() === '')
+    throw new InvalidEventError(actor, 'a string as the reason', describe(reason))
+  return admitPayload(actor, 'the reason', reason, limits) as string
+}
+
+/** A delay is stored as a timer of the actor, so it may be as long as any timer. @throws InvalidEventError */
+function admitDelay(actor: Address, delay: Duration): number {
+  return admitDuration(actor, 'a delay', delay, DELAY_MS_MAX)
+}
+
+/** @throws InvalidEventError */
+export function admitWait(actor: Address, what: string, wait: Duration): number {
+  return admitDuration(actor, what, wait, TIMEOUT_MS_MAX)
+}
+
+function admitDuration(actor: Address, what: string, given: Duration, maxMs: number): number {
+  const ms: unknown = toMs(given)
+  if (typeof ms === 'number' && ms >= 0 && ms <= maxMs) return ms
+  const expected = `${what} between 0 and ${maxMs} ms`
+  throw typeof ms === 'string'
+    ? new InvalidEventError(actor, `${expected}, as ${A_DURATION}`, `'${ms}'`)
+    : new InvalidEventError(actor, expected, describe(ms))
+}
+
+/** @param take `takePayload` for a value that is not part of a command, so that its blobs would not be stored. */
+export function admitPayload(
+  actor: Address,
+  what: string,
+  value: unknown,
+  limits: Limits,
+  take: (value: unknown) => PayloadCopy = takeIncoming,
+): unknown {
+  const { payloadBytesMax } = limits
+  let taken: PayloadCopy
+  try {
+    taken = take(value)
+  } catch (error) {
+    if (error instanceof UnserialisableError)
+      throw new InvalidEventError(actor, `${what} to be storable`, error.message)
+    throw error
+  }
+  if (taken.bytes > payloadBytesMax) throw new ValueTooLargeError(actor, what, taken.bytes, payloadBytesMax)
+  return taken.value
+}
+
+function describe(value: unknown): string {
+  if (typeof value === 'string' && value.trim() === '') return 'an empty one'
+  return value === null || typeof value === 'number' || typeof value === 'boolean'
+    ? String(value)
+    : typeof value
+}
+
+/** Like `then`, but synchronous for a value that is not a promise. So calls of one turn keep their order. */
+function mapMaybePromise<Input, Output>(
+  value: Input | Promise<Input>,
+  make: (value: Input) => Output | Promise<Output>,
+): Output | Promise<Output> {
+  return value instanceof Promise ? value.then(make) : make(value)
+}
+
+/** The input of a verb, once its command has an id. */
+type Identified<Name extends 'start' | 'send' | 'terminate'> = Input<Name> & { readonly id: string }
+
+export function toStartCommand(request: Identified<'start'>): StartCommand {
+  const { address, id, input, trace } = request
+  const caller = callerOf(request)
+  return {
+    kind: 'start',
+    commandId: id,
+    target: address,
+    input,
+    ...(trace !== undefined && { trace }),
+    ...(caller && { caller }),
+  }
+}
+
+export function toMessageCommand(request: Identified<'send'>): MessageCommand {
+  const { address, id, event, delayMs, trace, start, isCall, ifActive, caller } = request
+  return {
+    kind: 'message',
+    commandId: id,
+    target: address,
+    event,
+    ...(delayMs !== undefined && { delayMs }),
+    ...(trace !== undefined && { trace }),
+    ...(start && { start: { input: start.input } }),
+    ...(isCall === true && { isCall }),
+    ...(ifActive === true && { onlyIf: IF_ACTIVE }),
+    ...(caller && { caller }),
+  }
+}
+
+export function toEndCommand(
+  type: 'terminate' | 'cancel',
+  { address, id, reason, trace, caller }: Identified<'terminate'>,
+): OperatorCommand {
+  const operation = { type, reason } as Operation
+  return {
+    kind: 'operator',
+    commandId: id,
+    target: address,
+    order: operation,
+    ...(trace !== undefined && { trace }),
+    ...(caller && { caller }),
+  }
+}

@@ -1,0 +1,152 @@
+/** The snapshot that users get (the state of an actor's logic, its `seq` and its version), and selectors on it. */
+import { inspect } from 'node:util'
+import type { AnyActorLogic } from 'xstate'
+import { normalize, toErrorValue } from '../../../actors/codec/codec.js'
+import { InvalidEventError, NotStartedError, StepFailedError } from '../../../actors/errors/errors.js'
+import { explained } from '../../../actors/errors/wire-error.js'
+import { parentOf } from '../../../actors/model/address.js'
+import type { ActorSnapshot } from '../../../actors/model/logic.js'
+import { admitPayload } from './admission.js'
+import type { CommittedState, Recipient } from './service.js'
+import type { DurableSnapshot } from './types.js'
+
+/**
+ * Properties with values of the user. The actor keeps using these objects, and later steps may change them in place. So users get copies,
+ * made on first access: decoded from the stored state where that is possible.
+ */
+const OWN: ReadonlySet<string> = new Set(['value', 'context', 'output', 'error'])
+
+/** Can be written as JSON, which leaves out its methods. */
+export function durableSnapshot<L extends AnyActorLogic>(committed: CommittedState): DurableSnapshot<L> {
+  return new PublicSnapshot(committed) as unknown as DurableSnapshot<L>
+}
+
+/**
+ * One is created for every response and every state that is read during a wait, and most are hardly used. So the getters are defined
+ * once for all, and values are decoded on first access.
+ */
+class PublicSnapshot {
+  readonly seq: number
+  readonly version: string
+  readonly #committed: CommittedState
+  #copies: Record<string, unknown> | undefined
+  #read: ActorSnapshot | undefined
+
+  constructor(committed: CommittedState) {
+    this.#committed = committed
+    this.seq = committed.seq
+    this.version = committed.version
+    // Written out, since properties that are set by a computed name cost several times as much.
+    const { outline } = committed
+    const from: Readonly<Partial<ActorSnapshot>> = outline ?? committed.snapshot
+    const self = this as Record<string, unknown>
+    const { value, context, status, output, error, tags } = from
+    if (isObject(value)) this.#defineCopy('value')
+    else if ('value' in from) self.value = value
+    if (outline !== undefined || isObject(context)) this.#defineCopy('context')
+    else if ('context' in from) self.context = context
+    self.status = status
+    if (outline !== undefined || isObject(output)) this.#defineCopy('output')
+    else if ('output' in from) self.output = output
+    if (outline !== undefined || isObject(error)) this.#defineCopy('error')
+    else if ('error' in from) self.error = error
+    if (tags instanceof Set) self.tags = tags.size === 0 ? new Set() : new Set(tags)
+    else if ('tags' in from) self.tags = tags
+  }
+
+  #defineCopy(key: string): void {
+    Object.defineProperty(this, key, PublicSnapshot.#copied[key]!)
+  }
+
+  static readonly #copied: Readonly<Record<string, PropertyDescriptor>> = Object.fromEntries(
+    [...OWN].map(key => {
+      const get = function (this: PublicSnapshot) {
+        return this.#copyOf(key)
+      }
+      return [key, { get, enumerable: true }]
+    }),
+  )
+
+  #copyOf(key: string): unknown {
+    if (key !== 'value' && this.#committed.logic !== undefined)
+      return this.#own[key as 'context' | 'output' | 'error']
+    this.#copies ??= {}
+    this.#copies[key] ??= normalize(this.#from[key])
+    return this.#copies[key]
+  }
+
+  /** The complete state, decoded for this snapshot alone. */
+  get #own(): ActorSnapshot {
+    const { logic, state, snapshot } = this.#committed
+    this.#read ??= logic === undefined ? snapshot : logic.snapshot(logic.decode(state))
+    return this.#read
+  }
+
+  get #from(): Readonly<Record<string, unknown>> {
+    return this.#committed.snapshot as unknown as Readonly<Record<string, unknown>>
+  }
+
+  #bound(name: string, from = this.#from): unknown {
+    const method = from[name]
+    return typeof method === 'function' ? method.bind(from) : method
+  }
+
+  get matches(): unknown {
+    return this.#bound('matches')
+  }
+
+  get hasTag(): unknown {
+    return this.#bound('hasTag')
+  }
+
+  /** Runs guards, which get the context. */
+  get can(): unknown {
+    return this.#bound('can', this.#own as unknown as Readonly<Record<string, unknown>>)
+  }
+
+  toJSON(): object {
+    return { ...this, tags: [...(this.#from.tags as Set<string>)] }
+  }
+
+  /** Shows the contents when the snapshot is printed. */
+  [inspect.custom](): object {
+    return { ...this }
+  }
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === 'object' && value !== null
+}
+
+/** @throws PerdureError `InvalidEvent` for an unknown selector, `NotFound`, `StepFailed` when the selector throws. */
+export async function selected(
+  { address, behavior, service }: Recipient,
+  name: string,
+  givenArgument: unknown,
+  toSnapshot: (committed: CommittedState) => unknown = durableSnapshot,
+): Promise<unknown> {
+  const { selectors, type } = behavior
+  const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
+  if (selector === undefined)
+    throw new InvalidEventError(
+      address,
+      `a selector of ${type}: ${Object.keys(selectors).join(', ') || 'it has none'}`,
+      `'${name}'`,
+    )
+  const argument = admitPayload(address, 'the argument of the selector', givenArgument, service.limits)
+  // The runtime knows the selectors of roots only; those of a child are in the definition that its handle was given.
+  if (service.select !== undefined && parentOf(address) === undefined)
+    return service.select(address, name, argument)
+  const committed = await service.getState(address)
+  if (committed === undefined) throw new NotStartedError(address)
+  try {
+    return selector(toSnapshot(committed) as ActorSnapshot, service.clock.now(), argument)
+  } catch (error) {
+    throw new StepFailedError(
+      address,
+      committed.seq,
+      `selector '${name}': ${explained(toErrorValue(error))}`,
+      error,
+    )
+  }
+}

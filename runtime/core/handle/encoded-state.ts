@@ -1,0 +1,142 @@
+/**
+ * States that come from a transport or a verb, decoded with the client's definitions.
+ *
+ * A state is decoded when its contents are accessed; value, tags and status come beside it. If the client does not have the actor's version,
+ * commands work as usual, and only access to the state of an active actor fails.
+ */
+
+import type { ActorView, AskReply } from '../../../actors/contract/views.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { type Address, idOf } from '../../../actors/model/address.js'
+import type { ActorSnapshot } from '../../../actors/model/logic.js'
+import { warnOnce } from '../../../actors/options/option-names.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { endedSnapshot } from '../../../machines/index.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import type { CommittedState, StateOutline } from './service.js'
+
+/** The parts of a view that are needed to decode its state. */
+export type StateView = Pick<
+  ActorView,
+  'id' | 'seq' | 'version' | 'at' | 'status' | 'value' | 'tags' | 'state' | 'failure'
+>
+
+/** An encoded state and its place in the actor's history. */
+type Stored = Pick<CommittedState, 'seq' | 'version' | 'at' | 'state' | 'failure'>
+
+class EncodedState implements CommittedState {
+  readonly address: Address
+  readonly seq: number
+  readonly version: string
+  readonly at: number
+  readonly state: Uint8Array
+  readonly failure: CommittedState['failure']
+  readonly #outline: StateOutline
+  readonly #bindings: Bindings
+  #snapshot: ActorSnapshot | undefined
+
+  constructor(
+    address: Address,
+    { seq, version, at, state, failure }: Stored,
+    outline: StateOutline,
+    bindings: Bindings,
+  ) {
+    this.address = address
+    this.seq = seq
+    this.version = version
+    this.at = at
+    // A copy, since the original is a view of a larger message, which it would keep in memory.
+    this.state = Buffer.from(state)
+    this.failure = failure
+    this.#outline = outline
+    this.#bindings = bindings
+  }
+
+  /** @throws UnavailableError when the client does not have the actor's version. */
+  get outline(): StateOutline {
+    this.#assertHasVersion()
+    return this.#outline
+  }
+
+  /** @throws UnavailableError as `outline` */
+  get snapshot(): ActorSnapshot {
+    this.#snapshot ??= this.#decoded()
+    return this.#snapshot
+  }
+
+  #decoded(): ActorSnapshot {
+    const { status } = this.outline
+    try {
+      const { logic } = this.#bindings.find(idOf(this.address).type, this.version, [], this.address)
+      const snapshot = logic.snapshot(logic.decode(this.state))
+      if (snapshot.status === status) return snapshot
+      return Object.create(snapshot, { status: { value: status, enumerable: true } })
+    } catch (error) {
+      if (status === 'active' && !this.#bindings.readsAnyVersion) throw error
+      // The client lacks its version, or the version has had another structure since the actor ended.
+      const snapshot = endedSnapshot(this.state, this.#outline)
+      return status === 'active' ? Object.assign(snapshot, { can: () => this.#canWithoutCode() }) : snapshot
+    }
+  }
+
+  /** Does not throw, which would fail the requests of an old process during a deploy. */
+  #canWithoutCode(): false {
+    const code = `${idOf(this.address).type}@${this.version}`
+    const message = `snapshot.can is false for every event, because this process lacks the code of ${code}: use a selector, which runs in the actor's owner`
+    warnOnce(`can ${code}`, message, {})
+    return false
+  }
+
+  #assertHasVersion(): void {
+    const { type } = idOf(this.address)
+    if (this.#outline.status !== 'active' || this.#bindings.readsAnyVersion) return
+    if (this.#bindings.hasVersion(type, this.version)) return
+    throw new UnavailableError(
+      `it runs ${type}@${this.version}, which this client was not given, so its state cannot be decoded ` +
+        `(a command sent to it is still applied); pass that version to connect, or list it under 'previous' of '${type}'`,
+      this.address,
+      false,
+    )
+  }
+}
+
+/** @throws UnavailableError for a view without an encoded state, which Perdure never sends. */
+export function committedIn(view: StateView, bindings: Bindings): EncodedState {
+  return new EncodedState(view.id, storedIn(view), outlineIn(view), bindings)
+}
+
+export function storedIn({ id, seq, version, at, state, failure }: StateView): Stored {
+  if (state === undefined) throw new UnavailableError('the response contains no encoded state', id, false)
+  return { seq, version, at, state, failure }
+}
+
+export function outlineIn({ value, status, tags }: StateView): StateOutline {
+  return { value, status, tags: new Set(tags) }
+}
+
+/** The result of a command as a transport has it: of the snapshot only the outline is certain. */
+export type CommandResult = Omit<AppliedCommand, 'snapshot'> & Stored & { readonly snapshot: StateOutline }
+
+export class EncodedApplied extends EncodedState implements AppliedCommand {
+  readonly commandId: string
+  readonly position: number
+  readonly durability: 'disk' | 'replicated'
+  readonly duplicate: boolean
+  readonly handled: boolean
+  readonly created: boolean
+
+  constructor(address: Address, applied: CommandResult, bindings: Bindings) {
+    super(address, applied, applied.snapshot, bindings)
+    this.commandId = applied.commandId
+    this.position = applied.position
+    this.durability = applied.durability ?? 'replicated'
+    this.duplicate = applied.duplicate
+    this.handled = applied.handled
+    this.created = applied.created
+  }
+}
+
+/** @throws UnavailableError as `committedIn` */
+export function resultIn({ id: commandId, snapshot, ...outcome }: AskReply): CommandResult {
+  return { ...outcome, ...storedIn(snapshot), commandId, snapshot: outlineIn(snapshot) }
+}

@@ -1,0 +1,227 @@
+/**
+ * Streams of an actor's events: queues the live ones for a reader, gives the published ones ids, and continues after an id. The id `12.2`
+ * means the second event of entry 12; `12` alone stands for all events of that entry. Events of running activities are not stored and have no id.
+ */
+
+import { ownCopy } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import {
+  InvalidEventError,
+  LaterEntryError,
+  OverloadedError,
+  PerdureError,
+} from '../../../actors/errors/errors.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
+import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
+import { Queue } from '../util/queue.js'
+import { assertSameActor, ifReadable, type SeenState } from './same-actor.js'
+import type { ActorService } from './service.js'
+
+const PRUNED = 'a reader may have missed events of an actor: `keep` has pruned entries that it had not read'
+
+interface EmittedEvent {
+  readonly event: ActorEvent
+  /** Of the entry that published it. */
+  readonly seq?: number | undefined
+  /** Whether it is known to be the first of its entry. The next actor at an address may repeat the last `seq`. */
+  readonly isFirst?: boolean | undefined
+}
+
+/** @throws InvalidEventError */
+export function parseEventId(address: string, id: string): { readonly seq: number; readonly index: number } {
+  const [, seq, index = Number.POSITIVE_INFINITY] = /^(\d{1,15})(?:\.(\d{1,15}))?$/.exec(id) ?? []
+  if (seq === undefined)
+    throw new InvalidEventError(address, "the id of an event, such as '12.1', or a seq", `'${id}'`)
+  return { seq: Number(seq), index: Number(index) }
+}
+
+/** Keeps live events until its one reader asks for them. A reader that falls too far behind gets an error instead of a silent gap. */
+export class EventQueue {
+  readonly #request: Input<'events'>
+  readonly #waitingMax: number
+  readonly #waiting = new Queue<EmittedEvent>()
+  readonly #changed = new Wakeup()
+  readonly #stops: (() => void)[] = []
+  #failure: Error | undefined
+
+  constructor(request: Input<'events'>, waitingMax: number) {
+    this.#request = request
+    this.#waitingMax = waitingMax
+  }
+
+  /** Takes the functions that end its subscriptions. They are called when it fails, its reader leaves, or the request's signal aborts. */
+  onClose(...stops: (() => void)[]): void {
+    const { signal } = this.#request
+    this.#stops.push(...stops)
+    if (signal?.aborted === true) this.#close()
+    else if (signal !== undefined) this.#stops.push(onAbort(signal, () => this.#close()))
+  }
+
+  readonly push = (event: ActorEvent, seq?: number, isFirst?: boolean): void => {
+    if (this.#failure !== undefined) return
+    if (this.#waiting.size < this.#waitingMax) this.#waiting.push({ event, seq, isFirst })
+    else
+      this.fail(
+        new OverloadedError('the queue of events for a reader', this.#waitingMax, this.#request.address),
+      )
+    this.#changed.notify()
+  }
+
+  readonly fail = (error: Error): void => {
+    this.#failure ??= error
+    this.#close()
+  }
+
+  #close(): void {
+    for (const stop of this.#stops.splice(0)) stop()
+    this.#changed.notify()
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<EmittedEvent> {
+    try {
+      while (this.#request.signal?.aborted !== true) {
+        const next = this.#waiting.shift()
+        if (next !== undefined) yield next
+        else if (this.#failure !== undefined) throw this.#failure
+        else await this.#changed.wait()
+      }
+    } finally {
+      this.#close()
+    }
+  }
+}
+
+/** @param live subscribed to before this call, so that it has everything that the history does not have yet. */
+export async function* resumedEvents(
+  request: Input<'events'>,
+  live: AsyncIterable<EmittedEvent>,
+  api: Pick<Api, 'published' | 'get'>,
+  logger: WarningLogger | undefined,
+): AsyncGenerator<ActorEvent> {
+  const { address, after, signal, onId } = request
+  const start = parseEventId(address, after ?? '0')
+  const firstSeq = Number.isFinite(start.index) ? start.seq : start.seq + 1
+  // No error: the pruned entries may have had no events. A reader at 0 asks for whatever is kept.
+  const onPruned = (afterSeq: number) => {
+    if (start.seq > 0 || afterSeq > 0) logger?.warn({ actor: address, afterSeq }, PRUNED)
+  }
+  const all =
+    after === undefined ? live : withHistory(address, Math.max(0, firstSeq - 1), onPruned, live, api, logger)
+  let last = { seq: 0, index: 0 }
+  for await (const { event, seq, isFirst } of all) {
+    if (signal?.aborted === true) return
+    if (seq !== undefined) {
+      last = { seq, index: seq === last.seq && isFirst !== true ? last.index + 1 : 1 }
+      if (seq === start.seq && last.index <= start.index) continue
+      onId?.(`${seq}.${last.index}`)
+    }
+    yield event
+  }
+}
+
+async function* withHistory(
+  address: string,
+  afterSeq: number,
+  onPruned: (afterSeq: number) => void,
+  live: AsyncIterable<EmittedEvent>,
+  api: Pick<Api, 'published' | 'get'>,
+  logger: WarningLogger | undefined,
+): AsyncGenerator<EmittedEvent> {
+  let seen = await ifReadable(api.get({ address }))
+  let readSeq = afterSeq
+  for (let after: number | undefined = afterSeq; after !== undefined; ) {
+    const page: Awaited<ReturnType<Api['published']>> = await api.published({ address, after })
+    if (page.firstSeq !== undefined) onPruned(after)
+    seen ??= page.events.at(-1)
+    yield* page.events
+    readSeq = page.events.at(-1)?.seq ?? readSeq
+    after = page.next
+  }
+  const assertNotReplaced = async () =>
+    seen && assertSameActor(address, seen, atSeq => api.get({ address, atSeq }), logger)
+  let liveSeq = Number.POSITIVE_INFINITY
+  let hasSkipped = false
+  for await (const emitted of live) {
+    const { seq } = emitted
+    // One check covers all the events that were skipped since the last.
+    if (seq !== undefined && seq > readSeq && hasSkipped) await assertNotReplaced()
+    if (seq !== undefined) hasSkipped = seq <= readSeq && seq >= liveSeq
+    if (seq === undefined || seq > readSeq) yield emitted
+    else if (seq < liveSeq) {
+      // Either the history has shown it, or it is from the next actor at this address, which counts its entries from the beginning.
+      const now = await api.get({ address })
+      // In a cluster, an event may arrive before its owner shows the new actor. A missing child may only have ended.
+      const lastSeq = now?.seq ?? (parentOf(address) === undefined ? 0 : readSeq)
+      if (lastSeq < readSeq) throw new LaterEntryError(address, readSeq, lastSeq)
+      await assertNotReplaced()
+    }
+    liveSeq = seq ?? liveSeq
+  }
+}
+
+type Published = { readonly id: string; readonly event: ActorEvent }
+
+/**
+ * The events that an actor publishes after an id, without gaps. A reader that falls behind continues from the history.
+ * @throws InvalidEventError at once for a malformed id
+ */
+export function eventsOf(
+  address: Address,
+  service: ActorService,
+  { after, signal }: { readonly after?: string; readonly signal?: AbortSignal },
+): AsyncIterable<Published> {
+  const { seq } = parseEventId(address, after ?? '0')
+  // The starting point is the state at the call, even if the first item is requested later.
+  const start = service.getState(address).then(committed => {
+    const lastSeq = committed?.seq ?? 0
+    if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
+    const isFromOldest = after !== undefined && seq === 0
+    const seen = committed === undefined || isFromOldest ? undefined : { seq: lastSeq, at: committed.at }
+    return { after: after ?? `${lastSeq}`, seen }
+  })
+  start.catch(() => {})
+  return readFrom(address, service, start, signal)
+}
+
+async function* readFrom(
+  address: Address,
+  service: ActorService,
+  start: Promise<{ after: string; seen: SeenState | undefined }>,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Published> {
+  const read = (atSeq?: number) => service.api.get({ address, atSeq })
+  for (let { after, seen } = await start; signal?.aborted !== true; ) {
+    const closing = new AbortController()
+    const removeAbortListener = signal && onAbort(signal, () => closing.abort())
+    let nextId: string | undefined
+    let isChecked = false
+    const onId = (next: string) => {
+      nextId = next
+    }
+    try {
+      for await (const event of service.api.events({ address, after, onId, signal: closing.signal })) {
+        const id = nextId
+        nextId = undefined
+        if (id === undefined) continue
+        // Another actor may have got the address while no stream was open.
+        if (!isChecked) {
+          if (seen === undefined) seen = await ifReadable(read())
+          else await assertSameActor(address, seen, read, service.logger)
+          if (closing.signal.aborted) return
+          isChecked = true
+        }
+        after = id
+        yield { id, event: ownCopy(event) }
+      }
+    } catch (error) {
+      const isBehind =
+        error instanceof PerdureError && error.code === 'Overloaded' && error.actorId === address
+      if (!isBehind) throw error
+    } finally {
+      removeAbortListener?.()
+      closing.abort()
+    }
+  }
+}

@@ -1,0 +1,16 @@
+/** Behaviors of schedules and batches that belong to no runtime. Each is made on first use, which takes milliseconds. */
+
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
+
+export function lazyBehavior(define: () => Definition): () => Behavior {
+  let made: Behavior | undefined
+  return () => {
+    made ??= define()[behavior]
+    return made
+  }
+}
+
+export function noRuntime(): never {
+  throw new UnavailableError('built-in actors can only run in a runtime')
+}

@@ -1,0 +1,50 @@
+/**
+ * The next actor at an address counts its entries from the beginning, and may have passed a reader's position during an outage. So a
+ * reader checks, before it resumes, that a state that it has seen is still in the history.
+ */
+
+import { PerdureError } from '../../../actors/errors/errors.js'
+import { processWarnings, type WarningLogger } from '../../../actors/options/option-names.js'
+
+export interface SeenState {
+  readonly seq: number
+  readonly at: number
+}
+
+/** The last start that a reader was warned of. A reader of events checks the same state each time that it resumes. */
+const warnedStarts = new WeakMap<SeenState, number>()
+
+/** A lasting error gives undefined: the entry may be pruned, or the caller may have access to nothing but the events. */
+export function ifReadable(state: Promise<SeenState | undefined>): Promise<SeenState | undefined> {
+  return state.catch(error => (error.retryable ? Promise.reject(error) : undefined))
+}
+
+/** @throws PerdureError `NotFound` if another actor has the address; an error of `read` that may pass */
+export async function assertSameActor(
+  actorId: string,
+  seen: SeenState,
+  read: (atSeq?: number) => Promise<SeenState | undefined>,
+  logger: WarningLogger = processWarnings,
+): Promise<void> {
+  const { seq, at } = seen
+  // Without that entry, a new actor cannot be told from a restart, which continues the history.
+  const warnIfStartedSince = (error: PerdureError): never => {
+    const message = `a reader may have missed entries of ${actorId}: it was started again, and \`keep\` has pruned the entry that shows whether it is the same actor`
+    const startedAt = Number(error.details?.startedAt)
+    if (startedAt > (warnedStarts.get(seen) ?? at)) {
+      warnedStarts.set(seen, startedAt)
+      logger.warn({ actor: actorId }, message)
+    }
+    throw error
+  }
+  // The next actor may not have reached that entry yet.
+  const then = (await ifReadable(read(seq).catch(warnIfStartedSince))) ?? (await ifReadable(read()))
+  if (then !== undefined && then.seq <= seq && then.at > at) throw replacedError(actorId, seq)
+}
+
+export function replacedError(actorId: string, atSeq: number): PerdureError {
+  return new PerdureError('NotFound', `${actorId} was removed, and another actor has its key`, {
+    actorId,
+    details: { atSeq },
+  })
+}

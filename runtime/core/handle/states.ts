@@ -1,0 +1,206 @@
+/**
+ * Follows an actor's states from a given entry: first from its history, then as they are committed. `changes` of handles, event streams
+ * over HTTP and the feeds of a cluster all read through it.
+ *
+ * Invariant: states are delivered in order, each once; only those that the history no longer has are left out. A slow listener
+ * continues from the history, so at most one state is buffered for it.
+ */
+
+import { LaterEntryError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
+import { assertSameActor, type SeenState } from './same-actor.js'
+import type { ActorService, CommittedState, StateSource } from './service.js'
+
+interface Reader {
+  /** If it returns a promise, the next state is not read until that resolves. */
+  next(committed: CommittedState): Promise<void> | undefined
+  /** The runtime has ended, the history could not be read, or the actor was removed and another has its address. */
+  failed(error: unknown): void
+}
+
+/** Subscribes when it is created, and delivers from `start` until `stop`. */
+export class StateFollower {
+  readonly #address: Address
+  readonly #service: StateSource
+  readonly #listener: Reader
+  readonly #stops: readonly (() => void)[]
+  /** `seq` of the last state delivered, and of the newest entry known to exist. */
+  #cursor = 0
+  #newest = 0
+  /** Where the listener would resume. The cursor also passes entries that yield no state. */
+  #delivered = 0
+  /** Whether a first entry can only be that of another actor. */
+  #isPastFirst = false
+  #seenAt: number | undefined
+  /** The state after the cursor, if the subscription brought it. */
+  #buffered: CommittedState | undefined
+  #isIdle = false
+  #isStopped = false
+
+  constructor(address: Address, service: StateSource, listener: Reader) {
+    this.#address = address
+    this.#service = service
+    this.#listener = listener
+    const watch = service.watch(address, {
+      next: committed => this.#receive(committed),
+      lost: error => {
+        if (error !== undefined) listener.failed(error)
+        else this.#isPastFirst ||= this.#delivered > 0
+      },
+    })
+    this.#stops = [watch.stop, service.onEnd(listener.failed)]
+  }
+
+  /**
+   * @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new.
+   * @param seenAt the time of any entry of the actor
+   */
+  start(afterSeq: number, lastSeq?: number, seenAt?: number): void {
+    this.#seenAt = seenAt
+    this.#cursor = afterSeq
+    this.#delivered = afterSeq
+    this.#newest = Math.max(this.#newest, lastSeq ?? 0)
+    void this.#deliver(lastSeq === undefined)
+  }
+
+  stop(): void {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    for (const stop of this.#stops) stop()
+  }
+
+  #receive(committed: CommittedState): void {
+    if (committed.seq === 1 && this.#delivered > 0) {
+      if (this.#isPastFirst || committed.at > (this.#seenAt ?? committed.at)) return this.#replaced()
+      this.#checkReplaced().catch(error => this.#listener.failed(error))
+    }
+    this.#isPastFirst = true
+    this.#newest = Math.max(this.#newest, committed.seq)
+    if (committed.seq === this.#cursor + 1) this.#buffered = committed
+    if (this.#isIdle) void this.#deliver(false)
+  }
+
+  /** A first entry may also arrive after the history has shown it. */
+  async #checkReplaced(): Promise<void> {
+    const known = this.#delivered
+    const watch = this.#service.watch(this.#address, { next() {} })
+    const now = await watch.now().finally(watch.stop)
+    if (!this.#isStopped && (now?.seq ?? 0) < known) this.#replaced()
+  }
+
+  /** The next actor at an address counts its entries from the beginning. The error is the one that a reader gets when it resumes. */
+  #replaced(): void {
+    this.stop()
+    this.#listener.failed(new LaterEntryError(this.#address, this.#delivered, 1))
+  }
+
+  /** Runs synchronously as long as neither the history nor the listener has to be waited for. */
+  async #deliver(isHistoryFirst: boolean): Promise<void> {
+    this.#isIdle = false
+    try {
+      if (isHistoryFirst) await this.#readHistory()
+      while (!this.#isStopped && this.#cursor < this.#newest) {
+        const committed = this.#buffered
+        this.#buffered = undefined
+        const pending = committed?.seq === this.#cursor + 1 ? this.#next(committed) : this.#readHistory()
+        if (pending !== undefined) await pending
+      }
+      this.#isIdle = true
+    } catch (error) {
+      this.#listener.failed(error)
+    }
+  }
+
+  async #readHistory(): Promise<void> {
+    const known = this.#newest
+    for await (const committed of this.#service.states(this.#address, this.#cursor)) {
+      if (!this.#isStopped) await this.#next(committed)
+      if (this.#isStopped) return
+    }
+    // Heartbeats and removed entries yield no state.
+    this.#cursor = Math.max(this.#cursor, known)
+  }
+
+  #next(committed: CommittedState): Promise<void> | undefined {
+    this.#cursor = committed.seq
+    this.#delivered = committed.seq
+    this.#seenAt ??= committed.at
+    return this.#listener.next(committed)
+  }
+}
+
+interface ChangesOptions {
+  /** Absent: the state at the time of the call. */
+  readonly afterSeq?: number
+  readonly signal?: AbortSignal
+}
+
+/**
+ * The states after `afterSeq`, until the signal aborts. Each is converted when it is requested.
+ * @throws PerdureError once the runtime has ended; LaterEntryError for an entry that does not exist yet.
+ */
+export function changesOf<Item>(
+  address: Address,
+  service: ActorService,
+  { afterSeq, signal }: ChangesOptions,
+  convert: (committed: CommittedState) => Item,
+): AsyncGenerator<Item> {
+  // The starting point is the state at the call, even if the first item is requested later.
+  const seen = afterSeq === 0 ? undefined : service.getState(address)
+  // A caller that never requests an item must not cause an unhandled rejection.
+  seen?.catch(() => {})
+  return read(address, service, seen, { afterSeq, signal }, convert)
+}
+
+async function* read<Item>(
+  address: Address,
+  service: ActorService,
+  atCall: Promise<SeenState | undefined> | undefined,
+  { afterSeq, signal }: ChangesOptions,
+  convert: (committed: CommittedState) => Item,
+): AsyncGenerator<Item> {
+  const arrived = new Wakeup()
+  const consumed = new Wakeup()
+  let next: CommittedState | undefined
+  let failure: { readonly error: unknown } | undefined
+  const follower = new StateFollower(address, service, {
+    next: committed => {
+      next = committed
+      arrived.notify()
+      return consumed.wait()
+    },
+    failed: error => {
+      failure ??= { error }
+      arrived.notify()
+    },
+  })
+  const removeAbortListener = signal && onAbort(signal, arrived.notify)
+  try {
+    const seen = await atCall
+    const lastSeq = seen?.seq ?? 0
+    if (afterSeq !== undefined && afterSeq > lastSeq) throw new LaterEntryError(address, afterSeq, lastSeq)
+    follower.start(afterSeq ?? lastSeq, undefined, seen?.at)
+    // Another actor may have got the address between the call and the subscription.
+    if (seen !== undefined && signal?.aborted !== true)
+      await new Promise<void>((resolve, reject) => {
+        const stopListening = signal && onAbort(signal, () => resolve())
+        void assertSameActor(address, seen, atSeq => service.getState(address, atSeq), service.logger)
+          .then(resolve, reject)
+          .finally(stopListening)
+      })
+    while (signal?.aborted !== true) {
+      if (next !== undefined) {
+        yield convert(next)
+        next = undefined
+        consumed.notify()
+      } else if (failure !== undefined) throw failure.error
+      else await arrived.wait()
+    }
+  } finally {
+    removeAbortListener?.()
+    follower.stop()
+    // Lets a read of the history end.
+    consumed.notify()
+  }
+}

@@ -1,0 +1,275 @@
+/**
+ * The public types of clients and handles. They are inferred from the actor's logic, so that a wrong event, state or selector is a compile
+ * error.
+ */
+
+import type {
+  AnyActorLogic,
+  EmittedFrom,
+  EventFromLogic,
+  InputFrom,
+  OutputFrom,
+  Snapshot,
+  SnapshotFrom,
+  Subscription,
+} from 'xstate'
+import type { EraseReply, PendingView } from '../../../actors/contract/views.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { WhereOf } from '../../../actors/model/attributes.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import type { ActorDefinition, AnyDefinition, LogicOf, ReplyFrom } from '../../../machines/index.js'
+
+type SnapshotKey = 'value' | 'context' | 'status' | 'output' | 'error' | 'tags' | 'matches' | 'hasTag' | 'can'
+
+/** An actor's state as committed, with the number of the entry that made it and the version it runs. `L` is its definition or its logic. */
+export type DurableSnapshot<L extends AnyActorLogic | AnyDefinition> = Pick<
+  SnapshotFrom<LogicOf<L>>,
+  Extract<keyof SnapshotFrom<LogicOf<L>>, SnapshotKey>
+> & { readonly seq: number; readonly version: string }
+
+/** What a sender gets once its command is durable. */
+export interface Receipt {
+  /** Id of the command. Retry with it to get the same outcome. */
+  readonly id: string
+  /** Position of the command's entry in its shard. */
+  readonly position: number
+  readonly durability: 'disk' | 'replicated'
+  /** The id was used before, and nothing was applied again. */
+  readonly duplicate: boolean
+  /**
+   * Set during a deploy, if the command is stored and waits for a member that has the actor's type or version. The result of a `start` then
+   * has no `snapshot`: reading it throws `Unavailable`.
+   */
+  readonly held?: true
+}
+
+/** A receipt with the actor's state after the command. */
+export interface Applied<L extends AnyActorLogic> extends Receipt {
+  /** Whether the state had a transition for the event. */
+  readonly handled: boolean
+  readonly snapshot: DurableSnapshot<L>
+}
+
+/** Paths of the states in a state value: `{ a: 'b' }` is in `a` and in `a.b`. */
+type StatePath<Value> = Value extends string
+  ? Value
+  : string extends keyof Value
+    ? string
+    : { [K in keyof Value & string]: K | `${K}.${StatePath<NonNullable<Value[K]>>}` }[keyof Value & string]
+
+type ValueOf<S> = S extends { value: infer Value } ? Value : never
+type TagOf<S> = S extends { hasTag(tag: infer Tag extends string): boolean } ? Tag : never
+
+/**
+ * The state to wait for: its path `a.b`, `#tag`, `done` (it has ended in any way), or a predicate. In a cluster strings are evaluated where the
+ * actor runs, so states in between are not sent to the client.
+ */
+export type Until<L extends AnyActorLogic> =
+  | StatePath<ValueOf<SnapshotFrom<L>>>
+  | `#${TagOf<SnapshotFrom<L>>}`
+  | 'done'
+  | ((snapshot: DurableSnapshot<L>) => boolean)
+
+/** The third parameter of a selector, if it has one. */
+export type ArgumentOf<Selector> = Selector extends (
+  snapshot: never,
+  nowMs: never,
+  ...rest: infer Rest
+) => unknown
+  ? [Rest[0]] extends [never]
+    ? []
+    : Rest
+  : []
+
+export interface Wait {
+  /** `limits.askTimeoutMs` when absent. */
+  readonly timeoutMs?: Duration
+  readonly signal?: AbortSignal
+}
+
+/** Events of the engine and of XState cannot be sent. */
+export type Sendable<E> = E extends { type: `xstate.${string}` | `$${string}` } ? never : E
+
+/** One entry of an actor's history: a command and its outcome. */
+export type HistoryEntry = Omit<JournalEntry, 'address' | 'digest' | 'format'>
+
+/** An activity, an ask, or an item of an `each`, that has no result yet. */
+export interface PendingWork extends Pick<PendingView, 'id' | 'src' | 'state' | 'attempt' | 'task'> {
+  readonly lastError?: ErrorValue
+  /** Details of the last heartbeat that was stored. */
+  readonly heartbeat?: unknown
+  /** When the next attempt begins, if it waits for one. */
+  readonly nextAt?: Date
+}
+
+/** Refers to one actor by name. Making a handle does nothing, and the actor need not exist. */
+export interface ActorHandle<L extends AnyActorLogic, S> {
+  readonly id: `${string}/${string}`
+  /**
+   * Starts the actor. If it exists already, nothing changes and `created` is false (but see `reopen` of definitions). With `until` it resolves with the first state at or after
+   * the start that matches.
+   */
+  start(
+    input: InputFrom<L>,
+    options?: Wait & { id?: string; until?: Until<L> },
+  ): Promise<Applied<L> & { created: boolean }>
+  /**
+   * Sends an event; resolves when it is durable and applied. With `start`, an actor that does not exist is started first with that input;
+   * `start: undefined` starts one that declares no input.
+   * @throws PerdureError `NotFound`, `InvalidEvent`, `NotHandled`, `IdConflict`, `Overloaded`, `StepFailed`, `Unavailable`.
+   */
+  send(
+    event: Sendable<EventFromLogic<L>>,
+    options?: { id?: string; start?: InputFrom<L>; delayMs?: Duration },
+  ): Promise<Receipt>
+  /**
+   * Sends an event and resolves with the state after it; with `until`, with the first state at or after it that matches.
+   * @throws PerdureError as `send`; `Timeout`, whose details hold the id to retry with; `NotFound` with `details.until` or
+   * `details.status` when that state can no longer occur, although the event was applied.
+   */
+  ask(
+    event: Sendable<EventFromLogic<L>>,
+    options?: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> },
+  ): Promise<Applied<L>>
+  /**
+   * Sends an event to a workflow and resolves with what its code passes to `reply`. With the same `id` it resolves with the same
+   * reply, and the event is applied once.
+   * @throws PerdureError as `send`; `NotHandled` when `accepts` refuses the event, or the workflow rejects it or ends without a reply;
+   * `Timeout`, whose details hold the id to call again with
+   */
+  call<Type extends EventFromLogic<L>['type']>(
+    event: Sendable<EventFromLogic<L>> & { type: Type },
+    options?: Wait & { id?: string; start?: InputFrom<L> },
+  ): Promise<ReplyFrom<L, Type>>
+  /** Runs a selector of the definition on the current state. @throws PerdureError `NotFound` */
+  select<K extends keyof S>(
+    name: K,
+    ...argument: ArgumentOf<S[K]>
+  ): Promise<S[K] extends (...args: never[]) => infer R ? R : never>
+  /**
+   * The current state, or the one after entry `atSeq`; undefined if the actor does not exist. Changes nothing.
+   * @throws PerdureError `NotFound` for an entry that does not exist yet; `details.lastSeq` is the last one.
+   */
+  getSnapshot(options?: { atSeq?: number }): Promise<DurableSnapshot<L> | undefined>
+  /** The first state that matches, beginning with the current one. @throws PerdureError `Timeout`; `NotFound` when the actor has ended in another state, `StepFailed` when it has ended with an error */
+  waitFor(until: Until<L>, options?: Wait): Promise<DurableSnapshot<L>>
+  /**
+   * The output, once the actor is done. For a workflow there is no timeout unless one is given.
+   * @throws PerdureError `StepFailed` when it ended otherwise: with a `cause` if it failed, and with `details.cancelled` or
+   * `details.terminated` if it was stopped; `Timeout`
+   */
+  output(options?: Wait): Promise<OutputFrom<L>>
+  /** Calls the listener for each state committed from now on. */
+  subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription
+  /** Each state after entry `afterSeq` (default: the current one), without gaps, until the signal aborts. */
+  changes(options?: { afterSeq?: number; signal?: AbortSignal }): AsyncIterable<DurableSnapshot<L>>
+  /** Calls the listener for each event of that type (`'*'`: of any) that the actor or one of its running activities emits from now on. */
+  on<T extends EmittedFrom<L>['type'] | '*'>(
+    type: T,
+    listener: (event: '*' extends T ? EmittedFrom<L> : Extract<EmittedFrom<L>, { type: T }>) => void,
+  ): Subscription
+  /** Each event that the actor publishes after the one with that id (default: from now on; `'0'`: all), without gaps, until the signal aborts. */
+  events(options?: {
+    after?: string
+    signal?: AbortSignal
+  }): AsyncIterable<{ readonly id: string; readonly event: EmittedFrom<L> }>
+  /** Its entries after `afterSeq`, oldest first. */
+  history(options?: { afterSeq?: number }): AsyncIterable<HistoryEntry>
+  /**
+   * A handle on a child, by its id: in a machine, the id it was invoked or spawned with; in a workflow, the name it was called by, then
+   * `name.2` and so on.
+   */
+  child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N>
+  /**
+   * Asks the actor to end: a workflow runs its `finally` blocks, an actor with a `cancelEvent` gets that event, and any other ends
+   * at once. Resolves when the request is durable; `waitFor('done')` waits for the end.
+   */
+  cancel(reason: string, options?: { id?: string }): Promise<Receipt>
+  /** Terminates the actor in its current state, with its activities and children. */
+  terminate(reason: string): Promise<Receipt>
+  /**
+   * Ends the actor and deletes it with its children, history, events and dead letters. Resolves when its owner's files hold nothing of it; with
+   * `wait`, when standbys, checkpoints and streams of a cluster do not either. Earlier backups and what it has sent to others are not covered.
+   */
+  erase(options?: { wait?: boolean }): Promise<EraseReply>
+  /** Starts the next attempt of its failed activities now, and resolves with their number. @throws PerdureError `NotFound` */
+  retry(): Promise<number>
+  /** Pauses the actor and its children until `release`. Requests that need a step fail with `Unavailable`; other commands are held. */
+  quarantine(reason: string): Promise<Receipt>
+  /** Ends the quarantine. Commands that were held are applied first. */
+  release(): Promise<Receipt>
+  /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
+  pending(): Promise<readonly PendingWork[]>
+  /**
+   * Continues from the state after entry `toSeq`, also if the actor has ended. Later entries stay in the history; what they started is stopped.
+   * @throws PerdureError `NotHandled` when work that was in progress at that entry would run a second time and `rerun` is not set,
+   * or when it has started actors since and `newKeys` does not confirm that it will not start their keys again;
+   * `NotFound` for an entry that does not exist or is not kept
+   */
+  reset(to: {
+    toSeq: number
+    reason: string
+    rerun?: boolean
+    newKeys?: boolean
+    id?: string
+  }): Promise<Applied<L>>
+  /**
+   * Starts another actor of this type with this one's state, now or after entry `atSeq`.
+   * @throws PerdureError as `reset`; `AlreadyExists` when the key is in use
+   */
+  fork(key: string, from?: { atSeq?: number; rerun?: boolean; id?: string }): Promise<Applied<L>>
+  /**
+   * Moves it to the newest version by that version's `migrate`, or a workflow without one by a replay of its steps; changes nothing if it
+   * has that version. Waits up to `timeoutMs` for the end of work that the new version cannot take over.
+   * @throws PerdureError `StepFailed` when `migrate` fails or the steps differ; `InvalidEvent` when a stored event does not pass the new
+   * schemas; `NotHandled` when the actor has ended, or that work is still running
+   */
+  upgrade(options?: { timeoutMs?: Duration; id?: string }): Promise<Applied<L>>
+}
+
+export interface ListOptions {
+  /** A state's path `a.b`; also matches states below it. */
+  readonly state?: string
+  readonly tag?: string
+  readonly status?: Snapshot<unknown>['status']
+  /** The version it is pinned to. */
+  readonly version?: string
+  /** Whether an activity of it has failed and waits for its next attempt. */
+  readonly retrying?: boolean
+  /** Only actors without a new entry for at least this long. */
+  readonly idleMs?: Duration
+  /** What the key begins with. */
+  readonly prefix?: string
+  /** Only actors that started at least this long ago. */
+  readonly olderThanMs?: Duration
+  /** Only actors that started at most this long ago. */
+  readonly newerThanMs?: Duration
+  readonly limit?: number
+}
+
+/** The query of a list, with conditions on the definition's search attributes. */
+export interface Query<Found = Record<never, never>> extends ListOptions {
+  /** Conditions that must all hold: a value, or `{ gt, gte, lt, lte, in }`. */
+  readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
+  /** The attribute that orders a list, with `-` for descending. Actors without it are left out. Default: the key. */
+  readonly orderBy?: `${'' | '-'}${keyof Found & string}`
+  /** Orders a list by start time instead, or begins with the actors that have been in their state `longest`. */
+  readonly order?: 'newest' | 'oldest' | 'longest'
+}
+
+/** One actor in a list. */
+export interface Listed<Found = Record<never, never>> {
+  /** Type and key, percent-encoded: `order/b%2E11`. */
+  readonly id: string
+  /** The key as it was given, for `client.actor`: `b.11`. */
+  readonly key: string
+  readonly version: string
+  readonly value: unknown
+  readonly seq: number
+  /** When it started, in ms since 1970. Absent only if an earlier release runs the actor. */
+  readonly startedAt?: number
+  /** When `value` last changed; absent like `startedAt`. */
+  readonly enteredAt?: number
+  readonly attributes: Found
+}

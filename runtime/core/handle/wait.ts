@@ -1,0 +1,197 @@
+/** Waits that always end: with their result, at the caller's timeout, when its signal aborts, or when the runtime ends. */
+
+import { OutcomeUnknownError, PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
+import { type Limits, TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import { originOf } from '../../../actors/model/command-id.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import { admitWait } from './admission.js'
+
+/** What a wait needs of a client. */
+export interface Waiter {
+  readonly clock: Clock
+  readonly limits: Limits
+  /** Calls the listener once when the runtime has ended, or the client is closed. Returns a function that removes it. */
+  onEnd(listener: (error: PerdureError) => void): () => void
+}
+
+/** An actor, and the client through which it is reached. */
+export interface Reached<Service = Waiter> {
+  readonly address: Address
+  readonly service: Service
+}
+
+export interface WaitLimits {
+  /** `limits.askTimeoutMs` when absent. */
+  readonly timeoutMs?: Duration
+  readonly signal?: AbortSignal
+}
+
+export interface Awaiting {
+  /** For the timeout error: what was awaited, and the id to ask again with. */
+  readonly what: string
+  readonly commandId?: string
+  /** Whether the wait is for the reply to a command. If the runtime ends first, a command that was sent may have been applied. */
+  readonly isReply?: boolean
+}
+
+/** Gets functions that end the wait, and returns one that stops whatever it started. */
+type BeginWait<Result> = (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void
+
+const OVERLOADED_RETRY_MS = 100
+
+/** The timeout and the signal of one call. All waits of the call share the time, which runs from `start` or the first of them. */
+export class Deadline {
+  readonly to: Reached
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  /** Whether the caller has given no timeout. */
+  readonly isDefault: boolean
+  #began: number | undefined
+
+  /** @throws InvalidEventError for an invalid timeout */
+  constructor(to: Reached, { timeoutMs, signal }: WaitLimits = {}) {
+    this.to = to
+    this.timeoutMs =
+      timeoutMs === undefined
+        ? to.service.limits.askTimeoutMs
+        : admitWait(to.address, 'a time-out', timeoutMs)
+    this.signal = signal
+    this.isDefault = timeoutMs === undefined || timeoutMs === TIMEOUT_MS_MAX
+  }
+
+  start(): this {
+    this.#began ??= this.to.service.clock.elapsed()
+    return this
+  }
+
+  /** If this starts the time, it returns exactly `timeoutMs`, since the clock keeps alarms of equal length in one list. */
+  leftMs(): number {
+    const now = this.to.service.clock.elapsed()
+    this.#began ??= now
+    return Math.max(0, this.timeoutMs - (now - this.#began))
+  }
+
+  /** @throws TimeoutError; the signal's reason; the error with which the runtime has ended */
+  wait<Result>(awaiting: Awaiting, given: BeginWait<Result>): Promise<Result> {
+    const isAfterCommand = awaiting.commandId !== undefined && awaiting.isReply !== true
+    const begin = isAfterCommand ? outlastingOverload(given, this.to.service.clock) : given
+    return new Promise((resolve, reject) => {
+      if (this.signal?.aborted === true) reject(this.signal.reason)
+      else new Wait(this, awaiting, resolve, reject).begin(begin)
+    })
+  }
+}
+
+/** `Overloaded` says that nothing was accepted, and invites a repetition. So a wait after an applied command begins again instead. */
+function outlastingOverload<Result>(begin: BeginWait<Result>, clock: Clock): BeginWait<Result> {
+  return (resolve, reject) => {
+    let stop = nothing
+    let cancelRetry = nothing
+    let isOver = false
+    const attempt = () => {
+      let hasFailed = false
+      const fail = (error: unknown) => {
+        if (hasFailed || isOver) return
+        hasFailed = true
+        if (error instanceof PerdureError && error.code === 'Overloaded')
+          cancelRetry = clock.after(OVERLOADED_RETRY_MS, attempt)
+        else reject(error)
+      }
+      stop()
+      stop = nothing
+      try {
+        stop = begin(result => hasFailed || resolve(result), fail)
+      } catch (error) {
+        fail(error)
+      }
+      if (isOver) stop()
+    }
+    attempt()
+    return () => {
+      isOver = true
+      cancelRetry()
+      stop()
+    }
+  }
+}
+
+/** There is one for every command in progress, so it uses few closures and objects. */
+class Wait<Result> {
+  readonly #deadline: Deadline
+  readonly #awaiting: Awaiting
+  readonly #resolve: (result: Result) => void
+  readonly #reject: (error: unknown) => void
+  #cancelAlarm = nothing
+  #stopListening = nothing
+  #removeAbortListener = nothing
+  #stop = nothing
+  #isOver = false
+
+  constructor(
+    deadline: Deadline,
+    awaiting: Awaiting,
+    resolve: (result: Result) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.#deadline = deadline
+    this.#awaiting = awaiting
+    this.#resolve = resolve
+    this.#reject = reject
+  }
+
+  begin(begin: BeginWait<Result>): void {
+    const { to, signal, isDefault } = this.#deadline
+    const leftMs = this.#deadline.leftMs()
+    const fail = (error: unknown) => {
+      if (this.#end()) this.#reject(error)
+    }
+    if (signal !== undefined) this.#removeAbortListener = onAbort(signal, () => fail(signal.reason))
+    const { clock } = to.service
+    const timedOut = (reason?: string) => fail(this.#timedOut(reason))
+    this.#cancelAlarm =
+      clock.timeout === undefined || this.#awaiting.isReply === true
+        ? clock.after(leftMs, timedOut)
+        : clock.timeout(leftMs, timedOut, isDefault)
+    this.#stopListening = to.service.onEnd(error => this.#ended(error, fail))
+    try {
+      this.#stop = begin(result => {
+        if (this.#end()) this.#resolve(result)
+      }, fail)
+    } catch (error) {
+      fail(error)
+    }
+    // The wait may have ended during `begin`, before its function was known.
+    if (this.#isOver) this.#stop()
+  }
+
+  /** Returns whether this call ended the wait. */
+  #end(): boolean {
+    if (this.#isOver) return false
+    this.#isOver = true
+    this.#cancelAlarm()
+    this.#stopListening()
+    this.#removeAbortListener()
+    this.#stop()
+    return true
+  }
+
+  /** The reply may have been given already and arrive in this turn, so the error waits for the end of it. */
+  #ended(error: PerdureError, fail: (error: unknown) => void): void {
+    const { service, address } = this.#deadline.to
+    const { commandId, isReply } = this.#awaiting
+    if (isReply !== true || commandId === undefined) return fail(error)
+    service.clock.soon(() => fail(new OutcomeUnknownError(address, error.message, commandId)))
+  }
+
+  #timedOut(reason: string | undefined): TimeoutError {
+    const { to, timeoutMs } = this.#deadline
+    const { what, commandId } = this.#awaiting
+    const isShortLivedId = commandId !== undefined && originOf(commandId) === 'local'
+    return new TimeoutError(to.address, what, timeoutMs, commandId, reason, isShortLivedId)
+  }
+}
+
+export const nothing = () => {}

@@ -1,0 +1,335 @@
+/**
+ * Prometheus metrics about the engine, in a registry of the runtime.
+ *
+ * Events are counted when they are durable; levels (queues, caches, the journal) are read when the metrics are
+ * requested. Labels are names of definitions and of what they invoke, never keys, so their number is bounded.
+ *
+ * To add a metric: a counter or histogram goes into `countersIn` or `histogramsIn` and is updated in `committed` or
+ * `attemptEnded`; a gauge goes into `gaugesIn` and `levelsOf`, with its value in `Load` (load.ts).
+ */
+
+import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
+import { COMPUTED_QUEUE } from '../../../actors/contract/queues.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import type { Outcome } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Backlog, QueuedActivity } from '../engine/ports/queues.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
+import { type StorageHealth, storageLocations } from '../util/storage-health.js'
+import { withFormerNames } from './legacy.js'
+import type { Load } from './load.js'
+import type { StepCounts } from './step-counts.js'
+
+export interface CommitReport {
+  /** Undefined when there was nothing to commit. */
+  readonly commit: Commit | undefined
+  readonly counts: StepCounts
+  readonly bytes: number
+  readonly stepMs: number
+  readonly commitMs: number
+}
+
+/** Label for types without a definition. Clients may send to any name, which would make any number of labels. */
+const UNKNOWN = '(unknown)'
+/** Names of errors that get a label of their own. User code can make any number of names. */
+const CAUSES_MAX = 50
+const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
+const LONG_SECONDS = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600]
+
+export class EngineMetrics {
+  readonly #registry = new Registry()
+  readonly #types: ReadonlySet<string>
+  readonly #causes = new Set<string>()
+  readonly #counters = countersIn(this.#registry)
+  readonly #histograms = histogramsIn(this.#registry)
+  readonly #gauges = gaugesIn(this.#registry)
+  readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
+  readonly paused = new Gauge({
+    name: 'perdure_paused',
+    help: 'Whether the runtime or its cluster is paused',
+    registers: [this.#registry],
+  })
+  readonly #storageFailing = new Gauge({
+    name: 'perdure_storage_failing',
+    help: 'Whether commits cannot be stored: the data directory (journal) or the cluster is out of space, streams are missing, or work on them keeps failing (stalled)',
+    labelNames: ['place'],
+    registers: [this.#registry],
+  })
+  readonly #backupAge = new Gauge({
+    name: 'perdure_backup_age_seconds',
+    help: 'Age of the last complete backup (kind backup), and of the last upload to the replica (kind litestream); +Inf without one',
+    labelNames: ['kind'],
+    registers: [this.#registry],
+  })
+
+  /** @param types types that have a definition */
+  constructor(types: Iterable<string>) {
+    this.#types = new Set(types)
+  }
+
+  committed({ commit, counts, bytes, stepMs, commitMs }: CommitReport): void {
+    const { commands, deadLetters, deadLetterCauses } = this.#counters
+    for (const { type, kind, outcome, count } of counts.commands)
+      commands.inc({ type: this.#label(type), kind, outcome }, count)
+    for (const { type, count } of counts.unreceived)
+      this.#counters.unreceived.inc({ type: this.#label(type) }, count)
+    for (const lateMs of counts.lateMs) this.#histograms.timerLate.observe(lateMs / 1000)
+    if (commit === undefined) return
+    this.#histograms.step.observe(stepMs / 1000)
+    this.#histograms.commit.observe(commitMs / 1000)
+    this.#histograms.commitCommands.observe(counts.total)
+    this.#histograms.commitBytes.observe(bytes)
+    for (const { command, error, heldFor } of commit.deadLetters) {
+      if (heldFor !== undefined) continue
+      deadLetters.inc({ type: this.#label(typeOf(command.target)) })
+      if (this.#causes.size < CAUSES_MAX) this.#causes.add(error.name)
+      deadLetterCauses.inc({ cause: this.#causes.has(error.name) ? error.name : '(other)' })
+    }
+  }
+
+  attemptEnded({ token, src }: AttemptRequest, outcome: Outcome | 'cancelled', ms: number): void {
+    const type = this.#label(typeOf(token.actor))
+    this.#counters.attempts.inc({ type, src, outcome: nameOf(outcome) })
+    this.#histograms.attemptNumber.observe({ type, src }, token.attempt)
+    this.#histograms.attempt.observe({ type, src }, ms / 1000)
+  }
+
+  /** @param differing the actor whose fold differs from what was committed. */
+  verified(entries: number, differing: Address | undefined): void {
+    this.#counters.verifiedEntries.inc(entries)
+    if (differing !== undefined) this.#counters.differences.inc({ type: this.#label(typeOf(differing)) })
+  }
+
+  backedUp(kind: 'backup' | 'litestream', at: number | undefined, now: number): void {
+    this.#backupAge.set({ kind }, at === undefined ? Number.POSITIVE_INFINITY : Math.max(0, now - at) / 1000)
+  }
+
+  /** All metrics in Prometheus' text format, including those of the process. */
+  async text(load: Load, storage: StorageHealth): Promise<string> {
+    for (const place of storageLocations) this.#storageFailing.set({ place }, Number(storage.has(place)))
+    for (const [name, value] of Object.entries(levelsOf(load))) this.#gauges[name as Level].set(value)
+    const { cacheHits, cacheMisses, inboxRefused } = this.#counters
+    for (const [counter, value] of [
+      [cacheHits, load.cacheHits],
+      [cacheMisses, load.cacheMisses],
+      [inboxRefused, load.inboxRefused],
+    ] as const) {
+      counter.reset()
+      counter.inc(value)
+    }
+    return `${withFormerNames(await this.#registry.metrics())}\n${await processMetrics().metrics()}`
+  }
+
+  #label(type: string): string {
+    return this.#types.has(type) ? type : UNKNOWN
+  }
+}
+
+function nameOf(outcome: Outcome | 'cancelled'): string {
+  if (outcome === 'cancelled') return outcome
+  if (outcome.status !== 'error') return 'done'
+  return outcome.error.code === 'Timeout' ? 'timeout' : 'error'
+}
+
+function countersIn(registry: Registry) {
+  const counter = <const Label extends string>(name: string, help: string, ...labelNames: Label[]) =>
+    new Counter({ name, help, labelNames, registers: [registry] })
+  return {
+    commands: counter('perdure_commands_total', 'Commands processed, by outcome', 'type', 'kind', 'outcome'),
+    deadLetters: counter('perdure_dead_letters_total', 'Commands that became dead letters', 'type'),
+    deadLetterCauses: counter(
+      'perdure_dead_letter_causes_total',
+      'Commands that became dead letters, by the name of their error',
+      'cause',
+    ),
+    unreceived: counter(
+      'perdure_unreceived_events_total',
+      'Events that workflows had not received when they ended',
+      'type',
+    ),
+    attempts: counter(
+      'perdure_activity_attempts_total',
+      'Activity attempts that ended in this process',
+      'type',
+      'src',
+      'outcome',
+    ),
+    cacheHits: counter('perdure_cache_hits_total', 'Actor lookups served from memory'),
+    cacheMisses: counter('perdure_cache_misses_total', 'Actor lookups that read the journal'),
+    verifiedEntries: counter(
+      'perdure_verified_entries_total',
+      'Journal entries replayed by background verification',
+    ),
+    differences: counter(
+      'perdure_verify_differences_total',
+      'Actors whose replayed state differed from the committed state',
+      'type',
+    ),
+    inboxRefused: counter(
+      'perdure_inbox_refused_total',
+      'External commands rejected because the inbox was full',
+    ),
+  }
+}
+
+function histogramsIn(registry: Registry) {
+  const histogram = <const Label extends string>(
+    name: string,
+    help: string,
+    buckets: number[],
+    ...labelNames: Label[]
+  ) => new Histogram({ name, help, buckets, labelNames, registers: [registry] })
+  return {
+    step: histogram('perdure_step_seconds', 'Time to step the commands of one commit', SECONDS),
+    commit: histogram('perdure_commit_seconds', 'Time until a commit was durable', SECONDS),
+    commitCommands: histogram(
+      'perdure_commit_commands',
+      'Commands per commit',
+      [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000],
+    ),
+    commitBytes: histogram('perdure_commit_bytes', 'Estimated bytes per commit', [1e3, 1e4, 1e5, 1e6, 1e7]),
+    timerLate: histogram(
+      'perdure_timer_late_seconds',
+      'Delay between the due time of a timer and its firing',
+      LONG_SECONDS,
+    ),
+    attempt: histogram(
+      'perdure_activity_seconds',
+      'Duration of activity attempts',
+      LONG_SECONDS,
+      'type',
+      'src',
+    ),
+    attemptNumber: histogram(
+      'perdure_activity_attempt_number',
+      'Attempt number of each activity attempt that ended, starting at 1',
+      [1, 2, 3, 5, 10, 20, 50, 100],
+      'type',
+      'src',
+    ),
+  }
+}
+
+type Level = keyof ReturnType<typeof gaugesIn>
+
+function gaugesIn(registry: Registry) {
+  const gauge = (name: string, help: string) => new Gauge({ name, help, registers: [registry] })
+  return {
+    inbox: gauge('perdure_inbox_commands', 'External commands waiting in the inbox'),
+    internal: gauge(
+      'perdure_inside_commands',
+      'Internal commands waiting: activity results, due timers and engine operations',
+    ),
+    pending: gauge('perdure_pending_commands', 'Commands sent by actors and not yet processed'),
+    held: gauge(
+      'perdure_held_commands',
+      'Commands held because this runtime lacks the type or version of their actor',
+    ),
+    deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
+    running: gauge('perdure_activities_running', 'Activity attempts that are running'),
+    waiting: gauge('perdure_activities_waiting', 'Activity attempts waiting for a concurrency slot'),
+    actors: gauge('perdure_cache_actors', 'Actors in memory'),
+    position: gauge('perdure_journal_position', 'Position of the last journal entry'),
+    bytes: gauge('perdure_journal_bytes', 'Bytes of the data directory on disk'),
+    unmaterializedSegments: gauge(
+      'perdure_unmaterialized_segments',
+      'Commits not yet materialized into tables',
+    ),
+    unmaterializedBytes: gauge(
+      'perdure_unmaterialized_bytes',
+      'Bytes of commits not yet materialized into tables',
+    ),
+    unmaterializedSeconds: gauge(
+      'perdure_unmaterialized_seconds',
+      'Age of the oldest commit not yet materialized into tables',
+    ),
+  }
+}
+
+function levelsOf(load: Load): Readonly<Record<Level, number>> {
+  return {
+    inbox: load.inboxCommands,
+    internal: load.internalCommands,
+    pending: load.pendingCommands,
+    held: load.heldCommands,
+    deadLetters: load.deadLetters,
+    running: load.activitiesRunning,
+    waiting: load.activitiesWaiting,
+    actors: load.cacheActors,
+    position: load.journalPosition,
+    bytes: load.journalBytes,
+    unmaterializedSegments: load.unmaterialized.segments,
+    unmaterializedBytes: load.unmaterialized.bytes,
+    unmaterializedSeconds: load.unmaterializedMs / 1000,
+  }
+}
+
+let processRegistry: Registry | undefined
+
+/**
+ * Metrics of the process: memory, garbage collection, lag of the event loop. Their listeners cannot be removed, so all
+ * runtimes of a process share them.
+ */
+function processMetrics(): Registry {
+  if (processRegistry === undefined) {
+    processRegistry = new Registry()
+    collectDefaultMetrics({ register: processRegistry })
+  }
+  return processRegistry
+}
+
+/**
+ * Prometheus metrics about queued and limited activities, for the shards of this process. The `queue` label is empty if
+ * there is none.
+ */
+class QueueMetrics {
+  readonly #waiting: Gauge
+  readonly #running: Gauge
+  readonly #oldest: Gauge
+  readonly #wait: Histogram
+
+  /** @param buckets in seconds */
+  constructor(registry: Registry, buckets: number[]) {
+    const metric = (name: string, help: string) => ({
+      name,
+      help,
+      labelNames: ['queue', 'src'],
+      registers: [registry],
+    })
+    this.#waiting = new Gauge(
+      metric('perdure_queue_waiting', 'Attempts waiting for a worker, or held back by a limit'),
+    )
+    this.#running = new Gauge(
+      metric('perdure_queue_running', 'Attempts that have left the queue and not ended'),
+    )
+    this.#oldest = new Gauge(
+      metric('perdure_queue_oldest_seconds', 'How long the first attempt in the queue has waited'),
+    )
+    this.#wait = new Histogram({
+      ...metric('perdure_queue_wait_seconds', 'How long attempts waited until they began'),
+      buckets,
+    })
+  }
+
+  claimed(activity: QueuedActivity, waitedMs: number): void {
+    this.#wait.observe(labelsOf(activity), waitedMs / 1000)
+  }
+
+  set(backlogs: readonly Backlog[]): void {
+    for (const gauge of [this.#waiting, this.#running, this.#oldest]) gauge.reset()
+    // The longest wait is set last.
+    for (const { activity, waiting, running, waitedMs } of [...backlogs].sort(
+      (a, b) => a.waitedMs - b.waitedMs,
+    )) {
+      const labels = labelsOf(activity)
+      this.#waiting.inc(labels, waiting)
+      this.#running.inc(labels, running)
+      this.#oldest.set(labels, waitedMs / 1000)
+    }
+  }
+}
+
+/** A function of the input may name any number of queues. */
+function labelsOf({ queue = '', src, isQueueComputed }: QueuedActivity): Record<string, string> {
+  return { queue: isQueueComputed === true ? COMPUTED_QUEUE : queue, src }
+}

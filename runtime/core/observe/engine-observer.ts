@@ -1,0 +1,153 @@
+/** Feeds what the engine reports into metrics, traces or both. */
+
+import type { Span, Tracer } from '@opentelemetry/api'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Command, Outcome } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import { withTrace } from '../../../actors/model/trace-context.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { AttemptObserver, CommitObserver, Difference, Observer } from '../engine/ports/observer.js'
+import type { QueuedActivity } from '../engine/ports/queues.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { Application } from '../engine/step/application.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
+import type { HostLogger } from '../util/default-logger.js'
+import type { EngineMetrics } from './engine-metrics.js'
+import { StepCounts } from './step-counts.js'
+import type { Traced, Tracing } from './tracing.js'
+
+export interface ObserverDeps {
+  readonly clock: Clock
+  readonly metrics: EngineMetrics | undefined
+  readonly tracing: Tracing | undefined
+}
+
+/** Imports the tracing code lazily, to keep startup fast without it. */
+export async function tracingFor(
+  { tracing }: { readonly tracing?: boolean | Tracer },
+  logger: HostLogger,
+): Promise<{ tracing?: Tracing }> {
+  if (tracing === undefined || tracing === false) return {}
+  const { trace } = await import('@opentelemetry/api')
+  const { Tracing } = await import('./tracing.js')
+  const onFault = (error: unknown) =>
+    logger.warn({ error: toErrorValue(error) }, 'the tracer threw an error; the span was not recorded')
+  return { tracing: new Tracing(tracing === true ? trace.getTracer('perdure') : tracing, onFault) }
+}
+
+export class EngineObserver implements Observer {
+  readonly #deps: ObserverDeps
+
+  constructor(deps: ObserverDeps) {
+    this.#deps = deps
+  }
+
+  commit(): CommitObserver {
+    return new ObservedCommit(this.#deps)
+  }
+
+  attempt(request: AttemptRequest): AttemptObserver {
+    return new ObservedAttempt(request, this.#deps)
+  }
+
+  claimed(activity: QueuedActivity, waitedMs: number): void {
+    this.#deps.metrics?.queues.claimed(activity, waitedMs)
+  }
+
+  verified(entries: number, difference: Difference | undefined): void {
+    this.#deps.metrics?.verified(entries, difference?.actor)
+  }
+}
+
+class ObservedCommit implements CommitObserver {
+  readonly isTracing: boolean
+  readonly #deps: ObserverDeps
+  readonly #counts = new StepCounts()
+  readonly #spans = new Map<Command, Span>()
+  #resumedAt: number
+  #steppedMs = 0
+  #commitStartedAt = 0
+
+  constructor(deps: ObserverDeps) {
+    this.#deps = deps
+    this.isTracing = deps.tracing !== undefined
+    this.#resumedAt = deps.clock.elapsed()
+  }
+
+  stepping(command: Command, before: ActorInstance | undefined): Command {
+    if (this.#deps.metrics !== undefined) this.#counts.noteTimer(command, before)
+    const { tracing } = this.#deps
+    if (tracing === undefined) return command
+    const traced = tracing.step(command, before)
+    if (traced === undefined) return command
+    const carried = withTrace(command, traced.carried)
+    this.#spans.set(carried, traced.span)
+    return carried
+  }
+
+  stepped(command: Command, application: Application): void {
+    const { metrics, tracing } = this.#deps
+    if (metrics !== undefined) this.#counts.note(command, application)
+    const span = this.#spans.get(command)
+    if (span === undefined) return
+    // Dropped commands did no step and need no span. A late result does, since work was done for it.
+    if (application.kind === 'dropped' && command.kind !== 'result') this.#spans.delete(command)
+    else tracing?.note(span, application)
+  }
+
+  resumed(): void {
+    this.#resumedAt = this.#deps.clock.elapsed()
+  }
+
+  paused(): void {
+    this.#steppedMs += this.#deps.clock.elapsed() - this.#resumedAt
+  }
+
+  committing(): void {
+    this.#commitStartedAt = this.#deps.clock.elapsed()
+  }
+
+  committed(commit: Commit | undefined, bytes: number): void {
+    for (const span of this.#spans.values()) this.#deps.tracing?.end(span)
+    this.#deps.metrics?.committed({
+      commit,
+      counts: this.#counts,
+      bytes,
+      stepMs: this.#steppedMs,
+      commitMs: this.#deps.clock.elapsed() - this.#commitStartedAt,
+    })
+  }
+
+  lost(reason: string): void {
+    for (const span of this.#spans.values()) this.#deps.tracing?.endLost(span, reason)
+  }
+}
+
+class ObservedAttempt implements AttemptObserver {
+  readonly #request: AttemptRequest
+  readonly #deps: ObserverDeps
+  readonly #traced: Traced | undefined
+  readonly #beganAt: number
+
+  constructor(request: AttemptRequest, deps: ObserverDeps) {
+    this.#request = request
+    this.#deps = deps
+    this.#traced = deps.tracing?.attempt(request)
+    this.#beganAt = deps.clock.elapsed()
+  }
+
+  get trace(): string | undefined {
+    return this.#traced?.carried
+  }
+
+  within<Result>(call: () => Result): Result {
+    const { tracing } = this.#deps
+    return tracing === undefined ? call() : tracing.within(this.#traced, call)
+  }
+
+  ended(outcome: Outcome | 'cancelled'): void {
+    const { tracing, metrics, clock } = this.#deps
+    if (this.#traced !== undefined) tracing?.endAttempt(this.#traced.span, outcome)
+    metrics?.attemptEnded(this.#request, outcome, clock.elapsed() - this.#beganAt)
+  }
+}

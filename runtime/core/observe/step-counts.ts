@@ -1,0 +1,60 @@
+/** Counts the outcomes of a commit's commands while they are stepped, and how late its timers were. */
+import { typeOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { Application } from '../engine/step/application.js'
+
+export interface CommandCount {
+  /** From the address; there may be no definition for it. */
+  readonly type: string
+  readonly kind: Command['kind']
+  readonly outcome: string
+  count: number
+}
+
+export class StepCounts {
+  readonly #counts = new Map<string, CommandCount>()
+  readonly #lateMs: number[] = []
+  /** When the timer was due that is being stepped. */
+  #dueAt: number | undefined
+  /** For each workflow that has ended with events that it had not received. */
+  readonly unreceived: { readonly type: string; readonly count: number }[] = []
+  total = 0
+
+  get commands(): Iterable<CommandCount> {
+    return this.#counts.values()
+  }
+
+  /** How late each timer fired, in its actor's own time. */
+  get lateMs(): readonly number[] {
+    return this.#lateMs
+  }
+
+  /** Called before the step, since the timer is no longer in the record after it. */
+  noteTimer(command: Command, before: ActorInstance | undefined): void {
+    this.#dueAt =
+      command.kind === 'timer'
+        ? before?.record.timers.find(one => one.number === command.timer)?.dueAt
+        : undefined
+  }
+
+  note(command: Command, application: Application): void {
+    const outcome = application.kind === 'applied' ? application.entry.outcome : application.kind
+    this.total++
+    this.#count(command, outcome)
+    if (application.kind === 'applied' && application.unreceivedCount)
+      this.unreceived.push({ type: typeOf(command.target), count: application.unreceivedCount })
+    // A timer whose step has failed before is parked and has no due time any more.
+    if (application.kind !== 'applied' || this.#dueAt === undefined || !Number.isFinite(this.#dueAt)) return
+    this.#lateMs.push(application.entry.at - this.#dueAt)
+    this.#dueAt = undefined
+  }
+
+  #count({ target, kind }: Command, outcome: string): void {
+    const token = target.slice(0, target.indexOf('/'))
+    const key = `${token} ${kind} ${outcome}`
+    const known = this.#counts.get(key)
+    if (known !== undefined) known.count++
+    else this.#counts.set(key, { type: typeOf(target), kind, outcome, count: 1 })
+  }
+}

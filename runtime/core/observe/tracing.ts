@@ -1,0 +1,313 @@
+/**
+ * OpenTelemetry spans that follow an actor's work across processes and crashes: `send` (a caller waits for its
+ * command), `apply` (a step, from its beginning until it is durable), `run` (an attempt of an activity).
+ *
+ * The context of an `apply` is put into the command before the step, and the step passes it on to the messages, timers
+ * and invocations it makes. So it is stored with them, and any process that continues them continues the trace. Only
+ * commands from outside begin a new trace. Baggage travels with the context.
+ *
+ * The SDK and its exporter belong to the user. Invariant: if they throw, steps, commits and attempts continue without a
+ * span; the first error is reported.
+ */
+
+import { unescape as percentDecode } from 'node:querystring'
+import {
+  trace as api,
+  type Baggage,
+  type Context,
+  context,
+  createTraceState,
+  isSpanContextValid,
+  propagation,
+  ROOT_CONTEXT,
+  type Span,
+  type SpanContext,
+  SpanKind,
+  type SpanOptions,
+  SpanStatusCode,
+  type Tracer,
+} from '@opentelemetry/api'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import { idOf } from '../../../actors/model/address.js'
+import type { Command, Outcome } from '../../../actors/model/command.js'
+import { invocationIn } from '../../../actors/model/record.js'
+import {
+  joinTrace,
+  splitTrace,
+  TRACESTATE_CHARS_MAX,
+  withoutBaggage,
+  withTrace,
+} from '../../../actors/model/trace-context.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { Application } from '../engine/step/application.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
+
+/** A span that has begun, and the context for whatever it causes. */
+export interface Traced {
+  readonly span: Span
+  readonly context: Context
+  readonly carried: string | undefined
+}
+
+export class Tracing {
+  readonly #tracer: Tracer
+  readonly #onFault: (error: unknown) => void
+  #hasFailed = false
+
+  /** @param onFault called with the first error that the tracer throws. */
+  constructor(tracer: Tracer, onFault: (error: unknown) => void = () => {}) {
+    this.#tracer = tracer
+    this.#onFault = onFault
+  }
+
+  /**
+   * Sends a command from outside, in a span below the caller's active one, or below the context that the command
+   * brought.
+   */
+  async sending(
+    command: Command,
+    submit: (command: Command) => Promise<AppliedCommand>,
+  ): Promise<AppliedCommand> {
+    // A result continues the trace of its invocation, which only its step knows.
+    if (command.kind === 'result') return submit(command)
+    const traced = this.#safely(() =>
+      this.#begin(`send ${nameOf(command)}`, SpanKind.CLIENT, senderContext(command), command),
+    )
+    if (traced === undefined) return submit(command)
+    const { span, carried } = traced
+    try {
+      const applied = await submit(withTrace(command, carried))
+      this.#safely(() =>
+        span.setAttributes({
+          'perdure.seq': applied.seq,
+          'perdure.position': applied.position,
+          'perdure.duplicate': applied.duplicate,
+        }),
+      )
+      return applied
+    } catch (error) {
+      this.#safely(() => fail(span, toErrorValue(error)))
+      throw error
+    } finally {
+      this.end(span)
+    }
+  }
+
+  /** The span of a step; undefined when the command has no context. */
+  step(command: Command, before: ActorInstance | undefined): Traced | undefined {
+    const parent = contextOf(command.trace ?? inherited(command, before))
+    if (parent === undefined) return undefined
+    const kind = command.sender === undefined ? SpanKind.SERVER : SpanKind.CONSUMER
+    return this.#safely(() => this.#begin(`apply ${nameOf(command)}`, kind, parent, command))
+  }
+
+  /** Adds the result of a step to its span, which ends when the step is durable. */
+  note(span: Span, application: Application): void {
+    this.#safely(() => note(span, application))
+  }
+
+  end(span: Span): void {
+    this.#safely(() => span.end())
+  }
+
+  /** Ends the span of a step whose commit did not become durable. */
+  endLost(span: Span, reason: string): void {
+    this.#safely(() => {
+      span.setAttribute('perdure.outcome', 'lost')
+      fail(span, { name: 'CommitLost', message: reason })
+    })
+    this.end(span)
+  }
+
+  /** The span of an attempt; undefined when the command that started it had no context. */
+  attempt({ token, src, trace, idempotencyKey }: AttemptRequest): Traced | undefined {
+    const parent = contextOf(trace)
+    if (parent === undefined) return undefined
+    const { type } = idOf(token.actor)
+    const attributes = {
+      'perdure.actor.id': token.actor,
+      'perdure.actor.type': type,
+      'perdure.activity.src': src,
+      'perdure.activity.id': token.id,
+      'perdure.attempt': token.attempt,
+      'perdure.idempotency_key': idempotencyKey,
+    }
+    return this.#safely(() =>
+      this.#open(`run ${type}/${src}`, { kind: SpanKind.INTERNAL, attributes }, parent),
+    )
+  }
+
+  endAttempt(span: Span, outcome: Outcome | 'cancelled'): void {
+    this.#safely(() => {
+      span.setAttribute('perdure.outcome', outcome === 'cancelled' ? outcome : outcome.status)
+      if (outcome !== 'cancelled' && outcome.status === 'error') fail(span, outcome.error)
+    })
+    this.end(span)
+  }
+
+  /** Calls a function so that its spans are below the given one; without one, they are roots. */
+  within<Result>(traced: Traced | undefined, call: () => Result): Result {
+    let isCalled = false
+    const called = () => {
+      isCalled = true
+      return call()
+    }
+    try {
+      return context.with(traced?.context ?? ROOT_CONTEXT, called)
+    } catch (error) {
+      if (isCalled) throw error
+      this.#noteFault(error)
+      return call()
+    }
+  }
+
+  #begin(name: string, kind: SpanKind, parent: Context, command: Command): Traced {
+    const attributes = {
+      'perdure.actor.id': command.target,
+      'perdure.actor.type': idOf(command.target).type,
+      'perdure.command.id': command.commandId,
+      'perdure.command.kind': command.kind,
+      'perdure.event': eventOf(command),
+    }
+    return this.#open(name, { kind, attributes }, parent)
+  }
+
+  #open(name: string, options: SpanOptions, parent: Context): Traced {
+    const span = this.#tracer.startSpan(name, options, parent)
+    const own = api.setSpan(parent, span)
+    return { span, context: own, carried: formatContext(own) }
+  }
+
+  #safely<Result>(call: () => Result): Result | undefined {
+    try {
+      return call()
+    } catch (error) {
+      this.#noteFault(error)
+      return undefined
+    }
+  }
+
+  #noteFault(error: unknown): void {
+    if (this.#hasFailed) return
+    this.#hasFailed = true
+    this.#onFault(error)
+  }
+}
+
+/** The caller's active span and baggage, for a command to another process. */
+export function activeTrace(): string | undefined {
+  return formatContext(context.active())
+}
+
+/**
+ * The active context, completed by what the command brought. The span of an instrumented server is in the command's
+ * trace; an active span of another trace was only inherited from the code that opened the server.
+ */
+function senderContext({ trace }: Command): Context {
+  const active = context.active()
+  const brought = contextOf(trace)
+  if (brought === undefined) return active
+  const span = api.getSpanContext(brought)
+  if (span !== undefined && span.traceId !== api.getSpanContext(active)?.traceId) return brought
+  const baggage = propagation.getBaggage(active) ?? propagation.getBaggage(brought)
+  return baggage === undefined ? active : propagation.setBaggage(active, baggage)
+}
+
+/** Undefined if it has neither a valid span nor baggage. */
+function contextOf(carried: string | undefined): Context | undefined {
+  if (carried === undefined) return undefined
+  const parent = parseTrace(withoutBaggage(carried) ?? '')
+  const { baggage } = splitTrace(carried)
+  const traced = parent && api.setSpanContext(ROOT_CONTEXT, parent)
+  return baggage === undefined
+    ? traced
+    : propagation.setBaggage(traced ?? ROOT_CONTEXT, parseBaggage(baggage))
+}
+
+function formatContext(of: Context): string | undefined {
+  const span = api.getSpanContext(of)
+  const members = propagation.getBaggage(of)?.getAllEntries() ?? []
+  const encode = (text: string) => encodeURIComponent(String(text).toWellFormed())
+  const baggage = members.map(([name, { value }]) => `${encode(name)}=${encode(value)}`).join(',')
+  return joinTrace({ traceparent: span && formatTrace(span), baggage })
+}
+
+/** Skips invalid members, and drops the properties of the others. */
+function parseBaggage(header: string): Baggage {
+  const members = header.split(',').flatMap(member => {
+    const [, name, value = ''] = /^\s*([^=;\s]+)\s*=([^;]*)/.exec(member) ?? []
+    return name === undefined ? [] : [[percentDecode(name), { value: percentDecode(value.trim()) }] as const]
+  })
+  return propagation.createBaggage(Object.fromEntries(members))
+}
+
+/**
+ * The context for a command without one. A result from outside continues the trace of its invocation. The operation
+ * `recover` concerns everything that an actor had begun; its span is put below the oldest of that.
+ */
+function inherited(command: Command, before: ActorInstance | undefined): string | undefined {
+  if (command.kind === 'result')
+    return before && invocationIn(before.record.invocations, command.token)?.trace
+  if (command.kind !== 'operator' || command.order.type !== 'recover') return undefined
+  const { until } = command.order
+  return itemsOf(before?.record.invocations ?? []).find(
+    one => one.position <= until && one.trace !== undefined,
+  )?.trace
+}
+
+function nameOf(command: Command): string {
+  return `${idOf(command.target).type}/${eventOf(command)}`
+}
+
+/** The event's type, or what stands for it in other commands. */
+function eventOf(command: Command): string {
+  if (command.kind === 'message') return command.event.type
+  return command.kind === 'operator' ? `$${command.order.type}` : `$${command.kind}`
+}
+
+function note(span: Span, application: Application): void {
+  if (application.kind !== 'applied') {
+    span.setAttribute('perdure.outcome', application.kind)
+    if (application.kind === 'refused' || application.kind === 'startFailed') fail(span, application.error)
+    return
+  }
+  const { outcome, seq, position, error } = application.entry
+  span.setAttributes({ 'perdure.outcome': outcome, 'perdure.seq': seq, 'perdure.position': position })
+  if (error !== undefined) fail(span, error)
+}
+
+function fail(span: Span, { name, code, message }: Pick<ErrorValue, 'name' | 'code' | 'message'>): void {
+  span.setAttribute('error.type', code ?? name)
+  span.setStatus({ code: SpanStatusCode.ERROR, message })
+}
+
+const TRACE_CONTEXT = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?: ([\x20-\x7e]{1,512}))?$/
+
+/**
+ * W3C trace context as stored in commands: a `traceparent`, and after a space the `tracestate`, if any. An invalid
+ * context from outside is ignored.
+ * @returns undefined for the context of a span that no tracer has recorded
+ */
+export function formatTrace(of: SpanContext): string | undefined {
+  if (!isSpanContextValid(of)) return undefined
+  const flags = of.traceFlags.toString(16).padStart(2, '0')
+  const parent = `00-${of.traceId}-${of.spanId}-${flags}`
+  const state = of.traceState?.serialize() ?? ''
+  return state === '' || state.length > TRACESTATE_CHARS_MAX ? parent : `${parent} ${state}`
+}
+
+export function parseTrace(carried: string): SpanContext | undefined {
+  const [, traceId, spanId, flags, state] = TRACE_CONTEXT.exec(carried) ?? []
+  if (traceId === undefined || spanId === undefined || flags === undefined) return undefined
+  const context: SpanContext = {
+    traceId,
+    spanId,
+    traceFlags: Number.parseInt(flags, 16),
+    isRemote: true,
+    ...(state === undefined ? {} : { traceState: createTraceState(state) }),
+  }
+  return isSpanContextValid(context) ? context : undefined
+}

@@ -1,0 +1,123 @@
+/**
+ * A reset, a fork or a retry rebuilds an earlier state with today's code, and a replay finds calls by their position. If that code makes
+ * other calls, one of them would get the result or the idempotency key of a recorded call, and the recorded call would be made again.
+ */
+
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Invocation } from '../../../actors/model/record.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import { keyHashesOf } from '../engine/step/key-hashes.js'
+import {
+  firstToReplay,
+  type History,
+  type ReplayedStep,
+  replacesState,
+  stepsBetween,
+} from './replayed-steps.js'
+import { invocationOf, resultIn } from './retry/failure.js'
+
+interface Begun {
+  readonly id: string
+  readonly epoch: number
+  readonly seq: number
+}
+
+/** Collects from successive replayed steps the calls that are not the recorded ones. */
+export class ChangedCalls {
+  /** The invocations whose activity or input is not that of their recorded key. */
+  readonly others: Begun[] = []
+  /** Invocations without a key to compare, whose step had other effects: any of those may be a change of them. */
+  readonly unkeyed: Begun[] = []
+  /** The positions of the steps that had other effects. */
+  readonly positions = new Set<number>()
+  /** The id of the first recorded call whose result has gone to a call of another name. */
+  misdirected: string | undefined
+  readonly #storeId: string | undefined
+  /** An upgrade may have renamed the calls up to this epoch. */
+  #renamedEpoch: number | undefined
+
+  constructor(storeId: string | undefined) {
+    this.#storeId = storeId
+  }
+
+  add(step: ReplayedStep): void {
+    const { entry, before, after, hasOtherEffects } = step
+    const lastEpoch = before?.record.epoch ?? 0
+    this.#renamedEpoch ??= lastEpoch
+    if (replacesState(entry)) {
+      this.others.length = this.unkeyed.length = 0
+      this.misdirected = undefined
+      this.#renamedEpoch = after?.record.epoch
+      return
+    }
+    const [token, invocation] = [resultIn(step)?.token, invocationOf(step)]
+    if (token && invocation && token.epoch > this.#renamedEpoch && token.id !== invocation.id)
+      this.misdirected ??= token.id
+    if (!hasOtherEffects) return
+    this.positions.add(entry.position)
+    for (const one of itemsOf(after?.record.invocations ?? [])) {
+      if (one.epoch <= lastEpoch) continue
+      const begun = { id: one.id, epoch: one.epoch, seq: entry.seq }
+      if (one.keyHashes === undefined || this.#storeId === undefined) this.unkeyed.push(begun)
+      else if (one.keyHashes !== keyHashesOf(this.#storeId, one)) this.others.push(begun)
+    }
+  }
+}
+
+/** @param then rebuilt from the history of `now`. @throws PerdureError `NotHandled` */
+export async function assertSameCalls(
+  then: ActorInstance,
+  now: ActorInstance,
+  history: History,
+): Promise<void> {
+  const { calls, reader } = then.binding.logic
+  const isWorkflow = reader !== undefined
+  // Its definition accepts changed inputs.
+  if (isWorkflow && (calls === undefined || now.binding.logic.calls === undefined)) return
+  // An `each` that runs again keeps the results of its finished items.
+  const partlyDone = itemsOf(then.record.invocations).filter(({ tasks }) =>
+    itemsOf(tasks).some(({ state }) => state === 'done'),
+  )
+  const counts = (id: string, isFinished: boolean) =>
+    // An upgrade has passed the input through the new version's schema.
+    id === 'continueAsNew'
+      ? then.record.version === now.record.version
+      : isFinished || partlyDone.some(one => one.id === id)
+  const changed = calls?.isSameRun(then.state, now.state)
+    ? calls.changed(then.state, now.state, counts)
+    : await changedInHistory(then, partlyDone, history)
+  if (changed === undefined) return
+  const { address: actorId, seq } = then.record
+  throw new PerdureError(
+    'NotHandled',
+    `${actorId}: its state after entry ${seq} cannot be rebuilt, since its code now gives the finished step '${changed}' ` +
+      "another input than its history has, or that step is new. Choose an earlier entry, or in a workflow guard the change with patched('…')",
+    { actorId },
+  )
+}
+
+/** For a machine, and for a run that a workflow has left, as by `continueAsNew`. The id of a finished call that has changed. */
+async function changedInHistory(
+  { record, binding }: ActorInstance,
+  partlyDone: readonly Invocation[],
+  history: History,
+): Promise<string | undefined> {
+  const { seq, invocations, children } = record
+  const first = firstToReplay(record, seq, history.journal)
+  if (first > seq) return undefined
+  const withoutResults = new Set([...invocations, ...children].map(({ epoch }) => epoch))
+  for (const { epoch } of partlyDone) withoutResults.delete(epoch)
+  const hasResults = ({ epoch }: { readonly epoch: number }) => !withoutResults.has(epoch)
+  const calls = new ChangedCalls(history.storeId)
+  for await (const step of stepsBetween(record, first, seq, history)) {
+    calls.add(step)
+    if (binding.logic.reader === undefined || !step.hasOtherEffects) continue
+    const begun = itemsOf(step.after?.record.children ?? []).filter(
+      ({ epoch }) => epoch > (step.before?.record.epoch ?? 0),
+    )
+    const finished = begun.find(hasResults)
+    if (finished !== undefined) return finished.id
+  }
+  return [...calls.others, ...calls.unkeyed].find(hasResults)?.id ?? calls.misdirected
+}

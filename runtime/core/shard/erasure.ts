@@ -1,0 +1,63 @@
+/** Erases an actor in the shard that owns it: ends it, removes it by a commit, and compacts the journal. Each step may be repeated. */
+
+import type { EraseReply } from '../../../actors/contract/views.js'
+import { InvalidEventError } from '../../../actors/errors/errors.js'
+import { type Address, parentOf, rootOf, typeOf } from '../../../actors/model/address.js'
+import { ERASED } from '../../../actors/model/audit.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { ShardHost } from '../engine/shard-host.js'
+import type { ShardService } from './shard-service.js'
+
+const CHILDREN_PAGE = 100
+
+/** @throws InvalidEventError for a child, whose data is also in its parent's history. */
+export function assertErasable(address: Address): void {
+  if (parentOf(address) !== undefined)
+    throw new InvalidEventError(
+      address,
+      'a root actor (children are erased with their root)',
+      'the address of a child',
+    )
+}
+
+/** Also for an actor that does not exist: retention, or an erasure that was interrupted, may have left bytes of it. */
+export async function eraseActor(
+  address: Address,
+  { host, journal }: { readonly host: ShardHost; readonly journal: Journal },
+  service: ShardService,
+  caller: Caller | undefined,
+): Promise<EraseReply> {
+  assertErasable(address)
+  host.retention.assertCanErase(address)
+  // Through the inbox, so that it follows the commands sent before. It stops activities and notifies the actors that wait for this one.
+  const operation = { type: 'terminate', reason: ERASED } as const
+  const terminate = (target: Address) =>
+    service
+      .submit({ kind: 'operator', commandId: service.mintId(), target, order: operation })
+      .catch((error: unknown) => {
+        // An actor that cannot be loaded, because its version is missing or its record is damaged, runs nothing.
+        if (host.isOver || host.read(target)?.record.status === 'active') throw error
+      })
+  await terminate(address)
+  // Children that were stopped before may still run their clean-up.
+  for (let after = `${address}/`; ; ) {
+    await service.turn()
+    const query = { type: typeOf(address), status: 'active', after, limit: CHILDREN_PAGE } as const
+    const page = await service.scan(service.journal.listing(query))
+    const children = page.map(one => one.address).filter(one => rootOf(one) === address)
+    await Promise.all(children.map(terminate))
+    if (children.length < CHILDREN_PAGE) break
+    after = children.at(-1)!
+  }
+  if (host.refusal !== undefined) throw host.refusal
+  const existed = journal.stateOf(address) !== undefined
+  const hasGroups = await host.retention.erase(address, caller)
+  if (journal.hasErasure) await journal.compact()
+  // Consumers could read its events until now. Those of a cluster read a stream, and are seen to by `ClusterErasure`.
+  if (hasGroups && journal.logPosition === undefined) {
+    await host.retention.eraseEvents(address)
+    if (journal.hasErasure) await journal.compact()
+  }
+  return { existed }
+}

@@ -1,0 +1,126 @@
+/**
+ * The event log of a journal. An offset is the position of an entry and the number of the event within it, from 1.
+ */
+
+import { encodedLength } from '../../../actors/codec/codec.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import {
+  type EventPage,
+  isAfter,
+  isRootOfType,
+  type LoggedEvent,
+  parseOffset,
+  SKIPPED_MAX,
+} from '../../../actors/ports/event-log.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
+import type { Followers } from '../engine/dispatch/followers.js'
+
+/** Bounds of what is read before other work may run. */
+const PAGE_COMMITS_MAX = 32
+const PAGE_BYTES_MAX = 1024 * 1024
+
+interface JournalEventsDeps {
+  /** @throws UnavailableError once the runtime has ended */
+  journal(): Journal
+  readonly followers: Followers
+  /** Lets other work run. */
+  turn(): Promise<void>
+}
+
+/** @throws InvalidEventError at once for a malformed offset */
+export function journalEvents(request: Input<'eventLog'>, deps: JournalEventsDeps): AsyncIterable<EventPage> {
+  const [position, index] = parseOffset(request.after ?? `${deps.journal().position + 1}.0`)
+  return pages(request, `${position}.${index}`, deps)
+}
+
+async function* pages(
+  { type, signal }: Input<'eventLog'>,
+  start: string,
+  { journal, followers, turn }: JournalEventsDeps,
+): AsyncGenerator<EventPage> {
+  const wakeup = new Wakeup()
+  const stops = [followers.onEnd(wakeup.notify), signal && onAbort(signal, wakeup.notify)]
+  try {
+    yield { events: [], offset: start }
+    let hasCaughtUp = false
+    for (let offset = start, sent = start; signal?.aborted !== true; await turn()) {
+      if (positionOf(offset) > journal().position) {
+        const stop = followers.onEveryStep(() => {
+          stop()
+          wakeup.notify()
+        })
+        await wakeup.wait()
+        stop()
+        continue
+      }
+      const page = readPage(journal(), type, offset)
+      offset = page.offset
+      // A reader that looks for a removed event learns from this page that it is gone.
+      const catchesUp: boolean = !hasCaughtUp && positionOf(offset) > journal().position
+      hasCaughtUp ||= catchesUp
+      if (page.events.length === 0 && !catchesUp && positionOf(offset) - positionOf(sent) < SKIPPED_MAX)
+        continue
+      sent = offset
+      yield page
+    }
+  } finally {
+    for (const stop of stops) stop?.()
+  }
+}
+
+/** One page after an offset, without waiting for new events. */
+export function journalPage(journal: Journal, type: string, after: string): EventPage & { isLast: boolean } {
+  const page = readPage(journal, type, after)
+  return { ...page, isLast: positionOf(page.offset) > journal.position }
+}
+
+/** The position of the first commit at or after a time, within the history that the journal has. */
+export function positionAt(journal: Journal, time: number): number {
+  let [low, high] = [journal.historyFrom, journal.position + 1]
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    let at = time
+    for (const commit of journal.published(middle - 1)) {
+      if (commit.last < middle) continue
+      at = commit.at
+      break
+    }
+    if (at < time) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+function readPage(journal: Journal, type: string, after: string): EventPage {
+  const events: LoggedEvent[] = []
+  const first = positionOf(after)
+  let commits = 0
+  let bytes = 0
+  for (const { last, published } of journal.published(Math.max(0, first - 1))) {
+    let index = 0
+    for (const [row, { position, address, seq, at, event, originalId, groups }] of published.entries()) {
+      index = published[row - 1]?.position === position ? index + 1 : 1
+      const offset = `${position}.${index}`
+      if (!isRootOfType(address, type) || !isAfter(offset, after)) continue
+      events.push({
+        offset,
+        address,
+        seq,
+        at,
+        event,
+        ...(originalId !== undefined && { originalId }),
+        ...(groups && { groups }),
+      })
+      bytes += encodedLength(event)
+    }
+    const isFull = ++commits >= PAGE_COMMITS_MAX || bytes >= PAGE_BYTES_MAX || last - first >= SKIPPED_MAX
+    // Commits without entries do not move the offset.
+    if (isFull && last >= first) return { events, offset: `${last + 1}.0` }
+  }
+  return { events, offset: `${journal.position + 1}.0` }
+}
+
+function positionOf(offset: string): number {
+  return Number.parseInt(offset, 10)
+}

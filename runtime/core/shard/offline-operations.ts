@@ -1,0 +1,182 @@
+/**
+ * Quarantines, releases and erases actors in a journal that no runtime holds. No definitions are needed and no user
+ * code runs: these operations change the record of an actor, never its state.
+ */
+
+import type { EraseReply, ReceiptReply } from '../../../actors/contract/views.js'
+import { NotStartedError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import { type AuditRecord, ERASED } from '../../../actors/model/audit.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import type { Command, OperatorCommand } from '../../../actors/model/command.js'
+import type { Commit, JournalEntry, RecordChange } from '../../../actors/model/commit.js'
+import { FIRST_FORMAT } from '../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { auditRecordsOf, erasureRecord } from '../engine/commit/audit-records.js'
+import { durableState, indexOf, OpenCommit } from '../engine/commit/open-commit.js'
+import { refusalOfErased } from '../engine/commit/unapplied.js'
+import { erasingCommit } from '../engine/maintenance/retention.js'
+import type { ShardFeatures } from '../engine/ports/shard-options.js'
+import { lossesAfter } from '../engine/recovery/lost-attempts.js'
+import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
+import type { Application } from '../engine/step/application.js'
+import { applyCommand } from '../engine/step/apply-command.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { listedActor, withoutCode } from '../engine/step/without-code.js'
+import { assertErasable } from './erasure.js'
+
+interface OfflineDeps {
+  readonly journal: Journal
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+export interface OfflineFeatures extends Pick<ShardFeatures, 'eraseEvents'> {
+  /** Of the consumer groups. */
+  readonly bindings: Bindings
+}
+
+/**
+ * Quarantines or releases an actor with its children. Commands that a release frees become pending, for the next runtime.
+ * @throws NotStartedError
+ */
+export async function commitOperation(operation: OperatorCommand, deps: OfflineDeps): Promise<ReceiptReply> {
+  const { journal } = deps
+  const entries: JournalEntry[] = []
+  const records: RecordChange[] = []
+  const released: Command[] = []
+  const pending = [...journal.pending()]
+  const awaitingOperations = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
+  const operations: Command[] = [operation]
+  for (const command of operations) {
+    const application = applyOffline(command, journal.position + entries.length + 1, deps)
+    if (application.kind === 'refused') throw application.error
+    if (application.kind !== 'applied') continue
+    const { instance, entry, sends } = application
+    const { attributes } = listedActor(journal, command.target)!
+    entries.push(entry)
+    records.push({
+      record: instance.record,
+      index: { ...indexOf(instance), attributes },
+      persistSnapshot: false,
+    })
+    for (const held of application.released) released.push({ ...held, unheard: true })
+    // An operation for a child must not overtake an earlier one, such as its spawn.
+    for (const sent of sends) (awaitingOperations.has(sent.target) ? pending : operations).push(sent)
+  }
+  const audit = entries.flatMap(({ command, seq }) => auditRecordsOf(command, deps.clock.now(), seq))
+  if (entries.length > 0)
+    await commitOffline({ entries, records, audit, pending: [...released, ...pending] }, deps)
+  return { id: operation.commandId, position: journal.position, durability: 'disk', duplicate: false }
+}
+
+/** Erases a root with its children. The commands that notify linked actors become pending, for the next runtime. */
+export async function eraseOffline(
+  root: Address,
+  deps: OfflineDeps & OfflineFeatures,
+  caller?: Caller,
+): Promise<EraseReply> {
+  assertErasable(root)
+  const existed = deps.journal.stateOf(root) !== undefined
+  await commitErasures([root], [erasureRecord(root, caller, deps.clock.now())], deps)
+  return { existed }
+}
+
+/** As `eraseOffline`, for any number of roots in one commit and one compaction. */
+export async function commitErasures(
+  roots: readonly Address[],
+  audit: readonly AuditRecord[],
+  deps: OfflineDeps & OfflineFeatures,
+): Promise<void> {
+  const { journal } = deps
+  const erased = new Set(roots)
+  const isKept = ({ target }: Command) => !erased.has(rootOf(target))
+  const pending = journal
+    .pending()
+    .flatMap(command => (isKept(command) ? command : (refusalOfErased(command) ?? [])))
+    .filter(isKept)
+  const operations = roots.map(
+    (target): Command => ({
+      kind: 'operator',
+      commandId: `${ERASED}.${journal.position}`,
+      target,
+      order: { type: 'terminate', reason: ERASED },
+    }),
+  )
+  for (const command of operations) {
+    if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
+    const application = applyOffline(command, journal.position + 1, deps)
+    if (application.kind !== 'applied') continue
+    for (const sent of application.sends)
+      if (rootOf(sent.target) === rootOf(command.target)) operations.push(sent)
+      else if (isKept(sent)) pending.push(sent)
+  }
+  const { bases, ...ofGroups } = eraseEventsOffline(roots, deps)
+  await commitOffline({ ...ofGroups, pending, audit, removals: { roots, bases, isErasure: true } }, deps)
+  if (journal.hasErasure) await journal.compact()
+}
+
+/** The changes of the consumer groups, which run the only code that an erasure needs. */
+function eraseEventsOffline(roots: readonly Address[], deps: OfflineDeps & OfflineFeatures) {
+  const { journal, bindings, limits, clock } = deps
+  const get = (address: Address) => {
+    const { record } = readActor(address, journal)
+    return revive(record, bindings.of(record))
+  }
+  const base = { position: journal.position, pending: [], state: durableState(journal, get) }
+  // The journal may be in event time, so the groups keep their own time.
+  const open = new OpenCommit({ bindings, limits, time: 'event' }, base, clock.now(), FIRST_FORMAT)
+  const bases: ActorRecord[] = []
+  deps.eraseEvents(roots, erasingCommit(open, bases), journal)
+  const { entries, records, settledLetters } = open.toCommit()
+  return { bases, entries, records, settledLetters }
+}
+
+function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): Application {
+  const before = readActor(command.target, journal)
+  return applyCommand(before, command, {
+    position,
+    // The journal may be in event time, where the clock would move the actor past all its deadlines.
+    now: before.record.at,
+    // No id may leave the record: only the definition says how long it is needed.
+    limits: {
+      ...limits,
+      recentCommandsMax: before.record.recent.length + 1,
+      recentCommandAgeMsMax: Number.MAX_SAFE_INTEGER,
+    },
+    // Only the start of an actor looks up a definition.
+    bindings: {} as Bindings,
+    format: FIRST_FORMAT,
+    sendsMax: Number.POSITIVE_INFINITY,
+    sendsBytesMax: Number.POSITIVE_INFINITY,
+    digest: false,
+  })
+}
+
+/** Appends a commit that changes nothing but the given fields. */
+export function commitOffline(fields: Partial<Commit>, { journal, clock }: OfflineDeps): Promise<void> {
+  const { entries = [] } = fields
+  return journal.append({
+    first: journal.position + 1,
+    at: clock.now(),
+    entries,
+    records: [],
+    pending: journal.pending(),
+    published: [],
+    deadLetters: [],
+    settledLetters: [],
+    losses: lossesAfter(journal, entries.length),
+    ...fields,
+  })
+}
+
+function readActor(address: Address, journal: Journal): ActorInstance {
+  const stored = journal.read(address)
+  if (stored === undefined) throw new NotStartedError(address)
+  if (stored.stale !== undefined)
+    throw new UnavailableError('its record is damaged: start a runtime to rebuild it', address, false)
+  return withoutCode(stored.record, journal)
+}

@@ -1,0 +1,35 @@
+/** The pause of an embedded runtime is a file in its data directory. So it outlasts the process, and is in no backup. */
+
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Pause } from '../../../actors/contract/views.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { syncDirectory } from '../../../journal/index.js'
+
+const FILE = 'paused.json'
+
+/** @throws SetupError `JournalCorrupt` */
+export function readPause(directory: string): Pause | undefined {
+  const file = join(directory, FILE)
+  if (!existsSync(file)) return undefined
+  const text = readFileSync(file, 'utf8')
+  try {
+    const pause = JSON.parse(text) as Pause
+    if (Number.isFinite(pause.since)) return pause
+  } catch {
+    // Reported below.
+  }
+  throw new SetupError('JournalCorrupt', `${file} is damaged: remove it, which ends the pause`, { file })
+}
+
+/** As `StorePause`. The caller holds the directory. */
+export function writePause(directory: string, wanted: Pause | undefined): Pause | undefined {
+  const file = join(directory, FILE)
+  if (wanted === undefined) rmSync(file, { force: true })
+  else if (!existsSync(file)) {
+    writeFileSync(`${file}.new`, JSON.stringify(wanted), { flush: true })
+    renameSync(`${file}.new`, file)
+  }
+  syncDirectory(file)
+  return readPause(directory)
+}

@@ -1,0 +1,170 @@
+/** Replays the entries of an actor that lead up to its end, with the state before each. */
+
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { Applied } from '../engine/step/application.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { effectsDiffer, outsideEffectsOf } from '../engine/step/entry.js'
+import { entryFrom, replay } from '../engine/step/history.js'
+
+export interface History {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+  readonly storeId: string | undefined
+  /** As last committed. */
+  instance(address: Address): ActorInstance | undefined
+  instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>
+  entries(address: Address, after: number, limit?: number): AsyncIterable<JournalEntry>
+}
+
+export interface ReplayedStep {
+  readonly entry: JournalEntry
+  /** Undefined for the actor's first entry. */
+  readonly before: ActorInstance | undefined
+  readonly after: ActorInstance | undefined
+  /** In words, the first message that it has sent or custom action that it has run. */
+  readonly sent: string | undefined
+  /** Types of the events that it has published. */
+  readonly published: readonly string[]
+  /** Whether today's code fails in this step or ignores its command, and the recorded one did not, or the reverse. */
+  readonly differs: boolean
+  /** False if the entry does not show its effects. */
+  readonly hasOtherEffects: boolean
+  /** Whether it has other effects, and sends or publishes in the recorded code or in today's. */
+  readonly mayDifferOutside: boolean
+}
+
+/** The actor is left as it is. */
+export class NotResumable extends PerdureError {
+  readonly reason: string
+
+  constructor(actorId: Address, reason: string) {
+    super(
+      'NotHandled',
+      `${actorId} was not retried: ${reason}. Read its history, and choose an entry for 'reset'`,
+      {
+        actorId,
+      },
+    )
+    this.reason = reason
+  }
+}
+
+/** How far before its end the failure of an actor is looked for. */
+const STEPS_MAX = 200
+const PAGE_ENTRIES = 64
+
+/** The steps up to the one that ended the actor, oldest first. They follow its last reset or upgrade, unless that has ended it. */
+export async function lastSteps(record: ActorRecord, history: History): Promise<readonly ReplayedStep[]> {
+  const { address, incarnation, seq } = record
+  let [first, last] = [0, 0]
+  for (const entry of entriesBackward(address, seq, history.journal)) {
+    if (last === 0 && !mayEnd(entry)) continue
+    // The state after such an entry is a persisted snapshot, which corrected code need not reach from the earlier ones.
+    if (last !== 0 && (replacesState(entry) || entry.upgrade !== undefined)) break
+    last ||= entry.seq
+    first = entry.seq
+    if (entry.position === incarnation || replacesState(entry) || last - first >= STEPS_MAX) break
+  }
+  if (last === 0) throw new NotResumable(address, 'the entry in which it ended is not kept here')
+  const steps: ReplayedStep[] = []
+  for await (const step of stepsBetween(record, first, last, history)) steps.push(step)
+  return steps
+}
+
+/** The steps of the entries `first` to `last`. */
+export async function* stepsBetween(
+  { address, incarnation }: ActorRecord,
+  first: number,
+  last: number,
+  history: History,
+): AsyncGenerator<ReplayedStep> {
+  const { journal, bindings, limits } = history
+  let instance: ActorInstance | undefined
+  for await (const entry of history.entries(address, first - 1, last - first + 1)) {
+    const isStart = entry.position === incarnation && !replacesState(entry)
+    if (entry.seq === first && entry.position !== incarnation)
+      instance = await history.instanceAt(address, first - 1)
+    if (instance === undefined && entry.position !== incarnation)
+      throw new NotResumable(address, `its state before entry ${first} is not kept here`)
+    const before = isStart ? undefined : instance
+    const application = replay(instance, entry, bindings, limits, journal)
+    const applied = application.kind === 'applied' ? application : undefined
+    instance = applied?.instance ?? instance
+    const differs = applied === undefined || entry.outcome !== applied.entry.outcome
+    const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
+    const mayDifferOutside =
+      hasOtherEffects && [entry, applied.entry].some(one => outsideEffectsOf(one) !== 'none')
+    yield {
+      entry,
+      before,
+      after: instance,
+      differs,
+      hasOtherEffects,
+      mayDifferOutside,
+      ...outsideOf(entry, applied, journal),
+    }
+  }
+}
+
+/** The entry says whether the step has reached the outside. The replay says what it has sent, unless the code was changed. */
+function outsideOf(
+  entry: JournalEntry,
+  replayed: Applied | undefined,
+  journal: Journal,
+): Pick<ReplayedStep, 'sent' | 'published'> {
+  const recorded = outsideEffectsOf(entry)
+  if (recorded === 'none') return { sent: undefined, published: [] }
+  const [stored] = journal.events(entry.address, entry.seq - 1, 1)
+  const published = stored?.published.map(({ event }) => event.type) ?? []
+  if (recorded === 'published') return { sent: undefined, published }
+  const isChanged = replayed === undefined || effectsDiffer(entry, replayed.entry)
+  const unknown = recorded === 'sent' && isChanged ? 'a message was sent or an action ran' : undefined
+  return { sent: (replayed && sentBy(replayed)) ?? unknown, published }
+}
+
+function sentBy({ sends, acts }: Applied): string | undefined {
+  const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
+  if (sent?.kind === 'message') return `'${sent.event.type}' was sent to ${sent.target}`
+  if (sent !== undefined) return `it started ${sent.target}`
+  // A custom action may do anything, and no history shows what.
+  const action = acts.find(act => 'run' in act)
+  return action && `the action '${action.name}' ran`
+}
+
+/** The first entry to replay for the state after entry `seq`: it follows the nearest stored record, or starts the actor. */
+export function firstToReplay({ address, incarnation }: ActorRecord, seq: number, journal: Journal): number {
+  const stored = journal.recordAt(address, seq)
+  if (stored?.incarnation === incarnation) return stored.seq + 1
+  return entryFrom(journal, address, incarnation, seq)?.seq ?? seq + 1
+}
+
+/** Entries from `seq` down to the oldest that is kept. */
+export function* entriesBackward(address: Address, seq: number, journal: Journal): Generator<JournalEntry> {
+  for (let last = seq; last > 0; last -= PAGE_ENTRIES) {
+    const after = Math.max(0, last - PAGE_ENTRIES)
+    const page = journal.entries(address, after, last - after).filter(entry => entry.seq <= last)
+    yield* page.toReversed()
+    if (page[0]?.seq !== after + 1) return
+  }
+}
+
+/** False for what an ended actor can still get. */
+function mayEnd({ outcome, command, error }: JournalEntry): boolean {
+  if (outcome === 'failed' || outcome === 'held') return false
+  if (command.kind === 'operator') return command.order.type !== 'prepareResume'
+  return command.kind !== 'message' || outcome === 'applied' || error !== undefined
+}
+
+/** Whether the entry gives the actor a state that no event led to. */
+export function replacesState({ command, outcome }: JournalEntry): boolean {
+  if (command.kind !== 'operator' || outcome === 'held') return false
+  const { type } = command.order
+  return type === 'reset' || type === 'fork' || type === 'upgrade' || type === 'resume'
+}

@@ -1,0 +1,167 @@
+/**
+ * Finds the step in which a failure reached an actor, and checks that the steps from there on can be undone: they must
+ * not have done anything outside, such as a compensation.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import type { Command, ResultCommand } from '../../../../actors/model/command.js'
+import { type ActorRecord, type Invocation, invocationIn } from '../../../../actors/model/record.js'
+import type { Waiter } from '../../../../actors/model/revision.js'
+import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
+import { readerOf } from '../../../../machines/index.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { taskSource } from '../../engine/step/policies.js'
+import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
+
+/**
+ * The index of the step that began the failure of an actor. That is where it got the error that it ended with, the earliest
+ * such step that can be undone. If it got no such error, it is the last step that did more than wait for stopped work.
+ */
+export function failingStep(steps: readonly ReplayedStep[], ended: ActorInstance): number {
+  const causes = causesOf(toErrorValue(ended.binding.logic.snapshot(ended.state).error))
+  const isCause = ({ name, message }: ErrorValue) =>
+    causes.some(cause => cause.name === name && cause.message === message)
+  const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
+  const undoable = matching.find(index => whyNotUndone(steps.slice(index), ended.record) === undefined)
+  return undoable ?? matching.at(-1) ?? throwingStep(steps, ended.record)
+}
+
+/**
+ * The step in which the actor's own code threw. Corrected code no longer stops other work there, so a step that differs counts too, if
+ * after it the actor began nothing and only got results.
+ * @throws NotResumable if an earlier step reaches the outside in another way now: the throw may have been there, and a clean-up followed
+ */
+function throwingStep(steps: readonly ReplayedStep[], { address, epoch }: ActorRecord): number {
+  const last = steps.findLastIndex(step => !endsStoppedWork(step) && !onlyBuffers(step))
+  const from = steps.findLastIndex(step => isOwnStep(step.entry) && !onlyBuffers(step))
+  const corrected = steps.findIndex(
+    (step, at) => at >= from && step.hasOtherEffects && step.before?.record.epoch === epoch,
+  )
+  const index = Math.max(0, corrected === -1 ? last : Math.min(corrected, last))
+  const changed = steps.slice(0, index).find(step => step.mayDifferOutside)
+  if (changed === undefined) return index
+  throw new NotResumable(
+    address,
+    `its code may now send or publish something else in entry ${changed.entry.seq}`,
+  )
+}
+
+/** False for results, and for operations that only update the record, such as the claim of an attempt. */
+function isOwnStep({ command }: ReplayedStep['entry']): boolean {
+  if (command.kind !== 'operator') return command.kind !== 'result'
+  return ['spawn', 'cancel', 'stop'].includes(command.order.type)
+}
+
+/** Whether the step has only put an event into a workflow's mailbox. */
+function onlyBuffers({ entry, before, after }: ReplayedStep): boolean {
+  const count = (one: ActorInstance | undefined) =>
+    one?.binding.logic.reader?.mailbox(one.record.state)?.length ?? 0
+  return entry.command.kind === 'message' && after?.record.status === 'active' && count(after) > count(before)
+}
+
+function causesOf(error: ErrorValue): ErrorValue[] {
+  const cause = error.cause as ErrorValue | null | undefined
+  return typeof cause === 'object' && cause !== null ? [error, ...causesOf(cause)] : [error]
+}
+
+/** The errors that a step has given to the actor's code: that of an invocation or a child, or those of the items of an `each`. */
+function errorsGiven(steps: readonly ReplayedStep[], index: number): readonly ErrorValue[] {
+  const step = steps[index]!
+  const result = resultIn(step)
+  if (result === undefined || step.before === undefined) return []
+  const { token, outcome } = result
+  const own = outcome.status === 'error' ? [outcome.error] : []
+  const invocation = invocationOf(step)
+  if (invocation === undefined) return [...own, ...failedItemsOf(step)]
+  // The last step is not judged by its replay, since the code may have been corrected.
+  const continues = index < steps.length - 1 && invocationIn(step.after!.record.invocations, token)
+  if (continues) return []
+  return [
+    ...own,
+    ...itemsOf(invocation.tasks).flatMap(({ state, error }) => (state === 'failed' ? [error!] : [])),
+  ]
+}
+
+/** The errors in the result of an `each` of children. */
+export function failedItemsOf(step: ReplayedStep): readonly ErrorValue[] {
+  const result = resultIn(step)
+  if (result?.outcome.status !== 'done' || step.before === undefined) return []
+  const child = itemIn(step.before.record.children, result.token.id)
+  const source = child && step.before.binding.logic.source(child.src)
+  if (source?.kind !== 'child' || source.logic.items === undefined) return []
+  const items = result.outcome.output as readonly PromiseSettledResult<unknown>[]
+  return items.flatMap(item => (item.status === 'rejected' ? [toErrorValue(item.reason)] : []))
+}
+
+export function endsStoppedWork(step: ReplayedStep): boolean {
+  const result = resultIn(step)
+  if (result === undefined || step.before === undefined) return false
+  if (result.outcome.status === 'error' && result.outcome.isOfCleanUp === true) return false
+  const { binding, record } = step.before
+  return binding.logic.reader?.ending(record.state).includes(result.token.id) === true
+}
+
+/** The end of an attempt, an invocation or a child that the step has applied. */
+export function resultIn({ entry: { command, outcome } }: ReplayedStep): ResultCommand | undefined {
+  const isApplied = outcome === 'applied' || outcome === 'unhandled'
+  return isApplied && command.kind === 'result' && command.outcome.status !== 'snapshot' ? command : undefined
+}
+
+export function invocationOf({ entry: { command }, before }: ReplayedStep): Invocation | undefined {
+  if (command.kind !== 'result' || before === undefined) return undefined
+  return invocationIn(before.record.invocations, command.token)
+}
+
+/** Whether the command asks an actor to end, and its waiter has sent it in a step that the retry undoes. */
+export function isUndoneStop(command: Command, waiter: Waiter | undefined): boolean {
+  if (waiter === undefined || command.kind !== 'operator') return false
+  if (command.order.type !== 'stop' && command.order.type !== 'cancel') return false
+  // The id of a command from an actor names the entry that has sent it.
+  const prefix = `${waiter.address}.${waiter.incarnation}.`
+  const { commandId } = command
+  return commandId.startsWith(prefix) && Number.parseInt(commandId.slice(prefix.length), 10) > waiter.seq
+}
+
+/** @param undone the step that the failure reached the actor in, and those up to its end */
+export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord): string | undefined {
+  const epoch = undone[0]!.before?.record.epoch ?? Number.POSITIVE_INFINITY
+  const later = undone.slice(1)
+  const success = later.find(step => isSuccess(step, epoch))
+  if (success !== undefined)
+    return `'${resultIn(success)!.token.id}' had succeeded after the failure, in entry ${success.entry.seq}`
+  if (ended.epoch > epoch) {
+    const begun = later.map(resultIn).find(result => result !== undefined && result.token.epoch > epoch)
+    return `${begun ? `'${begun.token.id}'` : 'a step'} began after the failure, and may have taken effect`
+  }
+  const sender = undone.find(({ sent }) => sent !== undefined)
+  if (sender !== undefined) return `${sender.sent} after the failure, in entry ${sender.entry.seq}`
+  const earlier = undone[0]!.before?.record.state
+  const replied = repliedCall(earlier && joined(earlier), joined(ended.state))
+  return replied && `it replied to the call '${replied}' after the failure`
+}
+
+/** The id of a call that has a reply or a rejection in the later state, and had none in the earlier one. */
+function repliedCall(earlier: Uint8Array | undefined, later: Uint8Array): string | undefined {
+  const reader = readerOf(later)
+  const before = earlier && reader?.calls(earlier)
+  for (const [id, { status, error }] of reader?.calls(later) ?? [])
+    if (
+      status !== 'pending' &&
+      (status !== 'unanswered' || error !== undefined) &&
+      (before?.get(id)?.status ?? 'pending') === 'pending'
+    )
+      return id
+  return undefined
+}
+
+/** Children and started actors that ran at the failure are judged by their own histories. @param epoch the last one before the failure */
+function isSuccess(step: ReplayedStep, epoch: number): boolean {
+  const result = resultIn(step)
+  if (result?.outcome.status !== 'done') return false
+  if (result.token.epoch > epoch) return true
+  const invocation = invocationOf(step)
+  if (invocation === undefined || invocation.tasks.length === 0) return false
+  return taskSource(step.before!.binding.logic.source(invocation.src))?.kind !== 'start'
+}

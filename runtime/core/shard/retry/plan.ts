@@ -1,0 +1,307 @@
+/** Reads from the history of an ended actor how it continues after a retry, or why it must not (actors/model/revision.ts). */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { type Address, childAddress } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
+import {
+  type ActorRecord,
+  type Invocation,
+  plainInvocations,
+  plainRecord,
+} from '../../../../actors/model/record.js'
+import type { ResumePoint, Waiter } from '../../../../actors/model/revision.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { readerOf } from '../../../../machines/index.js'
+import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
+import { applyCommand } from '../../engine/step/apply-command.js'
+import { holdsTermination } from '../../engine/step/held-commands.js'
+import {
+  entriesBackward,
+  type History,
+  lastSteps,
+  NotResumable,
+  type ReplayedStep,
+  replacesState,
+} from '../replayed-steps.js'
+import {
+  endsStoppedWork,
+  failedItemsOf,
+  failingStep,
+  invocationOf,
+  isUndoneStop,
+  resultIn,
+  whyNotUndone,
+} from './failure.js'
+import { undoneSteps } from './undone-steps.js'
+import { type RepeatedCall, resumedInvocation } from './unfinished-tasks.js'
+
+export interface Plan {
+  readonly point: ResumePoint
+  /** Actors that it will resume in turn. */
+  readonly children: readonly Address[]
+  readonly started: readonly Address[]
+  readonly calls: readonly RepeatedCall[]
+  /** Types of the events that were published in the steps that it undoes. */
+  readonly published: readonly string[]
+}
+
+/** @param waiter absent for the root that the retry is for. @throws NotResumable */
+export async function planOf(
+  ended: ActorInstance,
+  waiter: Waiter | undefined,
+  now: number,
+  history: History,
+): Promise<Plan> {
+  const { record, binding, state } = ended
+  const leave = (why: string) => new NotResumable(record.address, why)
+  if (record.status === 'active') throw leave('it has not ended yet')
+  if (holdsTermination(record)) throw leave('it was terminated after its end')
+  history.bindings.assertCode(record)
+  const steps = await lastSteps(record, history)
+  const stop = steps.findIndex(({ entry }) => isUndoneStop(entry.command, waiter))
+  const failure = record.status === 'error' ? failingStep(steps, ended) : -1
+  const hasFailedItems = record.status === 'done' && binding.logic.items?.failed(state).length
+  const indexes = [stop, failure, hasFailedItems ? steps.length - 1 : -1].filter(index => index !== -1)
+  if (indexes.length === 0) {
+    if (record.status === 'stopped' && !steps.some(isStopBy(waiter))) throw leave(whyStopped(record))
+    return { point: pointOf(record), children: [], started: [], calls: [], published: [] }
+  }
+  const index = Math.min(...indexes)
+  const undone = await undoneSteps(steps, index, ended, history)
+  const why =
+    whyNoPoint(undone[0]!, waiter) ??
+    whyNotUndone(undone, record) ??
+    missedEvent(record, undone, waiter, history)
+  if (why !== undefined) throw leave(why)
+  const repeated = index === failure ? commandToRepeat([...steps.slice(0, index), ...undone], index) : []
+  const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(one => !isCall(one))
+  const again = publishedAgain(undone, commands) ?? failsAgain(undone[0]!, commands, history)
+  if (again !== undefined) throw leave(again)
+  const plan = await planBefore(undone, commands, now, history)
+  const point = withoutUnreceivedCalls(plan.point, undone)
+  return { ...plan, point, published: undone.flatMap(step => step.published) }
+}
+
+/** Consumers would get such an event twice, under different ids. */
+function publishedAgain(undone: readonly ReplayedStep[], again: readonly Command[]): string | undefined {
+  const ids = new Set(again.map(({ commandId }) => commandId))
+  const timers = new Set(undone[0]!.before?.record.timers.map(({ number }) => number))
+  const isRepeated = (step: ReplayedStep) => {
+    const { command } = step.entry
+    if (command.kind === 'timer') return timers.has(command.timer)
+    return step.before === undefined || ids.has(command.commandId) || bringsSuccesses(step)
+  }
+  const step = undone.find(one => one.published.length > 0 && isRepeated(one))
+  return step && `it would publish '${step.published[0]}' of entry ${step.entry.seq} a second time`
+}
+
+/** Whether the step has given the code results that it will get again: that of a child, or those of an `each`. */
+function bringsSuccesses(step: ReplayedStep): boolean {
+  if (endsStoppedWork(step)) return false
+  return resultIn(step)?.outcome.status === 'done' || (invocationOf(step)?.tasks.length ?? 0) > 1
+}
+
+function isCall(command: Command): boolean {
+  return command.kind === 'message' && command.isCall === true
+}
+
+/** The callers were told that they get no reply. A call that the code had received before the failure goes on. */
+function withoutUnreceivedCalls(point: ResumePoint, undone: readonly ReplayedStep[]): ResumePoint {
+  const reader = readerOf(point.state)
+  if (reader === undefined) return point
+  const state = reader.withoutUnreceivedCalls(point.state)
+  const later = undone.flatMap(({ entry: { command } }) => (isCall(command) ? [command.commandId] : []))
+  const kept = reader.calls(state)
+  const freedIds = [...reader.calls(point.state).keys(), ...later].filter(id => !kept.has(id))
+  return { ...point, state, ...(freedIds.length > 0 && { freedIds }) }
+}
+
+/** A stopped actor does not hold events, since most are never resumed. So it is left if a sender counts on one that it has ignored. */
+function missedEvent(
+  { address, seq, status }: ActorRecord,
+  undone: readonly ReplayedStep[],
+  waiter: Waiter | undefined,
+  { journal }: History,
+): string | undefined {
+  if (status === 'error' || waiter === undefined) return undefined
+  for (const entry of entriesBackward(address, seq, journal)) {
+    const { command } = entry
+    if (entry.seq <= undone.at(-1)!.entry.seq) break
+    if (command.kind !== 'message' || command.ask !== undefined || isCall(command)) continue
+    return `it got '${command.event.type}' after it was stopped, in entry ${entry.seq}, and did not handle it`
+  }
+  return undefined
+}
+
+function isStopBy(waiter: Waiter | undefined): (step: ReplayedStep) => boolean {
+  return ({ entry }) => isUndoneStop(entry.command, waiter && { ...waiter, seq: 0 })
+}
+
+function whyStopped({ cancelled, terminated }: ActorRecord): string {
+  if (cancelled !== undefined) return `it was cancelled (${cancelled})`
+  return terminated === undefined ? 'it was stopped' : `it was terminated (${terminated})`
+}
+
+function whyNoPoint({ entry, before }: ReplayedStep, waiter: Waiter | undefined): string | undefined {
+  const { command, seq } = entry
+  if (replacesState(entry) && command.kind === 'operator')
+    return `it failed in its ${command.order.type}, entry ${seq}`
+  if (entry.upgrade !== undefined) return `it failed in its upgrade, entry ${seq}`
+  return before === undefined && waiter === undefined ? `it failed in its start, entry ${seq}` : undefined
+}
+
+function pointOf(record: ActorRecord): ResumePoint {
+  const { version, seq, status, state, timers, invocations, children, terminated, cancelled } =
+    plainRecord(record)
+  const point = { version, seq, status, state, timers, invocations, children, terminated, cancelled }
+  return { ...point, ...defined({ failedTask: record.failedTask }), commands: [] }
+}
+
+async function planBefore(
+  undone: readonly ReplayedStep[],
+  commands: readonly Command[],
+  now: number,
+  history: History,
+): Promise<Omit<Plan, 'published'>> {
+  const { entry, before, after } = undone[0]!
+  if (before === undefined) {
+    const { input } = (entry.command.kind === 'operator' ? entry.command.order : entry.command) as {
+      input: unknown
+    }
+    return { point: { ...pointOf(after!.record), start: { input } }, children: [], started: [], calls: [] }
+  }
+  const { record, binding, state } = before
+  const hasResult = new Set(commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
+  const invocations: Invocation[] = []
+  const started: Address[] = []
+  const calls: RepeatedCall[] = []
+  for (const one of record.invocations) {
+    const resumed = hasResult.has(one.epoch) ? undefined : await resumedInvocation(one, undone, now, history)
+    invocations.push(resumed?.invocation ?? one)
+    for (const address of resumed?.started ?? []) started.push(address)
+    for (const call of resumed?.calls ?? []) calls.push(call)
+  }
+  const running = itemsOf(record.children)
+    .filter(({ epoch }) => !hasResult.has(epoch))
+    .map(({ id }) => id)
+  const children = [...running, ...(binding.logic.items?.failed(state) ?? [])]
+  const waitsAgain = entry.command.kind === 'timer' && commands[0]?.kind !== 'timer'
+  const timers = resumedTimers(before, waitsAgain ? record.at : entry.at)
+  return {
+    point: { ...pointOf(record), timers, invocations: plainInvocations(invocations), commands },
+    children: children.map(id => childAddress(record.address, id)),
+    started,
+    calls,
+  }
+}
+
+/** The time after the failure does not count toward a delay that has passed since. A date and a delayed event keep their time. */
+function resumedTimers({ record, binding, state }: ActorInstance, failedAt: number): ResumePoint['timers'] {
+  if (record.timers.length === 0) return []
+  let dated: ReadonlySet<string>
+  try {
+    dated = new Set(binding.logic.datedTimers?.(state, record.address))
+  } catch (error) {
+    throw new NotResumable(record.address, toErrorValue(error).message)
+  }
+  return record.timers.map(timer =>
+    dated.has(timer.id) || timer.id.startsWith(DELAYED)
+      ? timer
+      : { ...timer, leftMs: Math.max(0, timer.dueAt - failedAt) },
+  )
+}
+
+/** The event, result or timer on which the actor's own code has failed. It is applied again; the work that produced it is not repeated. */
+function commandToRepeat(steps: readonly ReplayedStep[], index: number): Command[] {
+  const step = steps[index]!
+  const { command } = thrownOn(steps, index) ?? step.entry
+  if (step.before === undefined) return []
+  // Code that still fails after a timer treats it as a time-out, so the retry gives it that time again.
+  if (command.kind === 'timer' && !isCorrected(step, steps.at(-1)!)) return []
+  if (command.kind === 'result' && (command.outcome.status === 'error' || hasFailedItems(step))) return []
+  return [withoutAsk(command)]
+}
+
+function isCorrected(step: ReplayedStep, last: ReplayedStep): boolean {
+  const fails = ({ after }: ReplayedStep) => after?.record.status === 'error'
+  return !fails(step) && (step.hasOtherEffects || !fails(last))
+}
+
+/** Tries the commands that the retry will apply. If the actor failed on one, those behind it would be lost. */
+function failsAgain(
+  { before, after, entry }: ReplayedStep,
+  commands: readonly Command[],
+  { bindings, limits }: History,
+): string | undefined {
+  if (before === undefined && after?.record.status === 'error')
+    return `it failed in its start, entry ${entry.seq}, and its code still fails there`
+  const unlimited = { sendsMax: Number.POSITIVE_INFINITY, sendsBytesMax: Number.POSITIVE_INFINITY }
+  const deps = {
+    now: entry.at,
+    format: CURRENT_FORMAT,
+    bindings,
+    limits,
+    ...unlimited,
+    isReplay: true,
+  } as const
+  let instance = before
+  for (const [index, command] of commands.entries()) {
+    if (instance?.record.status !== 'active' || command.kind === 'operator') break
+    // With a sender it is no repetition of an id.
+    const tried = applyCommand(
+      instance,
+      { ...command, sender: entry.address },
+      { ...deps, position: entry.position + index },
+    )
+    instance = tried.kind === 'applied' ? tried.instance : undefined
+    const thrown = tried.kind === 'applied' ? tried.thrown : undefined
+    if (instance !== undefined && instance.record.status !== 'error' && thrown === undefined) continue
+    const { name } = toErrorValue(thrown ?? instance?.binding.logic.snapshot(instance.state).error)
+    if (command.kind === 'message' && command.commandId !== entry.command.commandId)
+      return `its code fails with ${name} on '${command.event.type}', which came after the failure`
+    const when = command.kind === 'result' ? ` after '${command.token.id}' had succeeded` : ''
+    return `it failed in entry ${entry.seq}${when}, and its code still fails there with ${name}`
+  }
+  return undefined
+}
+
+/** For the error that follows when an actor's code throws on a result: the entry of that result. */
+function thrownOn(steps: readonly ReplayedStep[], index: number): ReplayedStep['entry'] | undefined {
+  const result = resultIn(steps[index]!)
+  if (result?.outcome.status !== 'error' || result.outcome.ends === undefined) return undefined
+  const { actor, epoch } = result.token
+  const first = steps.find(
+    ({ entry: { command, outcome } }) =>
+      outcome === 'failed' && command.kind === 'result' && command.token.epoch === epoch,
+  )
+  if (first === undefined)
+    throw new NotResumable(actor, 'the result on which its code failed is not kept here')
+  return first.entry
+}
+
+function hasFailedItems(step: ReplayedStep): boolean {
+  const hasFailedTask = itemsOf(invocationOf(step)?.tasks ?? []).some(({ state }) => state === 'failed')
+  return hasFailedTask || failedItemsOf(step).length > 0
+}
+
+/** The events and requests to end that the actor got while it was failing. */
+function acceptedIn(steps: readonly ReplayedStep[], waiter: Waiter | undefined, now: number): Command[] {
+  return steps.flatMap(({ entry: { command, outcome, at } }): Command[] => {
+    if (outcome !== 'applied') return []
+    if (command.kind === 'message' && command.delayMs !== undefined)
+      return [withoutAsk({ ...command, delayMs: Math.max(0, at + command.delayMs - now) })]
+    if (command.kind === 'message') return [withoutAsk(command)]
+    const isStop =
+      command.kind === 'operator' && (command.order.type === 'cancel' || command.order.type === 'stop')
+    return isStop && !isUndoneStop(command, waiter) ? [command] : []
+  })
+}
+
+/** The actor that asked has its answer. */
+function withoutAsk(command: Command): Command {
+  if (command.kind !== 'message') return command
+  const { ask: _, ...rest } = command
+  return rest
+}

@@ -1,0 +1,221 @@
+/**
+ * Retries a failed actor on its owner: plans for it and for all that it waits for, and changes nothing unless all of them
+ * can be resumed (actors/model/revision.ts).
+ */
+
+import { encode } from '../../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../../actors/contract/contract.js'
+import type { RetryPreview } from '../../../../actors/contract/problems.js'
+import { NotStartedError, PerdureError, UnavailableError } from '../../../../actors/errors/errors.js'
+import { type Address, rootOf } from '../../../../actors/model/address.js'
+import type { Caller } from '../../../../actors/model/caller.js'
+import type { Operation } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { type ActorRecord, endOf } from '../../../../actors/model/record.js'
+import type { ResumePoint, Waiter } from '../../../../actors/model/revision.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { awaitSchemas } from '../../engine/step/parse-command.js'
+import type { ActorService } from '../../handle/service.js'
+import { type History, NotResumable } from '../replayed-steps.js'
+import { planOf } from './plan.js'
+import type { RepeatedCall } from './unfinished-tasks.js'
+
+export interface RetriesDeps {
+  readonly service: Pick<ActorService, 'submit' | 'mintId' | 'clock'>
+  history(): History
+  /** The format that all members read. */
+  format(): number
+  /** Reaches the owner of any actor. */
+  owners(): Pick<Api, 'prepareResume' | 'audit'>
+}
+
+/** An actor with those of its children that are resumed, parents first, and the actors that any of them has started. */
+interface Tree {
+  readonly actors: { readonly record: ActorRecord; readonly point: ResumePoint }[]
+  readonly started: { readonly address: Address; readonly waiter: Waiter }[]
+  /** The earliest to each workflow. */
+  readonly calls: Map<string, RepeatedCall>
+  /** Types of the events that any of them has published since the failure. */
+  readonly published: Set<string>
+}
+
+export class Retries {
+  readonly #deps: RetriesDeps
+
+  constructor(deps: RetriesDeps) {
+    this.#deps = deps
+  }
+
+  /** Whether a retry would resume the actor now. Changes nothing. */
+  preview(address: Address): Promise<RetryPreview> {
+    return previewOf(() => this.#checked(address, undefined))
+  }
+
+  /** @throws PerdureError `NotHandled` with the reason if the actor is left as it is */
+  async resume(address: Address, id: string, caller: Caller | undefined): Promise<void> {
+    const tree = await this.#checked(address, undefined)
+    const [{ record, point }, ...children] = tree.actors as [Tree['actors'][number], ...Tree['actors']]
+    await this.#prepare({ ...tree, actors: children })
+    const operation: Operation = {
+      type: 'reset',
+      toSeq: point.seq,
+      reason:
+        caller === undefined || caller.via === 'batch' ? `retried by ${id}` : caller.reason || 'retried',
+      rerun: true,
+      incarnation: record.incarnation,
+      version: point.version,
+      point: encode(point),
+      end: endOf(record),
+    }
+    const { service } = this.#deps
+    await service.submit({
+      kind: 'operator',
+      commandId: id,
+      target: address,
+      order: operation,
+      ...defined({ caller }),
+    })
+  }
+
+  /** For an actor that was started by one that is being retried, possibly in another shard. */
+  prepareStarted({ address, waiter, isPreview }: Input<'prepareResume'>): Promise<RetryPreview> {
+    return previewOf(async () => {
+      if (isPreview === true) return this.#checked(address, waiter)
+      const tree = await this.#planned(address, waiter)
+      await this.#prepare(tree)
+      // The message of its starter resumes it, and cannot wait for a schema.
+      const { bindings } = this.#deps.history()
+      const held = tree.actors.flatMap(({ record }) => record.undelivered ?? [])
+      await Promise.all(held.map(one => awaitSchemas(one, bindings, true)))
+      return tree
+    })
+  }
+
+  async #checked(address: Address, waiter: Waiter | undefined): Promise<Tree> {
+    const tree = await this.#planned(address, waiter)
+    for (const call of tree.calls.values())
+      if (await this.#isErased(call))
+        throw new NotResumable(
+          address,
+          `it has made a call to a '${call.type}' that was erased since, and would apply it again`,
+        )
+    await this.#askOwners(tree, true)
+    return tree
+  }
+
+  /** An erasure takes the ids of a workflow's calls with it. Only the audit log knows of it. */
+  async #isErased({ type, key, since }: RepeatedCall): Promise<boolean> {
+    for (let after: string | undefined; ; ) {
+      const page = await this.#deps.owners().audit({ type, key, ...defined({ after }) })
+      if (page.some(({ operation, at }) => operation === 'erase' && at >= since)) return true
+      const last = page.at(-1)
+      if (last === undefined || last.at < since) return false
+      after = last.id
+    }
+  }
+
+  async #prepare(tree: Tree): Promise<void> {
+    const { service } = this.#deps
+    await this.#askOwners(tree, false)
+    for (let from = 0; from < tree.actors.length; from += PREPARED_AT_ONCE)
+      await Promise.all(
+        tree.actors.slice(from, from + PREPARED_AT_ONCE).map(({ record, point }) => {
+          const operation = {
+            type: 'prepareResume',
+            toSeq: point.seq,
+            end: endOf(record),
+            point: encode(point),
+          } as const
+          return service.submit({
+            kind: 'operator',
+            commandId: service.mintId(),
+            target: record.address,
+            order: operation,
+          })
+        }),
+      )
+  }
+
+  async #askOwners({ started, published }: Tree, isPreview: boolean): Promise<void> {
+    for (const { address, waiter } of started) {
+      const preview = await this.#deps.owners().prepareResume({ address, waiter, isPreview })
+      if (preview.reason !== undefined)
+        throw new NotResumable(rootOf(waiter.address), `${address} cannot be resumed: ${preview.reason}`)
+      for (const type of preview.published ?? []) published.add(type)
+    }
+  }
+
+  async #planned(root: Address, rootWaiter: Waiter | undefined): Promise<Tree> {
+    if (this.#deps.format() < FORMAT_OF.resume)
+      throw new UnavailableError(
+        'it cannot be retried until all members of the cluster are upgraded',
+        root,
+        false,
+      )
+    const tree: Tree = { actors: [], started: [], calls: new Map(), published: new Set() }
+    const toPlan = [{ address: root, waiter: rootWaiter }]
+    for (const { address, waiter } of toPlan)
+      try {
+        const history = this.#deps.history()
+        const ended = history.instance(address)
+        if (ended === undefined && waiter === undefined) throw new NotStartedError(address)
+        const why = ended === undefined ? 'it does not exist' : whyNotWaitedFor(ended.record, waiter)
+        if (why !== undefined) throw new NotResumable(address, why)
+        const { record } = ended!
+        const { point, children, started, calls, published } = await planOf(
+          ended!,
+          waiter,
+          this.#deps.service.clock.now(),
+          history,
+        )
+        const self = { address, incarnation: record.incarnation, seq: point.seq }
+        tree.actors.push({ record, point })
+        for (const type of published) tree.published.add(type)
+        for (const call of calls) keepEarliest(tree.calls, call)
+        for (const child of children) toPlan.push({ address: child, waiter: self })
+        for (const actor of started) tree.started.push({ address: actor, waiter: self })
+      } catch (error) {
+        if (!(error instanceof NotResumable) || address === root) throw error
+        throw new NotResumable(root, `in its child '${address.slice(root.length + 1)}', ${error.reason}`)
+      }
+    return tree
+  }
+}
+
+const PREPARED_AT_ONCE = 50
+
+function keepEarliest(calls: Tree['calls'], call: RepeatedCall): void {
+  const called = `${call.type}/${call.key}`
+  if (call.since <= (calls.get(called) ?? call).since) calls.set(called, call)
+}
+
+function whyNotWaitedFor(
+  { status, child, link, failedTask }: ActorRecord,
+  waiter: Waiter | undefined,
+): string | undefined {
+  const token = child?.token ?? link
+  if (waiter !== undefined) {
+    const isOwn = token?.actor === waiter.address && token.incarnation === waiter.incarnation
+    return isOwn ? undefined : `it was not started by ${waiter.address}`
+  }
+  if (failedTask !== undefined)
+    return 'it is still running, and a background task that has failed cannot be resumed'
+  if (status !== 'error') return 'it has not failed'
+  // Its starter may have compensated for the failure.
+  return (
+    token &&
+    `${token.actor} has started it, and was told of the failure: retry ${rootOf(token.actor)} if that has failed too`
+  )
+}
+
+/** Errors that a later request may not get are thrown. */
+async function previewOf(plan: () => Promise<Tree>): Promise<RetryPreview> {
+  try {
+    const { published } = await plan()
+    return { resumes: true, ...(published.size > 0 && { published: [...published] }) }
+  } catch (error) {
+    if (error instanceof NotResumable) return { resumes: false, reason: error.reason }
+    if (!(error instanceof PerdureError) || error.retryable || error instanceof NotStartedError) throw error
+    return { resumes: false, reason: error.message }
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Gives the steps that a retry undoes, with the state before them. No history stores that state, so today's code rebuilds it from the
+ * nearest stored record.
+ *
+ * Invariant: the rebuilt state is the one that the actor had. If changed code leads to another, the actor is left.
+ */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { inputHash, machineWithContextOf } from '../../../../machines/index.js'
+import { type ActorInstance, revive } from '../../engine/step/actor-instance.js'
+import { ChangedCalls } from '../changed-calls.js'
+import {
+  firstToReplay,
+  type History,
+  NotResumable,
+  type ReplayedStep,
+  replacesState,
+  stepsBetween,
+} from '../replayed-steps.js'
+
+/** @param index of the first of `steps` to undo. @throws NotResumable */
+export async function undoneSteps(
+  steps: readonly ReplayedStep[],
+  index: number,
+  ended: ActorInstance,
+  history: History,
+): Promise<readonly ReplayedStep[]> {
+  const { record } = ended
+  const { entry, before } = steps[index]!
+  if (before === undefined || replacesState(entry)) return steps.slice(index)
+  const first = firstToReplay(record, entry.seq - 1, history.journal)
+  const replayed =
+    first === steps[0]!.entry.seq ? steps : stepsBetween(record, first, steps.at(-1)!.entry.seq, history)
+  const calls = new ChangedCalls(history.storeId)
+  const undone: ReplayedStep[] = []
+  let differing: number | undefined
+  for await (const step of replayed) {
+    if (step.entry.seq >= entry.seq) undone.push(step)
+    else {
+      if (replacesState(step.entry)) differing = undefined
+      if (step.differs) differing ??= step.entry.seq
+      calls.add(step)
+    }
+  }
+  const leave = (why: string) => new NotResumable(record.address, `its code ${why}`)
+  if (differing !== undefined) throw leave(`does not do what entry ${differing} has recorded`)
+  const rebuilt = undone[0]!.before!
+  const why = otherCall(rebuilt, ended, calls)
+  if (why !== undefined) throw leave(why)
+  const restored = withOwnContext(undone, ended)
+  if (restored === undefined) throw leave('now leads to another state than the one in which it ended')
+  return undone.with(0, { ...undone[0]!, before: restored })
+}
+
+function otherCall(rebuilt: ActorInstance, ended: ActorInstance, calls: ChangedCalls): string | undefined {
+  const step = rebuilt.binding.logic.calls?.changed(rebuilt.state, ended.state, () => true)
+  if (step !== undefined)
+    return `now gives the step '${step}' another input than its history has, or that step is new`
+  if (calls.misdirected !== undefined) return `now gives the result of '${calls.misdirected}' to another call`
+  const { invocations, timers } = rebuilt.record
+  const running = new Set(itemsOf(invocations).map(({ epoch }) => epoch))
+  // A workflow has compared the inputs of all its calls.
+  const suspects =
+    rebuilt.binding.logic.reader === undefined ? [...calls.others, ...calls.unkeyed] : calls.others
+  const other = suspects.find(({ epoch }) => running.has(epoch))
+  if (other !== undefined)
+    return `now makes the call '${other.id}' in entry ${other.seq}, where its history has another call or input`
+  const timer = timers.find(
+    ({ position, event }) => calls.positions.has(position ?? 0) && Object.keys(event).length > 1,
+  )
+  return timer && `may now give the delayed event '${timer.event.type}' other data than it had`
+}
+
+/**
+ * The actor before the undone steps, with the context that it had then; undefined if that is not known. A workflow computes its context
+ * from its recorded steps, whenever it is loaded.
+ */
+function withOwnContext(undone: readonly ReplayedStep[], ended: ActorInstance): ActorInstance | undefined {
+  const [before, last] = [undone[0]!.before!, undone.at(-1)!]
+  const { record, binding } = ended
+  if (binding.logic.reader !== undefined) return before
+  const stored = hashesOf(ended)
+  // The step in which a machine fails changes neither its states nor its context, and corrected code need not fail there.
+  const ends = record.status === 'error' ? [last.after, last.before] : [last.after]
+  if (ends.some(one => one && hashesOf(one).every((hash, index) => hash === stored[index]))) return before
+  const isUntouched = undone.length === 1 && record.status !== 'done' && hashesOf(before)[0] === stored[0]
+  if (!isUntouched || binding.behavior.kind !== 'machine') return undefined
+  const state = machineWithContextOf(joined(before.record.state), joined(record.state))
+  return revive({ ...before.record, state }, before.binding)
+}
+
+function hashesOf({ binding, state }: ActorInstance): readonly [states: number, context: number] {
+  const { value, context } = binding.logic.snapshot(state)
+  return [inputHash(value), inputHash(context)]
+}

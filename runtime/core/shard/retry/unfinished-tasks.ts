@@ -1,0 +1,165 @@
+/** Decides how the tasks that were unfinished at a failure begin again: each under its old idempotency key. */
+
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import { type Address, isKey } from '../../../../actors/model/address.js'
+import { limitsIdsByCount } from '../../../../actors/model/command-id.js'
+import type { AskSource, TaskSource } from '../../../../actors/model/logic.js'
+import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../../actors/model/record.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { ActorInstance } from '../../engine/step/actor-instance.js'
+import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
+import { callIdOf, startedAddress, timeOfCall } from '../../engine/step/linked-actors.js'
+import { taskSource } from '../../engine/step/policies.js'
+import {
+  entriesBackward,
+  type History,
+  NotResumable,
+  type ReplayedStep,
+  stepsBetween,
+} from '../replayed-steps.js'
+import { invocationOf, resultIn } from './failure.js'
+
+/** Errors after which nobody knows whether the task has taken effect. */
+const UNKNOWN_OUTCOMES: ReadonlySet<string | undefined> = new Set([
+  'OutcomeUnknown',
+  'Timeout',
+  'Stopped',
+  'AttemptsExhausted',
+])
+
+/** A task while it still had its input. */
+interface Call {
+  readonly task: Task
+  readonly key: string
+}
+
+/** A call to a workflow that is sent again, and may have been applied since that time. */
+export interface RepeatedCall {
+  readonly type: string
+  readonly key: string
+  readonly since: number
+}
+
+export interface ResumedInvocation {
+  readonly invocation: Invocation
+  /** The actors that it has started, which must be prepared too. */
+  readonly started: readonly Address[]
+  readonly calls: readonly RepeatedCall[]
+}
+
+/**
+ * The invocation with every task queued that has not succeeded.
+ * @param undone the steps from the failure on; the invocation is from the state before the first. @throws NotResumable
+ */
+export async function resumedInvocation(
+  invocation: Invocation,
+  undone: readonly ReplayedStep[],
+  now: number,
+  history: History,
+): Promise<ResumedInvocation> {
+  const before = undone[0]!.before!
+  const { record } = before
+  const { id, src, epoch } = invocation
+  const leave = (why: string) => new NotResumable(record.address, `'${id}' ${why}`)
+  if (invocation.isStopping) throw leave('was being stopped')
+  const source = taskSource(before.binding.logic.source(src))!
+  const failed = await failedCalls(invocation, record, history)
+  const results = undone.map(resultIn).filter(result => result?.token.epoch === epoch)
+  const last = resultIn(undone[0]!)
+  const started: Address[] = []
+  const calls: RepeatedCall[] = []
+  const tasks = itemsOf(invocation.tasks).map((task, index): Task => {
+    if (task.state === 'done') return task
+    if (last?.token.epoch === epoch && last.token.task === index && last.outcome.status === 'done')
+      return { input: undefined, attempt: task.attempt, state: 'done', output: last.outcome.output }
+    const call = task.state === 'failed' ? failed.get(index) : callOf(before, invocation, index)
+    if (call === undefined) throw leave(`has a failed item, number ${index}, whose input is not kept here`)
+    const outcome = results.findLast(result => result!.token.task === index)?.outcome
+    const error =
+      task.state === 'failed' ? task.error : outcome?.status === 'error' ? outcome.error : undefined
+    // A queued item may have begun in the place of one that ended after the failure.
+    const mayHaveBegun =
+      task.state !== 'queued' || results.some(result => result !== last || undone.length > 1)
+    const why = mayHaveBegun
+      ? (whyNotAgain(source, task, error) ?? whyNotCalledAgain(source, call, now, history))
+      : undefined
+    if (why !== undefined) throw leave(why)
+    const address = source.kind === 'start' ? startedAddress(call.task) : undefined
+    if (address !== undefined) started.push(address)
+    const { input, heartbeat } = call.task
+    const { key } = Object(input)
+    if (mayHaveBegun && isCall(source) && isKey(key))
+      calls.push({ type: source.actorType, key, since: timeOfCall(call.key) })
+    const own =
+      source.kind === 'activity' || isCall(source) ? { key: call.key, ...defined({ heartbeat }) } : {}
+    return { input, attempt: 1, state: 'queued', ...own, ...(address !== undefined && { resumes: true }) }
+  })
+  return { invocation: { ...invocation, tasks }, started, calls }
+}
+
+/** @param error with which the task has ended, if it has */
+function whyNotAgain(source: TaskSource, { state }: Task, error: ErrorValue | undefined): string | undefined {
+  if (state === 'parked' && error === undefined) return 'has a result that was never applied'
+  // Also after an error of its own, which may be a connection that broke after the service had acted.
+  if (source.kind === 'activity' && source.policy.once) return 'runs at most once, and may have taken effect'
+  const isUnknown = error === undefined || UNKNOWN_OUTCOMES.has(error.code)
+  return source.kind === 'ask' && !isCall(source) && isUnknown
+    ? 'has sent its event, which may have been applied'
+    : undefined
+}
+
+function isCall(source: TaskSource | undefined): source is AskSource & { readonly selector?: undefined } {
+  return source?.kind === 'ask' && source.selector === undefined
+}
+
+/** A call is sent again under its id, so the workflow must still remember that. */
+function whyNotCalledAgain(
+  source: TaskSource,
+  { key }: Call,
+  now: number,
+  history: History,
+): string | undefined {
+  if (!isCall(source)) return undefined
+  const { bindings, limits } = history
+  const { actorType } = source
+  const called = bindings.has(actorType) ? bindings.current(actorType) : undefined
+  // By default the ids are deleted with a workflow that has ended.
+  const defaultMs = Math.min(limits.recentCommandAgeMsMax, called?.retainMs ?? Number.POSITIVE_INFINITY)
+  const rememberedMs = called?.rememberIdsMs ?? (limitsIdsByCount(limits) ? 0 : defaultMs)
+  if (now - timeOfCall(key) < rememberedMs) return undefined
+  return `has made a call that '${actorType}' may have forgotten, and would apply again: see rememberIdsMs`
+}
+
+function callOf({ record, binding }: ActorInstance, invocation: Invocation, index: number): Call {
+  const keyOf = isCall(taskSource(binding.logic.source(invocation.src))) ? callIdOf : idempotencyKeyOf
+  return { task: taskAt(invocation, index)!, key: keyOf(record, invocation, index) }
+}
+
+/** The failed items of an `each` by their index. The record keeps only their errors, so they are read from the history. */
+async function failedCalls(
+  { epoch, startedAt, tasks: list }: Invocation,
+  record: ActorRecord,
+  history: History,
+): Promise<Map<number, Call>> {
+  const tasks = itemsOf(list)
+  const calls = new Map<number, Call>()
+  const missing = new Set([...tasks.keys()].filter(index => tasks[index]!.state === 'failed'))
+  if (missing.size === 0) return calls
+  let [first, last] = [0, 0]
+  for (const { command, seq, at } of entriesBackward(record.address, record.seq, history.journal)) {
+    if (missing.size === 0 || at < startedAt) break
+    if (command.kind !== 'result' || command.token.epoch !== epoch || !missing.delete(command.token.task))
+      continue
+    last ||= seq
+    first = seq
+  }
+  if (last === 0) return calls
+  for await (const step of stepsBetween(record, first, last, history)) {
+    const result = resultIn(step)
+    const invocation = result?.token.epoch === epoch ? invocationOf(step) : undefined
+    if (invocation === undefined || tasks[result!.token.task]?.state !== 'failed') continue
+    calls.set(result!.token.task, callOf(step.before!, invocation, result!.token.task))
+  }
+  return calls
+}

@@ -1,0 +1,335 @@
+/**
+ * `reset`, `fork` and `upgrade` on the owner of an actor: checks the request against the history, reads the state that
+ * the operation carries, and submits it.
+ */
+
+import { encode } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
+import { callerOf } from '../../../actors/contract/command-verbs.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import type { UpgradePreview } from '../../../actors/contract/upgrade.js'
+import {
+  InvalidEventError,
+  LaterEntryError,
+  NotStartedError,
+  PerdureError,
+  UnavailableError,
+} from '../../../actors/errors/errors.js'
+import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../../actors/model/address.js'
+import type { Command, InvocationToken, RevisionOperation } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { type ActorRecord, type Child, plainRecord } from '../../../actors/model/record.js'
+import { isWorkInProgress, type RestorePoint, WorkInProgressError } from '../../../actors/model/revision.js'
+import { STORED_NAME } from '../../../actors/model/stored-names.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import type { Journal, ListFilter } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
+import { isStartEntry, replay, startOf } from '../engine/step/history.js'
+import { rememberedCommand } from '../engine/step/recent-commands.js'
+import { awaitReparsing } from '../engine/step/reparse.js'
+import { previewUpgrade } from '../engine/verify/upgrade-trial.js'
+import { admitCommandId, admitReason, admitWait } from '../handle/admission.js'
+import type { ActorService } from '../handle/service.js'
+import { assertSameCalls } from './changed-calls.js'
+import type { History } from './replayed-steps.js'
+
+type Owner = ActorService & { readonly journal: Journal; readonly history: History }
+
+export class OwnerRevisions {
+  readonly #service: Owner
+
+  constructor(service: Owner) {
+    this.#service = service
+  }
+
+  async reset(
+    { toSeq, rerun = false, newKeys = false, ...request }: Input<'reset'>,
+    onlyIf?: ListFilter,
+  ): Promise<AppliedCommand> {
+    const { address } = request
+    const reason = admitReason(address, request.reason, this.#service.limits)
+    assertSeq(address, 'toSeq', toSeq)
+    const { incarnation } = this.#record(address)
+    const { start: _, ...point } = await this.#pointAt({ address, atSeq: toSeq, rerun })
+    if (typeof newKeys !== 'boolean')
+      throw new InvalidEventError(address, "true or false for 'newKeys'", typeof newKeys)
+    await this.#assertKeepsCancellation(address, toSeq, request.id)
+    if (!newKeys) await this.#assertKeysAreFree(address, toSeq, request.id)
+    return this.#submit(
+      address,
+      { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
+      request,
+      onlyIf,
+    )
+  }
+
+  /** Reads the history, since the state of a machine does not show that it has received its `cancelEvent`. */
+  async #assertKeepsCancellation(address: Address, toSeq: number, id: string | undefined): Promise<void> {
+    const now = this.#record(address)
+    if (now.status !== 'active' || now.link === undefined) return
+    if (rememberedCommand(this.#service, address, id) !== undefined) return
+    let cancelledAt: number | undefined
+    for await (const { seq, position, command, outcome } of this.#service.entries(address, toSeq)) {
+      if (position < now.incarnation || command.kind !== 'operator' || outcome !== 'applied') continue
+      const { order: operation } = command
+      if (operation.type === 'cancel' && 'token' in operation) cancelledAt = seq
+      else if (operation.type === 'reset' && operation.toSeq < (cancelledAt ?? 0)) cancelledAt = undefined
+    }
+    if (cancelledAt !== undefined) throw cancellationInProgress(now, toSeq)
+  }
+
+  async #assertKeysAreFree(address: Address, toSeq: number, id: string | undefined): Promise<void> {
+    const service = this.#service
+    const now = this.#record(address)
+    const isRepeated = rememberedCommand(service, address, id) !== undefined
+    const then =
+      isRepeated || toSeq === now.seq ? undefined : await this.#service.history.instanceAt(address, toSeq)
+    if (then === undefined) return
+    const started = await startedSince(then, now, service.history)
+    if (started.length === 0) return
+    throw new WorkInProgressError(
+      address,
+      started,
+      names =>
+        `it has started ${names} after entry ${toSeq}, and a key cannot be started twice: choose a later entry, ` +
+        "or set 'newKeys' if it will start other keys or none",
+    )
+  }
+
+  /** @param request in a cluster it has the restore point, which the owner of the original actor has read. */
+  async fork(request: Input<'fork'> & { readonly point?: RestorePoint }): Promise<AppliedCommand> {
+    const { address, key, atSeq, rerun = false } = request
+    const target = addressOf(typeOf(address), key)
+    const point = request.point ?? (await this.restorePoint(request))
+    const applied = await this.#submit(
+      target,
+      { type: 'fork', of: address, ...defined({ atSeq }), rerun, ...carried(point) },
+      request,
+    )
+    // A long archive takes several commits.
+    const last = point.archive?.children.at(-1)
+    const copy = last && childAddress(target, last.id)
+    const { journal, limits } = this.#service
+    if (copy !== undefined && journal.pending().some(one => one.target === copy))
+      await this.#nextStep(copy, limits.askTimeoutMs)
+    return applied
+  }
+
+  /** While work is in progress that the new version cannot take over, it is tried again after each step of the actor. */
+  async upgrade(request: Input<'upgrade'>, onlyIf?: ListFilter): Promise<AppliedCommand> {
+    const service = this.#service
+    const { bindings, clock, limits } = service
+    const { address, version: needed, timeoutMs = limits.askTimeoutMs } = request
+    const newest = bindings.current(typeOf(address))
+    const { type, version } = newest
+    if (needed !== undefined && !bindings.hasVersion(type, needed))
+      throw new UnavailableError(
+        `its runtime does not have ${type}@${needed}: deploy that version first`,
+        address,
+        false,
+      )
+    // The reply must arrive before a client in another process gives up on it.
+    const waitMs = Math.min(admitWait(address, 'a time-out', timeoutMs), limits.remoteReplyMsMax / 2)
+    const deadline = clock.elapsed() + waitMs
+    for (;;) {
+      const record = this.#record(address)
+      if (newest.parser !== undefined) await awaitReparsing(this.#service.history.instance(address)!, newest)
+      const start = record.version === version ? undefined : startOf(record, service.journal)
+      try {
+        return await this.#submit(
+          address,
+          { type: 'upgrade', version, ...(start && { start }) },
+          request,
+          onlyIf,
+        )
+      } catch (error) {
+        const leftMs = deadline - clock.elapsed()
+        if (!isWorkInProgress(error) || leftMs <= 0) throw error
+        if (this.#record(address).seq === record.seq) await this.#nextStep(address, leftMs)
+      }
+    }
+  }
+
+  async previewUpgrade(address: Address): Promise<UpgradePreview> {
+    const { journal, bindings, limits, clock } = this.#service
+    return previewUpgrade(this.#record(address), { journal, bindings, limits, now: clock.now() })
+  }
+
+  #nextStep(address: Address, withinMs: number): Promise<void> {
+    const service = this.#service
+    return new Promise(resolve => {
+      const end = (): void => {
+        for (const stop of stops) stop()
+        resolve()
+      }
+      const { clock } = service
+      const cancel = clock.timeout?.(withinMs, end, false) ?? clock.after(withinMs, end)
+      const stops = [service.watch(address, { next: end }).stop, service.onEnd(end), cancel]
+    })
+  }
+
+  async restorePoint(request: Input<'restorePoint'>): Promise<RestorePoint> {
+    const point = await this.#pointAt(request)
+    const { address, version, state } = point
+    const { journal, bindings, limits } = this.#service
+    // One step sends all copies, and what the fork runs again.
+    const bytesMax = 0.75 * Math.min(limits.stepSendsBytesMax, limits.pendingBytesMax / 2)
+    let bytes = 0
+    const archive = bindings.find(typeOf(address), version, [], address).behavior.archive?.(state, id => {
+      const child = journal.read(childAddress(address, id))
+      const stored = child && joined(child.record.state)
+      bytes += stored?.length ?? 0
+      return bytes > bytesMax ? undefined : stored
+    })
+    return bytes > bytesMax ? { ...point, archiveExceeds: bytesMax } : { ...point, ...defined({ archive }) }
+  }
+
+  async #pointAt({ address, atSeq, rerun = false }: Input<'restorePoint'>): Promise<RestorePoint> {
+    if (atSeq !== undefined) assertSeq(address, 'atSeq', atSeq)
+    if (typeof rerun !== 'boolean')
+      throw new InvalidEventError(address, "true or false for 'rerun'", typeof rerun)
+    const now = this.#record(address)
+    const seq = atSeq ?? now.seq
+    if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
+    const rebuilt = seq === now.seq ? undefined : await this.#service.history.instanceAt(address, seq)
+    const then = seq === now.seq ? now : rebuilt?.record
+    if (then?.seq !== seq) throw this.#notKept(now, seq)
+    const present = this.#service.history.instance(address)
+    if (rebuilt && present) await assertSameCalls(rebuilt, present, this.#service.history)
+    const { incarnation, version, at, status, state, invocations, terminated, cancelled } = plainRecord(then)
+    const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
+    const timers = then.timers.map(timer =>
+      pending.has(timer.number) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - at) },
+    )
+    const children: RestorePoint['children'][number][] = []
+    for (const child of then.children) children.push(rerun ? await this.#withStart(then, child) : child)
+    const start = startOf(then, this.#service.journal)
+    return {
+      ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
+      ...defined({ terminated, cancelled, start, failedTask: then.failedTask }),
+    }
+  }
+
+  #notKept({ address: actorId, seq: lastSeq }: ActorRecord, seq: number): PerdureError {
+    const firstSeq = this.#service.journal.entries(actorId, 0, 1)[0]?.seq ?? lastSeq
+    const message = `${actorId}: its state after entry ${seq} is not kept here: the oldest retained entry is ${firstSeq}`
+    return new PerdureError('NotFound', message, { actorId, details: { firstSeq } })
+  }
+
+  async #withStart(parent: ActorRecord, child: Child): Promise<RestorePoint['children'][number]> {
+    for await (const { command } of this.#service.entries(childAddress(parent.address, child.id), 0)) {
+      if (command.kind !== 'operator' || command.order.type !== 'spawn') continue
+      const { token, input, syncSnapshot } = command.order
+      if (token.incarnation === parent.incarnation && token.epoch === child.epoch)
+        return { ...child, start: { input, syncSnapshot } }
+    }
+    return child
+  }
+
+  #record(address: Address): ActorRecord {
+    if (parentOf(address) !== undefined)
+      throw new InvalidEventError(address, 'a root actor to reset, fork or upgrade', 'the address of a child')
+    this.#service.bindings.current(typeOf(address))
+    const instance = this.#service.history.instance(address)
+    if (instance === undefined) throw new NotStartedError(address)
+    this.#service.bindings.assertCode(instance.record)
+    return instance.record
+  }
+
+  #submit(
+    target: Address,
+    operation: RevisionOperation,
+    { id, trace, ...request }: Pick<Input<'upgrade'>, 'id' | 'trace' | 'caller' | 'reason'>,
+    onlyIf?: ListFilter,
+  ): Promise<AppliedCommand> {
+    const service = this.#service
+    const commandId = id === undefined ? service.mintId() : admitCommandId(target, id)
+    return service.submit({
+      kind: 'operator',
+      commandId,
+      target,
+      order: operation,
+      ...defined({ trace, onlyIf, caller: operation.type === 'reset' ? request.caller : callerOf(request) }),
+    })
+  }
+}
+
+function carried(point: RestorePoint): { readonly point: Uint8Array; readonly version: string } {
+  return { point: encode(point), version: point.version }
+}
+
+function assertSeq(address: Address, name: string, seq: unknown): void {
+  if (Number.isSafeInteger(seq) && (seq as number) >= 1) return
+  const found = typeof seq === 'number' ? String(seq) : typeof seq
+  throw new InvalidEventError(address, `an entry number of at least 1 for '${name}'`, found)
+}
+
+/**
+ * The root actors that were started by the work that a reset undoes: by the actor after `then`, or by children that
+ * would run again. A key is used once, so the same `starts` would fail with `AlreadyExists` when the actor gets to it
+ * again.
+ */
+async function startedSince(then: ActorInstance, now: ActorRecord, deps: History): Promise<Address[]> {
+  const { address, position, children: childrenThen, epoch, incarnation } = then.record
+  const isSameActor = incarnation === now.incarnation
+  const running = isSameActor ? continuing(now, joined(then.record.state)) : new Set<number>()
+  /** By the token of the step that waits. */
+  const started = new Map<string, Address>()
+  /** The actors to read, each with the position after which its entries are undone. */
+  const undone = new Map<Address, number>(isSameActor && epoch === now.epoch ? [] : [[address, position]])
+  for (const child of childrenThen)
+    if (!running.has(child.epoch)) undone.set(childAddress(address, child.id), 0)
+  for (const [actor, after] of undone)
+    for await (const { entry, sends } of stepsOf(actor, actor === address ? then : undefined, deps)) {
+      if (entry.position <= after) continue
+      if (entry.command.kind === 'result') {
+        const key = keyOf(entry.command.token)
+        if (started.has(key) && leavesKeyAsItWas(entry.command, started.get(key)!, deps)) started.delete(key)
+      }
+      for (const sent of sends) {
+        if (sent.kind === 'start' && sent.link !== undefined) started.set(keyOf(sent.link), sent.target)
+        const isSpawn = sent.kind === 'operator' && sent.order.type === 'spawn'
+        if (isSpawn && !undone.has(sent.target)) undone.set(sent.target, after)
+      }
+    }
+  return [...new Set(started.values())]
+}
+
+/** Whether the start was refused, or the actor has ended in a way after which its definition lets it start again. */
+function leavesKeyAsItWas(
+  { outcome, commandId }: Extract<Command, { kind: 'result' }>,
+  started: Address,
+  { bindings }: History,
+): boolean {
+  if (commandId.endsWith('.refused') || commandId.endsWith(`.${STORED_NAME.failedStart}`)) return true
+  const type = typeOf(started)
+  const reopen = bindings.has(type) ? bindings.current(type).reopen : undefined
+  return reopen === 'ended' || (reopen === 'failed' && outcome.status === 'error')
+}
+
+function keyOf({ actor, incarnation, epoch, task }: InvocationToken): string {
+  return `${actor} ${incarnation} ${epoch} ${task}`
+}
+
+/** Replays an actor's entries after `from`, or all that are kept, as far as their code is registered. */
+async function* stepsOf(
+  address: Address,
+  from: ActorInstance | undefined,
+  { journal, bindings, limits, entries }: History,
+): AsyncGenerator<{ readonly entry: JournalEntry; readonly sends: readonly Command[] }> {
+  let instance = from
+  for await (const entry of entries(address, from?.record.seq ?? 0)) {
+    if (instance === undefined && !isStartEntry(entry)) continue
+    try {
+      const application = replay(instance, entry, bindings, limits, journal)
+      if (application.kind !== 'applied') continue
+      instance = application.instance
+      yield application
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error
+      instance = undefined
+    }
+  }
+}

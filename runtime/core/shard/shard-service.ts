@@ -1,0 +1,521 @@
+/** `ActorService` on a shard host in this process. */
+
+import { encodedLength } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import { DeadLetterNotFoundError, LaterEntryError, PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { Caller } from '../../../actors/model/caller.js'
+import type { ActorEvent, Command, DeadLetterOperation } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { hasTask } from '../../../actors/model/record.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { EventPage } from '../../../actors/ports/event-log.js'
+import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../../actors/ports/inbox.js'
+import type { Journal, ListFilter, StoredDeadLetter, TimeSliced } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
+import { isWorkflowMistake } from '../../../machines/index.js'
+import type { FollowedStep } from '../engine/dispatch/followers.js'
+import type { ShardHost } from '../engine/shard-host.js'
+import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../engine/step/actor-instance.js'
+import { isHeartbeat } from '../engine/step/attempt-operations.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
+import { awaitHeldSchemas, awaitSchemas, heldForSchemas, type Records } from '../engine/step/parse-command.js'
+import { rememberedCommand } from '../engine/step/recent-commands.js'
+import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../handle/send-order.js'
+import type { ActorService, CommittedState, StateListener, Watch } from '../handle/service.js'
+import { nothing } from '../handle/wait.js'
+import type { Load } from '../observe/load.js'
+import type { Tracing } from '../observe/tracing.js'
+import {
+  assertHistoryAfter,
+  assertNotPruned,
+  heartbeatsIn,
+  quarantineIn,
+  waitingView,
+} from '../views/views.js'
+import { journalEvents } from './journal-events.js'
+import { listedRoot } from './listed-actors.js'
+import type { History } from './replayed-steps.js'
+import { OwnerRevisions } from './revisions.js'
+
+/** Rounds of the event loop between two time slices of a scan while there are commands to step. */
+const TURNS_BETWEEN_SLICES = 4
+
+/** An inbox that accepts commands from this process. */
+export interface OpenInbox {
+  /** @throws OverloadedError when it is full, in commands or bytes. */
+  offer(delivery: Delivery): void
+  readonly size: number
+  /** How many commands were refused because it was full. */
+  readonly refused: number
+}
+
+/** The parts of a running shard; a restart makes new ones. */
+export interface Shard {
+  readonly host: ShardHost
+  readonly inbox: OpenInbox
+  readonly journal: Journal
+  /** Default: the journal's. */
+  readonly blobs?: BlobStore
+}
+
+export interface ShardServiceDeps {
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger?: ActorService['logger']
+  mintId(): string
+  /** The shard as it runs now. */
+  shard(): Shard
+  readonly tracing: Tracing | undefined
+  /** Absent for a shard of a member, which has no clients of its own. */
+  api?(): Api
+}
+
+interface Results {
+  readonly applied: AppliedCommand
+  readonly letter: LetterReceipt
+}
+
+export class ShardService implements ActorService {
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: ActorService['logger']
+  readonly revisions: OwnerRevisions
+  readonly sendOrder: SendOrder
+  readonly sharesLimits = true
+  readonly #deps: ShardServiceDeps
+  readonly #blobGate: BlobGate
+  readonly #records: Records = {
+    read: address => {
+      const { host } = this.#deps.shard()
+      return host.isOver ? undefined : host.read(address)
+    },
+  }
+  /** Resolves when all readers that wait for a turn have had it. */
+  #turns = Promise.resolve()
+  /** The newest command in the inbox and its reply, until that has come. Commands are committed in the order of the inbox. */
+  #lastCommand: Command | undefined
+  #lastReply: Promise<unknown> | undefined
+
+  constructor(deps: ShardServiceDeps) {
+    this.#deps = deps
+    this.bindings = deps.bindings
+    this.clock = deps.clock
+    this.limits = deps.limits
+    this.logger = deps.logger
+    this.sendOrder = new SendOrder(deps.limits.inboxCommandsMax)
+    this.#blobGate = new BlobGate(deps.limits)
+    this.revisions = new OwnerRevisions(this)
+  }
+
+  get api(): Api {
+    return required(this.#deps.api, 'a shard with clients has verbs')()
+  }
+
+  mintId(): string {
+    return this.#deps.mintId()
+  }
+
+  submit(command: Command, until?: SubmitUntil): Promise<AppliedCommand> {
+    const { tracing } = this.#deps
+    const holdIfFailed = until === STORED
+    if (tracing !== undefined) return tracing.sending(command, traced => this.#submit(traced, holdIfFailed))
+    if (command.trace === undefined) return this.#submit(command, holdIfFailed)
+    // Without tracing the context is not stored.
+    const { trace: _, ...untraced } = command
+    return this.#submit(untraced, holdIfFailed)
+  }
+
+  #submit(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
+    return this.#blobGate.delays(command) ||
+      heldForSchemas(command, this.bindings, this.#records) !== undefined
+      ? this.#submitAfterBlobs(command, holdIfFailed)
+      : this.#offer(command, 'applied', holdIfFailed)
+  }
+
+  async #submitAfterBlobs(command: Command, holdIfFailed: boolean): Promise<AppliedCommand> {
+    const { host } = this.#open()
+    // After a restart the blobs would no longer be pinned.
+    const submit = (stored: Command) =>
+      host.isOver ? Promise.reject(host.refusal) : this.#offer(stored, 'applied', holdIfFailed)
+    try {
+      return await this.#blobGate.send(command, this.blobs, submit, async stored => {
+        await awaitSchemas(stored, this.bindings, false)
+        await awaitHeldSchemas(stored, this.bindings, this.#records)
+      })
+    } catch (error) {
+      throw host.isOver && !(error instanceof PerdureError) ? host.refusal : error
+    }
+  }
+
+  whenAnswered(address: Address): Promise<unknown> | undefined {
+    const last = () => this.#lastReply?.catch(nothing)
+    return this.#blobGate.passed(address)?.then(last) ?? last()
+  }
+
+  /** @throws UnavailableError once the shard has ended */
+  get blobs(): BlobStore {
+    const { blobs, journal } = this.#open()
+    return blobs ?? journal.blobs
+  }
+
+  remembers(address: Address, commandId: string): boolean {
+    return rememberedCommand(this, address, commandId) !== undefined
+  }
+
+  /**
+   * Redrives or drops a dead letter; resolves once that is durable.
+   * @throws DeadLetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
+   * letter; any other PerdureError when the operation was refused and the letter is still there.
+   */
+  async resolveDeadLetter(operation: DeadLetterOperation, caller?: Caller): Promise<LetterReceipt> {
+    const letter = this.journal.deadLetter(operation.letter)
+    if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
+      throw new DeadLetterNotFoundError(operation.letter)
+    if (operation.type === 'redrive') await awaitSchemas(letter.command, this.bindings, true)
+    const command = {
+      kind: 'operator',
+      commandId: this.mintId(),
+      target: letter.command.target,
+      order: operation,
+    } as const
+    return this.#offer({ ...command, ...(caller && { caller }) }, 'letter', false)
+  }
+
+  /** @param kind the result that such a command has */
+  #offer<Kind extends keyof Results>(
+    command: Command,
+    kind: Kind,
+    holdIfFailed: boolean,
+  ): Promise<Results[Kind]> {
+    const { host, inbox } = this.#deps.shard()
+    const reply = new Promise<Results[Kind]>((resolve, reject) => {
+      const { refusal } = host
+      if (refusal !== undefined) throw refusal
+      const settle = (outcome: CommandOutcome) => {
+        if (this.#lastCommand === command) this.#lastCommand = this.#lastReply = undefined
+        const result = (outcome as Partial<Results>)[kind]
+        if (!outcome.ok) reject(outcome.error)
+        else if (result !== undefined) resolve(result)
+        else reject(new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`))
+      }
+      inbox.offer(new LocalDelivery(command, holdIfFailed, settle))
+      this.#lastCommand = command
+    })
+    if (this.#lastCommand === command) this.#lastReply = reply
+    return reply
+  }
+
+  /** Without the commands that wait for their actor's code. */
+  async deadLetters(after: string | undefined, limit: number): Promise<StoredDeadLetter[]> {
+    const letters: StoredDeadLetter[] = []
+    for (let last = after; ; await this.turn()) {
+      const { host, journal } = this.#open()
+      const rows = host.heldForCode.count > 0 ? this.limits.pageRowsMax : limit
+      const page = journal.deadLetters(last, rows)
+      letters.push(...page.filter(({ id }) => !host.heldForCode.isHeld(id)))
+      if (page.length < rows || letters.length >= limit) return letters.slice(0, limit)
+      last = page.at(-1)!.id
+    }
+  }
+
+  async getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
+    const now = this.readSync(address)
+    if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
+    const then = await this.#instanceAt(address, atSeq)
+    return then && detailedStateOf(then)
+  }
+
+  /** Like `getState`, but synchronous: a long fold blocks the event loop. */
+  readSync(address: Address, atSeq?: number): CommittedState | undefined {
+    const { host, journal } = this.#open()
+    const { bindings, limits, clock } = this.#deps
+    const instance = host.cache.get(address, clock.now())
+    if (instance === undefined || atSeq === undefined || isLast(address, instance.record.seq, atSeq))
+      return instance && { ...detailedStateOf(instance), failure: workflowErrorOf(instance, journal) }
+    const then = instanceAt(address, atSeq, journal, bindings, limits)
+    return then && detailedStateOf(then)
+  }
+
+  /** Like `instanceAt`, but other work of the process may run in between. */
+  async #instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined> {
+    const { bindings, limits } = this.#deps
+    const fold = foldTowards(address, seq, this.journal, bindings, limits)
+    if (fold.seq >= seq) return fold.instance
+    for await (const entry of this.#keptEntries(address, fold.seq, seq - fold.seq)) {
+      if (entry.seq > seq || !fold.take(entry)) break
+    }
+    if (fold.seq < seq) {
+      assertHistoryAfter(address, Math.max(0, seq - 1), this.journal)
+      const listed = await listedRoot(rootOf(address), this)
+      assertNotPruned(address, seq, this.journal, listed?.startedAt)
+    }
+    return fold.instance
+  }
+
+  watch(address: Address, listener: StateListener): Watch {
+    const stop = this.#deps.shard().host.followers.onStep(address, step => {
+      if (isHeartbeat(step.entry.command) || (listener.isForEnd === true && isBeforeEnd(step))) return
+      // A promise from an async listener is passed on, so that its rejection is logged.
+      return listener.next(followedState(step))
+    })
+    return new LocalWatch(() => this.getState(address), stop)
+  }
+
+  followEvents(
+    address: Address,
+    listener: (event: ActorEvent, seq?: number, isFirst?: boolean) => void,
+  ): () => void {
+    const { followers } = this.#deps.shard().host
+    let lastPosition = 0
+    const ends = [
+      followers.onPublished(address, ({ event, seq, position }) => {
+        const isFirst = position !== lastPosition
+        lastPosition = position
+        return listener(event, seq, isFirst)
+      }),
+      followers.onLive(address, listener),
+    ]
+    return () => {
+      for (const end of ends) end()
+    }
+  }
+
+  eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
+    const { followers } = this.#open().host
+    return journalEvents(request, { journal: () => this.journal, followers, turn: () => this.turn() })
+  }
+
+  onEnd(listener: (error: PerdureError) => void): () => void {
+    return this.#deps.shard().host.followers.onEnd(listener)
+  }
+
+  async *states(address: Address, after: number): AsyncGenerator<CommittedState> {
+    const { journal } = this.#open()
+    const { bindings, limits } = this.#deps
+    if (journal.historyFrom === 1) {
+      if (after > 0 && journal.entries(address, after, 1).length === 0) return
+    } else if ((this.readSync(address)?.seq ?? 0) <= after) return
+    let instance = await this.#stateToResumeFrom(address, after)
+    if (instance !== undefined && instance.record.seq > after) yield stateOf(instance)
+    for await (const entry of this.#keptEntries(address, instance?.record.seq ?? 0)) {
+      // Pruning has overtaken a slow reader.
+      if (instance !== undefined && entry.seq > instance.record.seq + 1)
+        assertNotPruned(address, instance.record.seq + 1, this.journal)
+      instance = instanceAfter(instance, entry, { journal: this.journal, bindings, limits })
+      if (instance !== undefined && entry.seq > after && !isHeartbeat(entry.command))
+        yield stateAfter(entry, instance)
+    }
+  }
+
+  /** The state after that entry. If the entries that follow were pruned, or are older than the journal's checkpoint, the first state it knows. */
+  async #stateToResumeFrom(address: Address, after: number): Promise<ActorInstance | undefined> {
+    const { journal } = this.#open()
+    const { bindings } = this.#deps
+    const [next] = journal.entries(address, after, 1)
+    if (next?.seq === after + 1) return after > 0 ? await this.#instanceAt(address, after) : undefined
+    const known = next === undefined ? journal.read(address)?.record : journal.recordAt(address, next.seq - 1)
+    return known && revive(known, bindings.of(known))
+  }
+
+  /** @param limit most entries to return. @throws HistoryBeforeCheckpointError */
+  async *entries(address: Address, after: number, limit?: number): AsyncGenerator<JournalEntry> {
+    assertHistoryAfter(address, after, this.#open().journal)
+    yield* this.#keptEntries(address, after, limit)
+  }
+
+  /** Begins later than `after` if the journal does. */
+  async *#keptEntries(
+    address: Address,
+    after: number,
+    limit = Number.POSITIVE_INFINITY,
+  ): AsyncGenerator<JournalEntry> {
+    const { readAheadEntriesMax, readAheadBytesMax, readShareEntriesMax } = this.limits
+    // Entries committed during the read are left out, or it might never end.
+    const end = this.#open().journal.position
+    let read = 0
+    for (let last = after; read < limit; ) {
+      const rows = Math.min(readAheadEntriesMax, limit - read)
+      // The shard is looked up for each page: a reader may be slow, and the shard may have stopped or restarted meanwhile.
+      const page = this.#open().journal.entries(address, last, rows, readAheadBytesMax)
+      if (page.length === 0) {
+        if (read === 0) assertHistoryAfter(address, last, this.#open().journal)
+        return
+      }
+      for (const [index, entry] of page.entries()) {
+        if (entry.position > end) return
+        // Also at the beginning of each page, since a few large entries take as long as many small ones.
+        if (read > 0 && (index === 0 || read % readShareEntriesMax === 0)) await this.turn()
+        yield entry
+        read++
+      }
+      last = page.at(-1)!.seq
+    }
+  }
+
+  /** Lets other work run. All readers together get one time slice in each round of the event loop. */
+  turn(): Promise<void> {
+    this.#turns = this.#turns.then(() => new Promise(resolve => this.clock.soon(resolve)))
+    return this.#turns
+  }
+
+  async addresses(filter: ListFilter, after: Address | undefined, limit: number): Promise<Address[]> {
+    if (after !== undefined) await this.turn()
+    const found = await this.scan(this.journal.listing({ ...filter, roots: true, after, limit }))
+    return found.map(({ address }) => address)
+  }
+
+  /** Runs a scan of the journal. All scans together get one time slice in each round of the event loop. @throws UnavailableError once it has ended */
+  readonly scan = async <Result>(slices: TimeSliced<Result>): Promise<Result> => {
+    for (;;) {
+      this.#open()
+      const slice = slices.next()
+      if (slice.done === true) return slice.value
+      await this.turn()
+      for (let turns = 1; turns < TURNS_BETWEEN_SLICES && !this.#open().host.isIdle; turns++)
+        await this.turn()
+    }
+  }
+
+  /** For reading what actors have done. @throws UnavailableError once the journal is closed */
+  get history(): History {
+    const { bindings, limits, clock } = this.#deps
+    return {
+      journal: this.journal,
+      bindings,
+      limits,
+      storeId: this.#open().host.storeId,
+      instance: address => this.#open().host.cache.get(address, clock.now()),
+      instanceAt: (address, seq) => this.#instanceAt(address, seq),
+      entries: (address, after, limit) => this.entries(address, after, limit),
+    }
+  }
+
+  /** The journal, for reading. @throws UnavailableError once it is closed */
+  get journal(): Journal {
+    return this.#open().journal
+  }
+
+  /** Numbers for metrics. */
+  load(): Load {
+    const { host, inbox, journal } = this.#open()
+    const { internal, pending, held } = host.waiting
+    const unmaterialized = journal.backlog()
+    return {
+      inboxCommands: inbox.size,
+      inboxRefused: inbox.refused,
+      internalCommands: internal,
+      pendingCommands: pending.length,
+      heldCommands: held,
+      deadLetters: journal.countDeadLetters() - host.heldForCode.count,
+      activitiesRunning: host.runner.running,
+      activitiesWaiting: host.runner.waiting,
+      cacheActors: host.cache.size,
+      cacheHits: host.cache.hits,
+      cacheMisses: host.cache.misses,
+      journalPosition: journal.position,
+      journalBytes: journal.bytes(),
+      unmaterialized,
+      unmaterializedMs:
+        unmaterialized.since === undefined ? 0 : Math.max(0, this.clock.now() - unmaterialized.since),
+    }
+  }
+
+  /** The shard, for reading. @throws UnavailableError once it has ended and its journal is closed. */
+  #open(): Shard {
+    const shard = this.#deps.shard()
+    if (shard.host.isOver) throw shard.host.refusal
+    return shard
+  }
+}
+
+/** Whether the requested state is the present one. @throws LaterEntryError when it does not exist yet */
+function isLast(address: Address, lastSeq: number, atSeq: number): boolean {
+  if (atSeq > lastSeq) throw new LaterEntryError(address, atSeq, lastSeq)
+  return atSeq === lastSeq
+}
+
+/** With details for `get` that followers of states do not need. */
+function detailedStateOf(instance: ActorInstance): CommittedState {
+  const { record, binding } = instance
+  return { ...stateOf(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
+}
+
+/** The error in a workflow's code that made its last step fail, so that a wait which begins afterwards fails too. */
+function workflowErrorOf(instance: ActorInstance, journal: Journal): CommittedState['failure'] {
+  const { address, seq, invocations, timers } = instance.record
+  const isParked =
+    hasTask(invocations, task => task.state === 'parked') ||
+    timers.some(({ dueAt }) => !Number.isFinite(dueAt))
+  const [last] = isParked ? journal.entries(address, seq - 1, 1) : []
+  return last?.error !== undefined && isWorkflowMistake(last.error)
+    ? stateAfter(last, instance).failure
+    : undefined
+}
+
+function stateAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): CommittedState {
+  if (outcome !== 'failed' || error === undefined) return stateOf(instance)
+  // After these the actor cannot continue by itself, and no sender gets the error.
+  const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
+  if (!isStuck) return stateOf(instance)
+  // Only the entry has the stack.
+  const { stack: _, ...failure } = error
+  return { ...stateOf(instance), failure }
+}
+
+/** Whether the step neither starts nor ends the actor, nor has failed. */
+function isBeforeEnd({ entry, instance: { record } }: FollowedStep): boolean {
+  return record.status === 'active' && entry.outcome !== 'failed' && entry.position !== record.incarnation
+}
+
+/** One for all listeners of a step, since each pending call of a workflow has a listener. */
+function followedState(step: FollowedStep & { state?: CommittedState }): CommittedState {
+  step.state ??= stateAfter(step.entry, step.instance)
+  return step.state
+}
+
+function stateOf(instance: ActorInstance): CommittedState {
+  const committed = {
+    snapshot: snapshotOf(instance),
+    seq: instance.record.seq,
+    version: instance.record.version,
+    at: instance.record.at,
+    state: NO_STATE,
+    logic: instance.binding.logic,
+    ...quarantineIn(instance.record),
+  }
+  return withState(committed, instance)
+}
+
+/**
+ * This and `LocalWatch` are classes, since V8 allocates a literal in the old generation once many of them were in use at the same time.
+ * Their functions would then keep each caller's promises and states alive until the next full collection.
+ */
+class LocalDelivery implements Delivery {
+  readonly command: Command
+  readonly bytes: number
+  readonly holdIfFailed: boolean
+  readonly settle: (outcome: CommandOutcome) => void
+
+  constructor(command: Command, holdIfFailed: boolean, settle: LocalDelivery['settle']) {
+    this.command = command
+    this.bytes = encodedLength(command)
+    this.holdIfFailed = holdIfFailed
+    this.settle = settle
+  }
+}
+
+class LocalWatch implements Watch {
+  readonly now: Watch['now']
+  readonly stop: Watch['stop']
+
+  constructor(now: Watch['now'], stop: Watch['stop']) {
+    this.now = now
+    this.stop = stop
+  }
+}

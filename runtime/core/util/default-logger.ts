@@ -1,0 +1,141 @@
+/** The logger that is used if the application passes none: pino, writing warnings and errors to stderr as JSON lines. */
+
+import { createRequire } from 'node:module'
+import { hostname } from 'node:os'
+import { isMainThread } from 'node:worker_threads'
+import type * as Pino from 'pino'
+import { toReplyJson } from '../../../actors/codec/codec.js'
+import { withoutUrlSecrets } from '../../../actors/codec/error-fields.js'
+import { isAnyError, loggable } from '../../../actors/codec/loggable.js'
+import { childLogger, fieldsOfLine } from '../../../actors/model/logger.js'
+import { here } from '../../../actors/util/here.js'
+import { SystemClock } from './system-clock.js'
+import { visibleLines } from './visible-text.js'
+
+const NAME = 'perdure'
+
+let shared: HostLogger | undefined
+
+/** pino is loaded with the first line, so a start that has nothing to report does not wait for it. */
+export function quietLogger(): HostLogger {
+  return {
+    warn: (fields, message) => loaded().warn(fields, message),
+    error: (fields, message) => loaded().error(fields, message),
+    child: fields => childLogger(loaded(), fields),
+  }
+}
+
+/** A clock never goes back, so one that was kept would stay ahead after a line at a test's time. */
+function now(): number {
+  return new SystemClock().now()
+}
+
+function loaded(): HostLogger {
+  shared ??= pinoLogger() ?? plainLogger()
+  return shared
+}
+
+/**
+ * Undefined if pino cannot be loaded: it is not installed beside a bundle, or the process is out of file descriptors.
+ * Bundlers do not follow this `require`. If they did, an ESM bundle without a `require` of its own would fail to load.
+ */
+function pinoLogger(): HostLogger | undefined {
+  let pino: typeof Pino.pino
+  try {
+    pino = createRequire(here)('pino')
+  } catch {
+    return undefined
+  }
+  // Synchronous: it needs no thread, and a line that is logged just before the process ends is not lost.
+  const direct = pino.destination({ dest: 2, sync: true })
+  const stream = {
+    write: (line: string) => void (isRedirected() ? process.stderr : direct).write(visibleLines(line)),
+  }
+  const common = {
+    name: NAME,
+    timestamp: () => `,"time":${now()}`,
+    serializers: { err: (value: unknown) => value },
+  }
+  const own = pino(
+    { ...common, level: 'warn', formatters: { log: fields => JSON.parse(jsonOf(fields)) } },
+    stream,
+  )
+  // The application's own lines are written from `info` up, as plain JSON.
+  const application = pino({ ...common, level: 'info', hooks: { logMethod: logAnyValue } }, stream)
+  // Children inherit this from their parents. pino calls no hook for the fields of a child.
+  const { child } = application
+  application.child = function (this: Pino.Logger, fields, options) {
+    return Reflect.apply(child, this, [loggable(fields), options])
+  }
+  return {
+    warn: (fields, message) => own.warn(fields, message),
+    error: (fields, message) => own.error(fields, message),
+    child: fields => application.child(fields),
+  }
+}
+
+function logAnyValue(
+  this: Pino.Logger,
+  [first, ...values]: unknown[],
+  method: (...values: never[]) => void,
+): void {
+  const rest = values.map(formattable)
+  if (typeof first !== 'object') return Reflect.apply(method, this, [formattable(first), ...rest])
+  const fields = loggable(fieldsOfLine(first)) as { readonly err?: { readonly message?: unknown } }
+  const isUnexplained = rest.length === 0 && isAnyError(first)
+  Reflect.apply(method, this, isUnexplained ? [fields, fields.err?.message] : [fields, ...rest])
+}
+
+/** For a message, or a value that pino formats into it: as JSON by `%o`, or as text by `%s`. */
+function formattable(value: unknown): unknown {
+  const safe = loggable(value)
+  if (typeof safe !== 'object' || safe === null) return safe
+  return Object.defineProperty(safe, 'toString', { value: () => textOf(value, safe), enumerable: false })
+}
+
+function textOf(value: unknown, safe: object): string {
+  try {
+    return isAnyError(value) ? withoutUrlSecrets(String(value)) : String(value)
+  } catch {
+    return toReplyJson(safe)
+  }
+}
+
+/** Errors, maps and big integers at any depth are written as in replies, if all values can be. */
+function jsonOf(fields: object): string {
+  try {
+    return toReplyJson(fields)
+  } catch {
+    return toReplyJson(loggable(fields))
+  }
+}
+
+/** Whether stderr is not simply the file descriptor: in a worker thread, or while a test or a tool intercepts it. */
+function isRedirected(): boolean {
+  return !isMainThread || process.stderr.write !== Object.getPrototypeOf(process.stderr).write
+}
+
+/** Writes the same lines as pino. */
+function plainLogger(): HostLogger {
+  const at = (level: number) => (fields: object, msg: string) => {
+    const head = { level, time: now(), pid: process.pid, hostname: hostname(), name: NAME }
+    process.stderr.write(visibleLines(`${jsonOf({ ...head, ...fields, msg })}\n`))
+  }
+  const levels = { info: at(30), warn: at(40), error: at(50) }
+  const plain = (write: typeof levels.info) => (fields: object, msg: string) =>
+    write(loggable(fields) as object, msg)
+  const application = { info: plain(levels.info), warn: plain(levels.warn), error: plain(levels.error) }
+  return { ...levels, child: fields => childLogger(application, fields) }
+}
+
+export interface HostLogger {
+  warn(fields: object, message: string): void
+  error(fields: object, message: string): void
+  /** Makes the loggers of activities and workflows. Without it, their lines go to the methods of this logger. */
+  child?(fields: Record<string, unknown>): unknown
+}
+
+/** Identifies this process for people, by the fields that its log lines have. */
+export function processName(): string {
+  return `${hostname()}:${process.pid}`
+}

@@ -1,0 +1,31 @@
+/** The verb `audit` on one journal, with or without a runtime. */
+
+import type { AuditView } from '../../../actors/contract/audit.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import { InvalidEventError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { addressOf } from '../../../actors/model/address.js'
+import { auditKeyOf } from '../../../actors/model/audit.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+
+/** @throws InvalidEventError for a key without a type, or an invalid `after` */
+export function auditPage(
+  { type, key, by, after, limit }: Input<'audit'>,
+  { journal, clock, limits }: { readonly journal: Journal; readonly clock: Clock; readonly limits: Limits },
+): AuditView[] {
+  if (key !== undefined && type === undefined)
+    throw new InvalidEventError('audit', "'type' together with 'key'", `only the key '${key}'`)
+  if (after !== undefined && !/^\d{14}-/.test(after))
+    throw new InvalidEventError('audit', "the id of a record as 'after'", `'${after}'`)
+  const records = journal.audit({
+    ...(key === undefined ? { type } : { actor: auditKeyOf(addressOf(type!, key)) }),
+    caller: by,
+    before: after,
+    since: clock.now() - limits.auditRetainMs,
+    limit: Math.min(limit ?? limits.pageRowsMax, limits.pageRowsMax),
+  })
+  return records.map(({ actor, ...view }) =>
+    view.operation === 'erase' ? { ...view, actorHash: actor } : view,
+  )
+}

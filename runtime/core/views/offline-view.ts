@@ -1,0 +1,94 @@
+/** Reads an actor from a journal without a runtime, with or without its definition. */
+
+import { joined } from '../../../actors/codec/split-bytes.js'
+import type { ActorView } from '../../../actors/contract/views.js'
+import { LaterEntryError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, idOf } from '../../../actors/model/address.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { Journal, ListedActor } from '../../../actors/ports/journal.js'
+import { readableState } from '../../../machines/index.js'
+import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { foldOnto, instanceAt } from '../engine/step/history.js'
+import { listedActor } from '../engine/step/without-code.js'
+import { actorView, assertNotPruned, heartbeatsIn, quarantineIn, waitingView } from './views.js'
+
+export interface OfflineJournal {
+  readonly journal: Journal
+  readonly limits: Limits
+  readonly bindings: Bindings | undefined
+}
+
+/**
+ * The actor now, or after entry `atSeq`; undefined if it did not exist then.
+ * @throws LaterEntryError; UnavailableError when the state must be folded and there is no definition.
+ */
+export function offlineView(
+  address: Address,
+  atSeq: number | undefined,
+  deps: OfflineJournal,
+): ActorView | undefined {
+  const { journal, limits, bindings } = deps
+  const stored = journal.read(address)
+  if (stored === undefined) return undefined
+  const { record, stale } = stored
+  const last = stale?.seq ?? record.seq
+  const seq = atSeq ?? last
+  if (seq > last) throw new LaterEntryError(address, seq, last)
+  if (seq === last && stale === undefined) return plainView(record, listedActor(journal, address))
+  if (journal.recordAt(address, seq) === undefined) assertNotPruned(address, seq, journal)
+  if (bindings === undefined) return keptView(address, seq, stale?.reason, journal)
+  const instance =
+    seq === last
+      ? foldOnto(revive(record, bindings.of(record)), seq, journal, bindings, limits)
+      : instanceAt(address, seq, journal, bindings, limits)
+  return instance && viewOf(instance)
+}
+
+/** Without definitions, only past states are available that were kept as snapshots. */
+function keptView(
+  address: Address,
+  seq: number,
+  damage: string | undefined,
+  journal: Journal,
+): ActorView | undefined {
+  const kept = journal.recordAt(address, seq)
+  if (kept?.seq === seq) return plainView(kept, undefined)
+  if (seq < 1) return undefined
+  const why = damage === undefined ? '' : ` (its record is damaged: ${damage})`
+  throw new UnavailableError(
+    `its state after entry ${seq} must be replayed from its history${why}, which requires the definition of ` +
+      `'${idOf(address).type}': pass its module with --actors, or start the runtime`,
+    address,
+    false,
+  )
+}
+
+function plainView(record: ActorRecord, index: ListedActor | undefined): ActorView {
+  const { address, status, seq, version, at } = record
+  const state = joined(record.state)
+  return {
+    id: address,
+    ...readableState(state, index?.value),
+    status,
+    tags: index?.tags ?? [],
+    seq,
+    version,
+    at,
+    state,
+    ...quarantineIn(record),
+    ...heartbeatsIn(record),
+    ...waitingView(record),
+  }
+}
+
+function viewOf(instance: ActorInstance): ActorView {
+  const { record } = instance
+  const { address, seq, version, at } = record
+  const state = joined(record.state)
+  const waiting = () => waitingView(record, instance.binding.logic)
+  const more = { ...quarantineIn(record), ...heartbeatsIn(record), waiting }
+  const committed = { snapshot: snapshotOf(instance), seq, version, at, state, ...more }
+  return actorView(address, committed)
+}

@@ -1,0 +1,54 @@
+/**
+ * The events that an actor has published, as its commits hold them. It runs no code of the actor.
+ *
+ * Invariants: in order and complete, from the oldest entry that is kept; a page reads a bounded number of entries, and lets other work run
+ * in between.
+ */
+
+import { encodedLength } from '../../../actors/codec/codec.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import type { PublishedPage, PublishedView } from '../../../actors/contract/views.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { assertHistoryAfter } from './views.js'
+
+export interface PublishedDeps {
+  /** The journal at this moment: it may be closed and opened again between two calls. */
+  readonly journal: () => Journal
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/**
+ * Events published by the entries after `after`, each with the entry's `seq` and `at`; none for an actor that does not exist.
+ * @throws HistoryBeforeCheckpointError
+ */
+export async function publishedPage(
+  { address, after = 0, limit }: Input<'published'>,
+  { journal, clock, limits }: PublishedDeps,
+): Promise<PublishedPage> {
+  const { pageRowsMax, pageBytesMax, readShareEntriesMax, readAheadBytesMax } = limits
+  const eventsMax = Math.min(limit ?? pageRowsMax, pageRowsMax)
+  assertHistoryAfter(address, after, journal())
+  const events: PublishedView[] = []
+  const firstSeq = journal().events(address, after, 1)[0]?.seq ?? 0
+  const page = firstSeq > after + 1 ? { events, firstSeq } : { events }
+  let bytes = 0
+  for (let last = after; ; ) {
+    const entries = journal().events(address, last, readShareEntriesMax, readAheadBytesMax)
+    if (entries.length === 0) return page
+    for (const { seq, published } of entries) {
+      // The next page reports what was pruned in between.
+      if (last > after && seq > last + 1) return { ...page, next: last }
+      last = seq
+      for (const { at, event } of published) {
+        events.push({ seq, at, event })
+        bytes += encodedLength(event)
+      }
+      if (events.length >= eventsMax || bytes >= pageBytesMax || seq - after >= pageRowsMax)
+        return { ...page, next: seq }
+    }
+    await new Promise<void>(resolve => clock.soon(resolve))
+  }
+}

@@ -1,0 +1,26 @@
+/** Applies `redact` to the lines of the runtime, and to those of activities and workflows. */
+
+import { loggable } from '../../../actors/codec/loggable.js'
+import { childLogger } from '../../../actors/model/logger.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { type Fields, inText, type Names, redacted } from './redacted-value.js'
+
+const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
+
+export function redactingLogger(logger: HostLogger, names: Names): HostLogger {
+  const hidden = (fields: object) => redacted(loggable(fields), names) as Fields
+  const to =
+    <Level extends string>(target: Record<Level, HostLogger['warn']>, level: Level): HostLogger['warn'] =>
+    (fields, message) =>
+      target[level](hidden(fields), inText(message, names))
+  return {
+    warn: to(logger, 'warn'),
+    error: to(logger, 'error'),
+    child(fields) {
+      const child = childLogger(logger, hidden(fields))
+      const levels = LEVELS.filter(level => level in child).map(level => [level, to(child, level)])
+      // This one formats each message, so that the values in it are searched too.
+      return childLogger(Object.fromEntries(levels), {})
+    },
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * Replaces the values of fields with certain names in everything that a verb returns. A response is walked along its schema: fields that the
+ * contract declares are kept, and all other values are searched. So a new verb is covered without code of its own.
+ *
+ * Invariant: what cannot be searched, such as an encoded state, is left out.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { AuditView } from '../../../actors/contract/audit.js'
+import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import { ProblemView } from '../../../actors/contract/problems.js'
+import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '../../../actors/contract/schema.js'
+import { QueueView } from '../../../actors/contract/system.js'
+import { STATE_FIELD } from '../../../actors/contract/views.js'
+import { type ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
+import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
+import { isBuiltIn } from '../../../actors/model/address.js'
+import { causeOf } from '../../../actors/model/problem.js'
+import { callByName, forwardingApi } from './forwarding-api.js'
+import {
+  type Fields,
+  inStack,
+  inText,
+  isPlain,
+  mapFields,
+  type Names,
+  REDACTED,
+  redacted,
+} from './redacted-value.js'
+
+/** The verbs of workers are not redacted: an activity needs its real input. */
+export function redactingApi(api: Api, names: Names): Api {
+  if (names.size === 0) return api
+  return forwardingApi((name, input) => {
+    const { role, stream, response } = verbOf(name)
+    const call = () => callByName(api, name, input)
+    if (role === 'work') return call()
+    assertNoHiddenName(name, input, names)
+    if (stream !== undefined) return redactedItems(call() as AsyncIterable<unknown>, response, names)
+    return (call() as Promise<unknown>).then(
+      result => (names.has(input.selector as string) ? REDACTED : along(response, result, names)),
+      error => Promise.reject(redactedError(error, names)),
+    )
+  })
+}
+
+async function* redactedItems(items: AsyncIterable<unknown>, schema: Schema, names: Names) {
+  try {
+    for await (const item of items) yield along(schema, item, names)
+  } catch (error) {
+    throw redactedError(error, names)
+  }
+}
+
+/** A filter, an order, a completion or the counts of a batch would reveal the values of a hidden attribute. @throws AccessError */
+function assertNoHiddenName(verb: VerbName, input: Fields, names: Names): void {
+  const { where, orderBy, attribute, address } = input
+  const inBatches = typeof address === 'string' && isBuiltIn(address) ? queriedAttributes(input) : []
+  const used = [
+    ...Object.keys(Object(where)),
+    String(orderBy ?? '').replace(/^-/, ''),
+    attribute,
+    ...inBatches,
+  ]
+  const hidden = used.find(name => names.has(name as string))
+  if (hidden !== undefined)
+    throw new AccessError(
+      'Forbidden',
+      `'${verb}' cannot use the attribute '${hidden}', because it is redacted`,
+      {
+        attribute: hidden,
+      },
+    )
+}
+
+/** At any depth, since a schedule may start batches, and a batch may change schedules. */
+function queriedAttributes(value: unknown): string[] {
+  if (!isPlain(value)) return []
+  return [
+    ...Object.keys(Object(Object(value.query).where)),
+    ...Object.values(value).flatMap(queriedAttributes),
+  ]
+}
+
+/** The error of a failed step repeats what the actor's code has thrown. */
+function redactedError(error: unknown, names: Names): unknown {
+  if (!(error instanceof PerdureError)) return error
+  const { code, message, retryable, actorId, details, cause } = error
+  return new PerdureError(code, inText(message, names), {
+    retryable,
+    actorId,
+    details: redacted(details, names) as Fields | undefined,
+    cause: cause === undefined ? undefined : errorOf(inError(toErrorValue(cause), names) as ErrorValue),
+  })
+}
+
+function along(schema: Schema, value: unknown, names: Names): unknown {
+  const { items, properties, additionalProperties: others } = schema
+  if (schema[NO_USER_DATA]) return value
+  if (schema[FROM_USER_DATA] && value !== undefined) return REDACTED
+  if (items !== undefined && Array.isArray(value)) return value.map(item => along(items, item, names))
+  if (!isPlain(value) || (properties === undefined && typeof others !== 'object'))
+    return redacted(value, names)
+  const fields = Object.entries(value).flatMap(([name, field]): [string, unknown][] => {
+    const declared = properties && Object.hasOwn(properties, name) ? properties[name] : undefined
+    if (declared === undefined)
+      return [
+        [name, names.has(name) ? REDACTED : along(typeof others === 'object' ? others : {}, field, names)],
+      ]
+    if (name === STATE_FIELD && field instanceof Uint8Array) return []
+    if (name === 'stack') return [[name, inStack(field, names)]]
+    if (isCopied(schema, value, name, names)) return [[name, REDACTED]]
+    if (name === 'command') return [[name, inCommand(field, names)]]
+    const isError = name === 'error' || name === 'failure'
+    return [[name, isError ? inError(field, names) : along(declared, field, names)]]
+  })
+  const shown = Object.fromEntries(fields)
+  return schema === ProblemView ? withPatternsOfExample(shown as ProblemView) : shown
+}
+
+/** Whether a field of the contract may repeat a hidden one: a computed queue its input, the record of an approval its event. */
+function isCopied(schema: Schema, value: Fields, name: string, names: Names): boolean {
+  if (schema === QueueView) return name === 'queue' && value.isComputed === true
+  if (schema !== AuditView || value.operation !== 'send') return false
+  return name === 'reason' ? names.has(name) : name === 'caller' && value.via === 'program' && names.has('by')
+}
+
+/** A pattern has lost the names of the fields in its message, but not always their values. So it is made again of the redacted example. */
+function withPatternsOfExample(group: ProblemView): ProblemView {
+  const { address, error } = group.example
+  const cause = error && causeOf('failed', address, undefined, error)
+  return {
+    ...group,
+    ...(group.message !== undefined && { message: cause?.message ?? REDACTED }),
+    ...(group.detail !== undefined && { detail: cause?.detail ?? REDACTED }),
+  }
+}
+
+/** Fields of a command, and of the objects in it, whose values come from users. */
+const PAYLOADS: Names = new Set([
+  'input',
+  'output',
+  'argument',
+  'details',
+  'heartbeat',
+  'snapshot',
+  'migrated',
+])
+
+/** Keeps the command's own fields, which may have names such as `token` or `order`. */
+function inCommand(part: unknown, names: Names): unknown {
+  if (!isPlain(part)) return redacted(part, names)
+  return mapFields(part, (name, field) => {
+    if (name === 'error') return inError(field, names)
+    if (name === 'stack') return inStack(field, names)
+    if (name === 'event' && isPlain(field)) return { ...(redacted(field, names) as object), type: field.type }
+    return PAYLOADS.has(name) ? redacted(field, names) : inCommand(field, names)
+  })
+}
+
+/** Keeps the name of the error. */
+function inError(error: unknown, names: Names): unknown {
+  const hidden = redacted(error, names)
+  if (!isPlain(error) || typeof error.name !== 'string' || typeof error.message !== 'string') return hidden
+  return { ...(hidden as object), name: error.name }
+}

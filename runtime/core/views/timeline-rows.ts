@@ -1,0 +1,354 @@
+/**
+ * Builds the rows of a timeline from two sources. An entry says which event arrived and how an attempt ended. The record after it, which
+ * only a replay gives, says what has begun and what is gone.
+ */
+
+import { encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
+import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
+import { isQueued } from '../../../actors/contract/queues.js'
+import type { TimelineAttempt, TimelineRow } from '../../../actors/contract/timeline.js'
+import { type Address, childAddress, parentOf } from '../../../actors/model/address.js'
+import type { Command, InvocationToken, Operation, ResultCommand } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorLogic } from '../../../actors/model/logic.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import { defined } from '../../../actors/util/defined.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
+import { invokingStates, readerOf } from '../../../machines/index.js'
+import type { Writable } from '../engine/step/application.js'
+import { rulesOf } from '../engine/step/apply-operation.js'
+import { linkedAddress } from '../engine/step/linked-actors.js'
+import { taskSource } from '../engine/step/policies.js'
+import { stateLeaves } from './views.js'
+
+/** An actor after an entry. */
+export interface KnownActor {
+  readonly record: ActorRecord
+  readonly value: unknown
+  readonly output?: unknown
+  readonly error?: unknown
+  readonly logic?: ActorLogic
+  /** What the entry has sent. */
+  readonly sends?: readonly Command[]
+}
+
+type Attempt = Writable<TimelineAttempt>
+type Row = Writable<Omit<TimelineRow, 'attempts'>> & { attempts?: Attempt[] }
+
+const IN_PROGRESS: ReadonlySet<Task['state']> = new Set(['ready', 'started', 'elsewhere', 'asked', 'linked'])
+const STOP_CODES: ReadonlySet<string | undefined> = new Set(['Stopped', 'Terminated'])
+const TASK_KINDS = { activity: 'activity', ask: 'ask', start: 'actor' } as const
+const END_STATUSES = { done: 'done', error: 'failed', stopped: 'stopped' } as const
+
+export class TimelineRows {
+  readonly list: Row[] = []
+  readonly #address: Address
+  readonly #hasStates: boolean
+  /** The rows that have not ended, by key. */
+  readonly #open = new Map<string, Row>()
+  /** The entry that is being added; undefined for a record whose entries were not seen. */
+  #entry: JournalEntry | undefined
+  /** A step keeps the objects of the tasks that it does not change, and an `each` may have a thousand. */
+  readonly #rowsByTask = new WeakMap<Task, Row>()
+  #wasActive = true
+  #retrySeq: number | undefined
+  #bytesLeft: number
+
+  /** @param hasStates false for workflows, whose value only repeats their steps. @param bytesMax of all inputs and results */
+  constructor(address: Address, hasStates: boolean, bytesMax: number) {
+    this.#address = address
+    this.#hasStates = hasStates
+    this.#bytesLeft = bytesMax
+  }
+
+  take(entry: JournalEntry, after: KnownActor | undefined): void {
+    this.#entry = entry
+    this.#command(entry, after !== undefined)
+    for (const [index, event] of entry.unreceived?.entries() ?? [])
+      this.#end(this.#row(`unreceived.${entry.seq}.${index}`, 'event', event.type, event), 'unreceived')
+    if (after !== undefined) this.reconcile(after)
+    else {
+      if (this.#hasStates && entry.value !== undefined) this.#states('state', stateLeaves(entry.value))
+      if (entry.error !== undefined && entry.outcome !== 'failed')
+        this.#endActor('error', { error: entry.error })
+    }
+    this.#entry = undefined
+  }
+
+  /** Begins a row for all that the actor has, and ends the others. */
+  reconcile(known: KnownActor): void {
+    const { record, value } = known
+    const { incarnation, status } = record
+    const awaited = readerOf(joined(record.state))?.awaitedEvents(joined(record.state))
+    if (status === 'active' || this.#entry?.value !== undefined) {
+      this.#states('state', awaited === undefined ? stateLeaves(value) : [])
+      this.#states('wait', awaited ?? [])
+    }
+    const present = new Set<Row>()
+    for (const invocation of record.invocations)
+      for (const [index, task] of itemsOf(invocation.tasks).entries())
+        if (task.state !== 'done' && task.state !== 'failed')
+          present.add(this.#task(known, invocation, index))
+    for (const { id, src, epoch } of record.children) {
+      const row = this.#row(taskKey({ incarnation, epoch, task: 0 }), 'child', src)
+      present.add(
+        Object.assign(row, { kind: 'child', name: src, id, actor: childAddress(this.#address, id) }),
+      )
+    }
+    for (const { number, id, event, dueAt, to } of record.timers) {
+      const row = this.#row(`timer.${number}`, 'timer', event.type, event)
+      present.add(Object.assign(row, { id }, defined({ actor: to }), Number.isFinite(dueAt) && { dueAt }))
+    }
+    if (this.#hasStates && known.logic !== undefined && stateLeaves(value).length > 1) {
+      const states = invokingStates(known.logic, value)
+      for (const row of present) Object.assign(row, defined({ invokedIn: states.get(row.id ?? '') }))
+    }
+    for (const sent of known.sends ?? []) this.#sent(sent)
+    for (const row of this.#open.values())
+      if (row.kind !== 'state' && row.kind !== 'wait' && !present.has(row)) this.#endGone(row)
+    if (status === 'active') this.#wasActive = true
+    else this.#endKnown(status, known)
+  }
+
+  #command(entry: JournalEntry, isReplayed: boolean): void {
+    const { command, outcome } = entry
+    if (this.#hasRow(entry)) this.#arrival(entry)
+    if (outcome === 'held') return
+    if (command.kind === 'result') this.#result(command, isReplayed)
+    if (outcome === 'failed') return
+    if (command.kind === 'timer')
+      this.#end(this.#unseen(`timer.${command.timer}`, 'timer', `timer ${command.timer}`), 'done')
+    const wait = command.kind === 'message' && this.#open.get(`wait.${command.event.type}`)
+    if (wait && outcome === 'applied' && command.delayMs === undefined) this.#end(wait, 'done')
+    if (command.kind === 'operator') this.#operation(command.order, isReplayed)
+    const version = entry.upgrade?.version
+    if (version !== undefined)
+      this.#end(this.#row(`upgrade.${entry.seq}`, 'operation', 'upgrade', { version }), 'done')
+  }
+
+  #hasRow({ seq, command, outcome }: JournalEntry): boolean {
+    if (command.kind === 'result' || command.kind === 'timer')
+      return outcome === 'failed' || outcome === 'held'
+    if (command.kind !== 'operator' || !rulesOf(command.order).isBookkeeping) return true
+    if (command.order.type !== 'attempt' || command.caller === undefined) return false
+    // One request to retry makes an entry for each waiting attempt.
+    const isSameRequest = this.#retrySeq === seq - 1
+    this.#retrySeq = seq
+    return !isSameRequest
+  }
+
+  /** An event, an operation, or any command whose step has failed. */
+  #arrival({ seq, command, outcome, error }: JournalEntry): void {
+    const operation = command.kind === 'operator' ? command.order : undefined
+    const { type, ...fields } = operation?.type === 'attempt' ? { type: '$retry' } : commandAsEvent(command)
+    const start = command.kind === 'start' ? command : operation?.type === 'spawn' ? operation : undefined
+    const isEvent = operation === undefined || start !== undefined
+    const name = command.kind === 'message' ? type : start === undefined ? type.slice(1) : 'start'
+    const input = command.kind === 'message' ? command.event : start === undefined ? fields : start.input
+    const row = this.#row(`entry.${seq}`, isEvent ? 'event' : 'operation', name, input)
+    const actor = operation?.type === 'fork' ? operation.of : command.sender
+    if (actor !== undefined && actor !== this.#address) row.actor = actor
+    if (command.caller !== undefined) row.caller = command.caller
+    if (outcome === 'failed' && error !== undefined) row.error = error
+    this.#end(row, outcome === 'applied' ? 'done' : outcome)
+  }
+
+  #operation(operation: Operation, isReplayed: boolean): void {
+    if (operation.type === 'claim' || (operation.type === 'attempt' && !isReplayed)) {
+      const row = this.#rowOf(operation.token)
+      const attempt = this.#begin(row, operation.token.attempt)
+      if (operation.type === 'claim' && operation.worker !== undefined) attempt.worker = operation.worker
+      // Without a replay, the operation `attempt` of a queued activity was taken for its start.
+      Object.assign(attempt, this.#start)
+    }
+    if (isReplayed) return
+    if (operation.type === 'unclaim') this.#endAttempt(this.#rowOf(operation.token), 'stopped')
+    if (operation.type === 'terminate') this.#endActor('stopped', {}, operation.reason)
+  }
+
+  #result({ token, outcome, sender }: ResultCommand, isReplayed: boolean): void {
+    if (outcome.status === 'snapshot') return
+    const row = this.#rowOf(token)
+    if (sender !== undefined && sender !== this.#address && row.actor === undefined) {
+      row.actor = sender
+      if (row.kind === 'activity') row.kind = parentOf(sender) === this.#address ? 'child' : 'actor'
+    }
+    const failure = outcome.status === 'error' ? outcome : undefined
+    const error = failure && { ...failure.error, ...defined({ stack: failure.stack }) }
+    row.status = error === undefined ? 'done' : STOP_CODES.has(error.code) ? 'stopped' : 'failed'
+    if (error === undefined) delete row.error
+    else row.error = error
+    if (outcome.status === 'done') this.#keep(row, 'output', outcome.output)
+    const last = row.attempts?.at(-1)
+    // The error that follows a failed step or a lost attempt is not another attempt.
+    const isOver = last?.attempt === token.attempt && last.status !== 'running' && last.status !== 'stopped'
+    if (row.kind === 'activity' && !isOver) {
+      Object.assign(this.#begin(row, token.attempt, {}), defined({ error, worker: failure?.worker }))
+      this.#endAttempt(row, row.status)
+    }
+    if (isReplayed || this.#entry!.outcome === 'failed') return
+    if (failure?.retry === true) row.status = 'waiting'
+    else this.#end(row, row.status)
+  }
+
+  #task({ record, logic }: KnownActor, { id, src, epoch, tasks, startedAt }: Invocation, index: number): Row {
+    const task = itemsOf(tasks)[index]!
+    const seen = this.#rowsByTask.get(task)
+    if (seen !== undefined && this.#open.get(seen.key) === seen) return seen
+    const { state, attempt, dueAt, error } = task
+    const source = logic?.source(src)
+    const actor = linkedAddress(task)
+    const kind =
+      TASK_KINDS[taskSource(source)?.kind ?? (actor ? 'start' : state === 'asked' ? 'ask' : 'activity')]
+    const key = taskKey({ incarnation: record.incarnation, epoch, task: index })
+    const row = this.#row(key, kind, src)
+    this.#rowsByTask.set(task, row)
+    if (actor === undefined && row.input === undefined && !row.isShortened)
+      this.#keep(row, 'input', task.input)
+    Object.assign(row, { kind, name: src, id, startedAt }, defined({ actor }))
+    if (tasks.length > 1 || source?.kind === 'each') row.task = index
+    if (error !== undefined) row.error ??= error
+    if (state === 'waiting') row.dueAt = dueAt!
+    else delete row.dueAt
+    row.status =
+      state === 'waiting' || state === 'queued' ? state : state === 'offered' ? 'queued' : 'running'
+    if (kind !== 'activity') return row
+    const isLost = row.attempts?.at(-1)?.attempt !== attempt || state === 'parked'
+    if (isLost || !IN_PROGRESS.has(state)) this.#endAttempt(row, isLost ? 'lost' : 'stopped')
+    if (!IN_PROGRESS.has(state)) return row
+    const beganAtOnce = attempt === 1 && source?.kind === 'activity' && !isQueued(source.policy)
+    this.#begin(row, attempt, this.#entry === undefined && beganAtOnce ? { startedAt } : this.#start)
+    return row
+  }
+
+  /** The input of a child or a started actor is only in the command that starts it. */
+  #sent(command: Command): void {
+    const spawn = command.kind === 'operator' && command.order.type === 'spawn' ? command.order : undefined
+    const start = command.kind === 'start' ? command : undefined
+    const token =
+      spawn?.token ?? start?.link ?? (command.kind === 'message' ? command.ask?.replyTo : undefined)
+    if (token === undefined) return
+    // A child may be stopped in the step that starts it.
+    const row = this.#row(taskKey(token), spawn ? 'child' : start ? 'actor' : 'ask', token.id)
+    row.actor = command.target
+    this.#keep(row, 'input', (spawn ?? start)?.input)
+  }
+
+  #states(kind: 'state' | 'wait', names: readonly string[]): void {
+    for (const row of this.#open.values())
+      if (row.kind === kind && !names.includes(row.name))
+        this.#end(row, kind === 'state' ? 'done' : 'stopped')
+    for (const name of names) this.#row(`${kind}.${name}`, kind, name)
+  }
+
+  #endKnown(status: keyof typeof END_STATUSES, { record, output, error }: KnownActor): void {
+    const known = status === 'error' ? { error: this.#entry?.error ?? toErrorValue(error) } : {}
+    const isFirstSeen = this.#entry === undefined && this.list.length === 0
+    if (isFirstSeen) this.#wasActive = false
+    const row = this.#endActor(status, known, record.cancelled ?? record.terminated)
+    if (row === undefined) return
+    if (record.cancelled !== undefined) row.name = 'cancelled'
+    if (status === 'done') this.#keep(row, 'output', output)
+    if (this.#entry === undefined) Object.assign(row, { startedAt: record.at, endedAt: record.at })
+  }
+
+  #endActor(status: keyof typeof END_STATUSES, fields: Pick<Row, 'error'>, reason?: string): Row | undefined {
+    for (const row of this.#open.values())
+      this.#end(row, row.kind === 'state' && status === 'done' ? 'done' : 'stopped')
+    if (!this.#wasActive && this.#entry?.value === undefined) return undefined
+    this.#wasActive = false
+    const name = status === 'stopped' && reason !== undefined ? 'terminated' : END_STATUSES[status]
+    const row = this.#row(
+      `end.${this.#entry?.seq ?? 0}`,
+      'end',
+      name,
+      reason === undefined ? undefined : { reason },
+    )
+    this.#end(Object.assign(row, fields), END_STATUSES[status])
+    return row
+  }
+
+  /** For a row that the record no longer has. It has the status of a result in this entry, if there is one. */
+  #endGone(row: Row): void {
+    const hasResult = row.status === 'done' || row.status === 'failed'
+    this.#end(row, hasResult ? row.status : this.#entry === undefined ? 'unknown' : 'stopped')
+  }
+
+  #end(row: Row, status: Row['status']): void {
+    this.#endAttempt(row, 'stopped')
+    if (row.kind !== 'timer') delete row.dueAt
+    Object.assign(row, { status }, this.#finish)
+    this.#open.delete(row.key)
+  }
+
+  /** The running attempt of that number; it begins if there is none. */
+  #begin(row: Row, attempt: number, start: Partial<Attempt> = this.#start): Attempt {
+    const last = row.attempts?.at(-1)
+    if (last?.attempt === attempt && last.status === 'running') return last
+    this.#endAttempt(row, 'lost')
+    const begun: Attempt = { attempt, status: 'running', ...start }
+    row.attempts ??= []
+    row.attempts.push(begun)
+    if (row.status === 'waiting') row.status = 'running'
+    return begun
+  }
+
+  #endAttempt(row: Row, status: Attempt['status']): void {
+    const last = row.attempts?.at(-1)
+    if (last?.status === 'running') Object.assign(last, { status }, this.#finish)
+  }
+
+  #rowOf(token: InvocationToken): Row {
+    const row = this.#unseen(taskKey(token), 'activity', token.id)
+    row.id ??= token.id
+    if (token.task > 0) row.task = token.task
+    return row
+  }
+
+  /** The open row of that key, or a new one whose beginning is not known. */
+  #unseen(key: string, kind: Row['kind'], name: string): Row {
+    let row = this.#open.get(key)
+    if (row === undefined) {
+      row = { key, kind, name, status: 'running' }
+      this.#open.set(key, row)
+      this.list.push(row)
+    }
+    return row
+  }
+
+  /** The open row of that key, or a new one that begins with this entry. */
+  #row(key: string, kind: Row['kind'], name: string, input?: unknown): Row {
+    const open = this.#open.get(key)
+    if (open !== undefined) return open
+    const row = Object.assign(this.#unseen(key, kind, name), this.#start)
+    this.#keep(row, 'input', input)
+    return row
+  }
+
+  #keep(row: Row, field: 'input' | 'output', value: unknown): void {
+    if (value === undefined) return
+    const bytes = encodedLength(value)
+    if (bytes > this.#bytesLeft) row.isShortened = true
+    else {
+      this.#bytesLeft -= bytes
+      row[field] = value
+    }
+  }
+
+  get #start(): Pick<Row, 'seq' | 'startedAt'> {
+    return this.#entry === undefined ? {} : { seq: this.#entry.seq, startedAt: this.#entry.at }
+  }
+
+  get #finish(): Pick<Row, 'endSeq' | 'endedAt'> {
+    return this.#entry === undefined ? {} : { endSeq: this.#entry.seq, endedAt: this.#entry.at }
+  }
+}
+
+function taskKey({
+  incarnation,
+  epoch,
+  task,
+}: Pick<InvocationToken, 'incarnation' | 'epoch' | 'task'>): string {
+  return `task.${incarnation}.${epoch}.${task}`
+}

@@ -1,0 +1,161 @@
+/**
+ * The verb `timeline`: replays a window of an actor's history from the nearest snapshot, and collects its rows (timeline-rows.ts).
+ * Entries that cannot be replayed, for lack of their code or because it has changed, give what they say themselves.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import { TIMELINE_ENTRIES, type Timeline } from '../../../actors/contract/timeline.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
+import { readableState, readerOf } from '../../../machines/index.js'
+import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
+import type { Applied } from '../engine/step/application.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { digestDifference } from '../engine/step/entry.js'
+import { isStartEntry, replay } from '../engine/step/history.js'
+import { lastSeqOf } from './history-window.js'
+import { type KnownActor, TimelineRows } from './timeline-rows.js'
+
+export interface TimelineDeps {
+  /** The journal at this moment: it may be closed and opened again between two calls. */
+  readonly journal: () => Journal
+  readonly bindings: Bindings | undefined
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/** @throws PerdureError `NotFound` */
+export async function timelineOf(request: Input<'timeline'>, deps: TimelineDeps): Promise<Timeline> {
+  const { address } = request
+  const newest = deps.journal().read(address)?.record
+  if (newest === undefined)
+    throw new PerdureError('NotFound', `${address} was never started, or was removed`, { actorId: address })
+  const window = windowOf(request, deps)
+  const { after, to } = window
+  const replayer = new Replayer(address, deps)
+  if (replayer.resume(after))
+    for await (const entry of entriesIn(address, replayer.seq, after, deps)) replayer.take(entry)
+  const rows = new TimelineRows(
+    address,
+    readerOf(joined(newest.state))?.awaitedEvents(joined(newest.state)) === undefined,
+    deps.limits.pageBytesMax / 2,
+  )
+  if (replayer.instance !== undefined) rows.reconcile(knownFrom(replayer.instance))
+  let incomplete: string | undefined
+  for await (const entry of entriesIn(address, after, to, deps)) {
+    const applied = replayer.take(entry)
+    rows.take(entry, applied && { ...knownFrom(applied.instance), sends: applied.sends })
+    if (applied !== undefined) continue
+    incomplete ??= replayer.problem
+    // The code of a later version may be there.
+    if (replayer.resume(entry.seq, true)) rows.reconcile(knownFrom(replayer.instance!))
+  }
+  if (replayer.instance === undefined && newest.seq === to) rows.reconcile(storedFrom(newest))
+  return { ...window, rows: rows.list, ...defined({ incomplete }) }
+}
+
+function windowOf(
+  { address, after, before = Number.POSITIVE_INFINITY, limit = TIMELINE_ENTRIES }: Input<'timeline'>,
+  { journal, limits }: TimelineDeps,
+): Omit<Timeline, 'rows'> {
+  const lastSeq = lastSeqOf(address, journal())
+  const firstSeq = journal().entries(address, 0, 1)[0]?.seq ?? lastSeq + 1
+  const size = Math.min(limit, limits.pageRowsMax)
+  const end = Math.max(firstSeq - 1, Math.min(before - 1, lastSeq))
+  const start = Math.min(end, Math.max(firstSeq - 1, after ?? end - size))
+  return { after: start, to: Math.min(end, start + size), firstSeq, lastSeq }
+}
+
+/** Lets other work run between pages. */
+async function* entriesIn(
+  address: Address,
+  after: number,
+  to: number,
+  { journal, limits, clock }: TimelineDeps,
+): AsyncGenerator<JournalEntry> {
+  for (let last = after; last < to; ) {
+    const count = Math.min(limits.readAheadEntriesMax, to - last)
+    const page = journal().entries(address, last, count, limits.readAheadBytesMax)
+    for (const [index, entry] of page.entries()) {
+      if (entry.seq > to) return
+      if (index % limits.readShareEntriesMax === 0) await new Promise<void>(resolve => clock.soon(resolve))
+      yield entry
+    }
+    last = page.at(-1)?.seq ?? to
+  }
+}
+
+function knownFrom(instance: ActorInstance): KnownActor {
+  const { record, binding } = instance
+  const { value, output, error } = snapshotOf(instance)
+  return { record, value, output, error, logic: binding.logic }
+}
+
+function storedFrom(record: ActorRecord): KnownActor {
+  return { record, ...readableState(joined(record.state)) }
+}
+
+/** Folds entries for as long as that gives what they have recorded. */
+class Replayer {
+  instance: ActorInstance | undefined
+  /** Why there is no instance. */
+  problem = 'the state before these entries is no longer kept'
+  readonly #address: Address
+  readonly #deps: TimelineDeps
+
+  constructor(address: Address, deps: TimelineDeps) {
+    this.#address = address
+    this.#deps = deps
+    if (deps.bindings === undefined)
+      this.problem = `the definition of '${typeOf(address)}' is not loaded: pass its module with --actors, or start the runtime`
+  }
+
+  get seq(): number {
+    return this.instance?.record.seq ?? 0
+  }
+
+  /** Begins at the nearest stored record. Returns false if no replay can reach `seq` from there. */
+  resume(seq: number, isExact = false): boolean {
+    const { bindings, journal } = this.#deps
+    if (bindings === undefined) return false
+    const base = journal().recordAt(this.#address, seq)
+    if (isExact && base?.seq !== seq) return false
+    if (base === undefined) return true
+    this.instance = this.#attempt(() => revive(base, bindings.of(base)))
+    return this.instance !== undefined
+  }
+
+  take(entry: JournalEntry): Applied | undefined {
+    const { bindings, journal, limits } = this.#deps
+    const before = entry.seq === this.seq + 1 ? this.instance : undefined
+    this.instance = undefined
+    if (bindings === undefined || (before === undefined && !isStartEntry(entry))) return undefined
+    const applied = this.#attempt(() => {
+      const again = replay(before, entry, bindings, limits, journal())
+      if (again.kind === 'applied' && again.entry.outcome === entry.outcome)
+        if (digestDifference(entry, again.entry) === undefined) return again
+      throw new Error(
+        `entry ${entry.seq} has another result with the present code: 'perdure verify' shows the difference`,
+      )
+    })
+    this.instance = applied?.instance
+    return applied
+  }
+
+  #attempt<Result>(work: () => Result): Result | undefined {
+    try {
+      return work()
+    } catch (error) {
+      this.problem = toErrorValue(error).message
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,215 @@
+/** Converts actors, their pending work, dead letters and definitions into responses of `Api`, and explains missing history. */
+
+import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
+import type {
+  ActorView,
+  DeadLetterView,
+  HeartbeatView,
+  ListedView,
+  PendingView,
+  QuarantineView,
+  TimerView,
+  TypeView,
+} from '../../../actors/contract/views.js'
+import { HistoryBeforeCheckpointError, HistoryPrunedError } from '../../../actors/errors/errors.js'
+import { type Address, childAddress, idOf } from '../../../actors/model/address.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
+import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
+import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
+import { itemsOf } from '../../../actors/util/shared-list.js'
+import { stateHashOf, stateNames } from '../../../machines/index.js'
+import { queuesOf } from '../engine/step/activity-names.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { lastEntryLost } from '../engine/step/history.js'
+import { linkedAddress } from '../engine/step/linked-actors.js'
+import { taskSource } from '../engine/step/policies.js'
+import type { CommittedState } from '../handle/service.js'
+
+/** Copies nothing, since callers encode the view at once. */
+export function actorView(id: string, committed: CommittedState): ActorView {
+  const { snapshot, seq, version, at, state, failure, quarantine, heartbeats, waiting } = committed
+  const view = { id, ...formatState(snapshot), seq, version, at, state, ...(failure && { failure }) }
+  if (quarantine === undefined && waiting === undefined) return view
+  return { ...view, ...(quarantine && { quarantine }), ...(heartbeats && { heartbeats }), ...waiting?.() }
+}
+
+/** The quarantine of a record, for a view; an empty object without one. */
+export function quarantineIn({ quarantine }: ActorRecord): { readonly quarantine?: QuarantineView } {
+  if (quarantine === undefined) return {}
+  const { reason, since, held } = quarantine
+  return { quarantine: { reason, since, held: held.length } }
+}
+
+/** The latest heartbeats of a record's activities, for a view; an empty object without any. */
+export function heartbeatsIn({ invocations }: ActorRecord): { readonly heartbeats?: HeartbeatView[] } {
+  const heartbeats = itemsOf(invocations).flatMap(({ id, tasks }) =>
+    itemsOf(tasks).flatMap(({ heartbeat: details, attempt }, task) => {
+      if (details === undefined) return []
+      return tasks.length === 1 ? { id, attempt, details } : { id, attempt, details, task }
+    }),
+  )
+  return heartbeats.length === 0 ? {} : { heartbeats }
+}
+
+function formatState({ value, context, status, output, error, tags }: ActorSnapshot) {
+  return {
+    value,
+    context,
+    status,
+    ...(output === undefined ? {} : { output }),
+    ...(error === undefined ? {} : { error }),
+    tags: [...tags],
+  }
+}
+
+export function listedView({ address, ...rest }: ListedActor): ListedView {
+  return { id: address, key: idOf(address).key, ...rest }
+}
+
+export function letterView({ id, command, at, position, error }: StoredDeadLetter): DeadLetterView {
+  const { target, kind } = command
+  return { id, address: target, at, position, kind, event: commandAsEvent(command).type, command, error }
+}
+
+export function typeView(bindings: Bindings, type: string): TypeView {
+  const current = bindings.current(type)
+  const { version, selectors, kind } = current
+  const previous = bindings.all.filter(one => one.type === type && one.version !== version)
+  // Clients of earlier releases refuse any fingerprint but their own.
+  const unchanged = [current, ...previous].filter(
+    one => bindings.stateOf(type, one.version)?.hasChanged !== true,
+  )
+  const queues = queuesOf(current)
+  return {
+    type,
+    version,
+    previous: previous.map(one => one.version),
+    fingerprints: Object.fromEntries(unchanged.map(one => [one.version, one.fingerprint])),
+    stateHashes: Object.fromEntries(
+      [current, ...previous].map(one => [one.version, stateHashOf(one.outline())]),
+    ),
+    selectors: Object.keys(selectors),
+    kind,
+    ...namesIn([current, ...previous]),
+    ...(Object.keys(queues).length > 0 && { queues }),
+  }
+}
+
+/** States and events of a machine or a store, to suggest when an unknown one is requested. */
+function namesIn(versions: readonly Behavior[]): Pick<TypeView, 'states' | 'events'> {
+  if (versions.some(({ kind }) => kind === 'workflow')) return {}
+  const states = new Set<string>()
+  const events = new Map<string, Set<string>>()
+  for (const { logic, storeEvents = [] } of versions) {
+    const names = stateNames(logic)
+    for (const path of names?.paths ?? []) states.add(path)
+    for (const tag of names?.tags ?? []) states.add(`#${tag}`)
+    for (const [type, takers] of names?.events ?? storeEvents.map(type => [type, []] as const))
+      events.set(type, new Set([...(events.get(type) ?? []), ...takers]))
+  }
+  return {
+    states: [...states],
+    events: Object.fromEntries([...events].map(([type, takers]) => [type, [...takers]])),
+  }
+}
+
+/** A state value as the paths of its leaves. */
+export function stateLeaves(value: unknown): string[] {
+  if (typeof value === 'string') return [value]
+  if (typeof value !== 'object' || value === null) return []
+  return Object.entries(value).flatMap(([key, below]) => {
+    const deeper = stateLeaves(below)
+    return deeper.length === 0 ? [key] : deeper.map(path => `${key}.${path}`)
+  })
+}
+
+/** Empty fields are absent. */
+export type WaitingView = ReturnType<NonNullable<CommittedState['waiting']>>
+
+const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined>> = {
+  offered: 'queued',
+  ready: 'running',
+  started: 'running',
+  asked: 'running',
+  linked: 'running',
+  waiting: 'waiting',
+  elsewhere: 'elsewhere',
+  queued: 'queued',
+  parked: 'parked',
+  done: undefined,
+  failed: undefined,
+}
+
+/** @param logic the actor's logic, if available, for the maximum number of attempts. */
+export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
+  const { terminated, cancelled, link } = record
+  const pending = itemsOf(record.invocations).flatMap(one => pendingIn(one, logic))
+  const timers = record.timers.map(timerView)
+  const children = itemsOf(record.children).map(({ id }) => childAddress(record.address, id))
+  return {
+    ...(pending.length > 0 && { pending }),
+    ...(timers.length > 0 && { timers }),
+    ...(children.length > 0 && { children }),
+    ...(terminated !== undefined && terminated !== cancelled && { terminated }),
+    ...defined({ cancelled, startedBy: link?.actor }),
+  }
+}
+
+function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic | undefined): PendingView[] {
+  const source = taskSource(logic?.source(src))
+  const attempts = source?.kind === 'activity' ? source.policy.attempts : undefined
+  return itemsOf(tasks).flatMap((task, index) => {
+    const state = pendingStates[task.state]
+    if (state === undefined) return []
+    return {
+      id,
+      src,
+      state,
+      since: startedAt,
+      ...(tasks.length > 1 && { task: index }),
+      ...(Number.isFinite(attempts) && { attempts }),
+      ...attemptOf(task),
+      ...defined({ actor: linkedAddress(task) }),
+    }
+  })
+}
+
+function attemptOf({ attempt, state, dueAt, error }: Task): Pick<PendingView, 'attempt' | 'dueAt' | 'error'> {
+  return {
+    attempt,
+    ...(dueAt !== undefined && state !== 'offered' && { dueAt }),
+    ...(error !== undefined && { error }),
+  }
+}
+
+function timerView({ id, event, dueAt, to }: ActorRecord['timers'][number]): TimerView {
+  return {
+    id,
+    event: event.type,
+    ...(Number.isFinite(dueAt) && { dueAt }),
+    ...(to !== undefined && { to }),
+  }
+}
+
+/**
+ * @throws HistoryBeforeCheckpointError when the journal lacks entries of an actor after `after`, because it began with a checkpoint.
+ * Pruned entries are no error.
+ */
+export function assertHistoryAfter(address: Address, after: number, journal: Journal): void {
+  const lastSeq = lastEntryLost(address, after, journal)
+  if (lastSeq !== undefined)
+    throw new HistoryBeforeCheckpointError(address, after, lastSeq, journal.historyFrom)
+}
+
+/** To be called when the state after an entry could not be folded. @throws HistoryPrunedError when the history begins later. */
+export function assertNotPruned(
+  address: Address,
+  seq: number,
+  journal: Pick<Journal, 'entries'>,
+  startedAt?: number,
+): void {
+  const firstSeq = journal.entries(address, 0, 1)[0]?.seq ?? 0
+  if (seq > 0 && firstSeq > seq) throw new HistoryPrunedError(address, seq, firstSeq, startedAt)
+}

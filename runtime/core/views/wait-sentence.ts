@@ -1,0 +1,106 @@
+/** Puts a wait into words. They quote no error, input or state, which a reader gets from the actor itself. */
+
+import { timeInSentence, type UnservedQueue, type Wait } from '../../../actors/contract/waits.js'
+
+const NAMES_MAX = 4
+
+export function sentenceOf(wait: Wait): string {
+  return `${wait.path.join(' › ')} ${predicateOf(wait)}`.trimStart()
+}
+
+export function unservedText({
+  queue,
+  computedQueue,
+  forMs,
+  count,
+  isPartial,
+  type,
+  activity,
+}: UnservedQueue): string {
+  const waiting = `${type} › ${activity} has ${isPartial ? 'at least ' : ''}${counted(count, 'waiting attempt')}`
+  return `'${queue ?? computedQueue}' has had no worker for ${duration(forMs)}: ${waiting}`
+}
+
+function predicateOf(wait: Wait): string {
+  const {
+    kind,
+    names = [],
+    failures = 0,
+    forMs = 0,
+    target = 'another actor',
+    queue = wait.computedQueue,
+  } = wait
+  const time = (words: string) => (wait.until === undefined ? '' : `${words} ${timeInSentence(wait.until)}`)
+  const until = time(' until')
+  const inQueue = queue === undefined ? '' : ` in the queue '${queue}'`
+  switch (kind) {
+    case 'noCode':
+      return `waits for the code of ${names[0]}`
+    case 'quarantine':
+      return 'is quarantined until it is released'
+    case 'deadLetter':
+      return names.length === 0
+        ? 'has a result that is a dead letter'
+        : `could not apply ${names[0]}, which is a dead letter`
+    case 'pause':
+      return 'waits until the paused runtime is resumed'
+    case 'noWorker':
+      return `waits${inQueue}, which has had no worker for ${duration(forMs)}`
+    case 'retry':
+      return `has failed ${failures === 1 ? 'once' : counted(failures, 'time')}${time(', and is tried again at')}`
+    case 'cycle':
+      return `waits for ${target}, so they wait for each other`
+    case 'approval':
+      return `waits for the approval of ${listed(names, 'and')}${until}`
+    case 'limit':
+      return `waits${inQueue} under a limit (${names.join(', ')})${behind(wait)}`
+    case 'queue':
+      return `waits${inQueue || ` for ${names[0] ?? 'its turn'}`}${behind(wait)}`
+    case 'token':
+      return `waits to be completed by its token${until}`
+    case 'worker':
+      return 'is running on a worker'
+    case 'running':
+      return 'is running'
+    case 'actor':
+      return `waits for the ${wait.isAsk ? 'reply' : 'end'} of ${target}`
+    case 'event':
+      return `waits for ${listed(names, 'or')}${until}`
+    case 'timer':
+      return `sleeps${until}`
+    case 'idle':
+      return 'waits for an event'
+    case 'ended':
+      return 'has ended'
+  }
+}
+
+function behind({ ahead, key }: Wait): string {
+  const ofKey = key === undefined ? '' : ` of the key '${key}'`
+  if (ahead === undefined || (ahead.count === 0 && ahead.isPartial)) return ofKey
+  if (ahead.count === 0) return `, as the next${ofKey}`
+  return `, behind ${ahead.isPartial ? 'at least ' : ''}${counted(ahead.count, 'other')}${ofKey}`
+}
+
+function listed(names: readonly string[], word: string): string {
+  const shown =
+    names.length > NAMES_MAX
+      ? [...names.slice(0, NAMES_MAX - 1), `${names.length - NAMES_MAX + 1} more`]
+      : names
+  return shown.length < 2 ? shown.join('') : `${shown.slice(0, -1).join(', ')} ${word} ${shown.at(-1)}`
+}
+
+function counted(count: number, noun: string): string {
+  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+}
+
+const UNITS = [
+  ['days', 86_400_000],
+  ['h', 3_600_000],
+  ['min', 60_000],
+] as const
+
+function duration(ms: number): string {
+  const [unit, size] = UNITS.find(([, size]) => ms >= 2 * size) ?? ['s', 1_000]
+  return `${Math.floor(ms / size)} ${unit}`
+}

@@ -1,0 +1,106 @@
+/**
+ * The verbs `why` and `whyEach`: they follow waits from actor to actor, and name the most serious one. They run in the process that knows
+ * the reader, on waits that are redacted already.
+ *
+ * Invariants: an actor that the reader may not see is neither read nor named; no actor is read twice for one request.
+ */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import {
+  type ActorWaits,
+  checkedAddresses,
+  EXPLAINED_MAX,
+  rankOf,
+  type Wait,
+  type WhyView,
+} from '../../../actors/contract/waits.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import { type Address, idOf, rootOf } from '../../../actors/model/address.js'
+import { defined } from '../../../actors/util/defined.js'
+import { sentenceOf } from './wait-sentence.js'
+
+/** Links that are followed one after another. Each takes one request, for at most `EXPLAINED_MAX` actors. */
+const DEPTH_MAX = 5
+
+/** Whether the reader may see that actor, or without a key all of that type. */
+type MayRead = (scope: { readonly type: string; readonly key?: string }) => Promise<boolean>
+
+/** Undefined for an actor that does not exist. */
+type Known = Map<Address, ActorWaits | undefined>
+
+export function whyVerbs(
+  waits: Api['waits'],
+  mayRead: MayRead = async () => true,
+): Pick<Api, 'why' | 'whyEach'> {
+  const whyEach: Api['whyEach'] = async ({ addresses }) => {
+    const known = await readLinked(checkedAddresses(addresses), waits, askedOnce(mayRead))
+    return addresses.flatMap(address => viewOf(address, known) ?? [])
+  }
+  return { whyEach, why: async ({ address }) => (await whyEach({ addresses: [address] }))[0] }
+}
+
+function askedOnce(mayRead: MayRead): MayRead {
+  const answers = new Map<string, Promise<boolean>>()
+  return scope => {
+    const name = JSON.stringify(scope)
+    const answer = answers.get(name) ?? mayRead(scope)
+    answers.set(name, answer)
+    return answer
+  }
+}
+
+async function readLinked(first: readonly Address[], read: Api['waits'], mayRead: MayRead): Promise<Known> {
+  const known: Known = new Map()
+  let addresses = [...new Set(first)]
+  for (let depth = 0; depth <= DEPTH_MAX && addresses.length > 0; depth++) {
+    const actors = await read({ addresses }).catch(error => {
+      if (depth === 0 || !(error instanceof PerdureError)) throw error
+    })
+    // The views say that they are partial.
+    if (actors === undefined) break
+    for (const address of addresses) known.set(address, undefined)
+    const links: { readonly target: Address; readonly index: number }[] = []
+    for (const actor of actors) {
+      const waits = await Promise.all(actor.waits.map(wait => permitted(wait, mayRead)))
+      known.set(actor.id, { ...actor, waits })
+      for (const [index, { target }] of waits.entries())
+        if (target !== undefined && !known.has(target)) links.push({ target, index })
+    }
+    // Each actor's first links come before any actor's later ones.
+    links.sort((a, b) => a.index - b.index)
+    addresses = [...new Set(links.map(({ target }) => target))].slice(0, EXPLAINED_MAX)
+  }
+  return known
+}
+
+async function permitted({ target, ahead, ...wait }: Wait, mayRead: MayRead): Promise<Wait> {
+  if (target !== undefined) return (await mayRead(idOf(target))) ? { ...wait, target } : wait
+  for (const type of ahead?.types ?? []) if (!(await mayRead({ type }))) return wait
+  return { ...wait, ahead }
+}
+
+function viewOf(id: Address, known: Known): WhyView | undefined {
+  const seen = new Set<Address>()
+  let isPartial: true | undefined
+  /** @param chain the actors that lead to it, and itself */
+  const waitsOf = (address: Address, chain: readonly Address[], before: readonly string[]): Wait[] => {
+    const actor = known.get(address)
+    seen.add(address)
+    if (actor?.isPartial || !known.has(address)) isPartial = true
+    return (actor?.waits ?? []).flatMap((own): Wait[] => {
+      const { target } = own
+      const wait = { ...own, path: [...before, ...own.path] }
+      if (target === undefined) return [wait]
+      // A child may ask its own root, which goes on meanwhile.
+      if (target === rootOf(own.actor)) return [wait]
+      if (chain.includes(target)) return [{ ...wait, kind: 'cycle' }]
+      if (seen.has(target)) return []
+      const further = waitsOf(target, [...chain, target], [...wait.path.slice(0, -1), target])
+      return further[0]?.kind === 'ended' || known.get(target) === undefined ? [wait] : further
+    })
+  }
+  const [wait] = waitsOf(id, [id], []).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
+  if (wait === undefined) return undefined
+  const { kind, actor, until } = wait
+  return { id, sentence: sentenceOf(wait), kind, actor, ...defined({ until, isPartial }) }
+}

@@ -1,0 +1,144 @@
+/** Checks a backup of a cluster or of an embedded runtime, and presents both alike to a restore. The backup itself is only read. */
+
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { BlobSource } from '../../../actors/codec/blob.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { NoticeInLog } from '../../../cluster/index.js'
+import {
+  type Holder,
+  JournalSource,
+  journalFiles,
+  readManifest,
+  restoreJournal,
+} from '../../../journal/index.js'
+import { losesNoAttempt } from '../../core/engine/recovery/lost-attempts.js'
+import { shardDirectory } from '../member/shards/shard-directory.js'
+import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.js'
+import {
+  type ClusterManifest,
+  type OnProgress,
+  readClusterManifest,
+  type SavedCommand,
+  VALUE_FILES,
+} from './backup-format.js'
+import { BlobFiles } from './blob-files.js'
+import type { LaterErasures } from './later-erasures.js'
+import { unappliedCommands } from './restored-commands.js'
+import { assertChecksum, readValues } from './value-file.js'
+
+/** SQLite's cache for all journals that are read, and again for all that are written. */
+const CACHE_KIB = 64 * 1024
+
+export function cacheKibEach(journals: number): number {
+  return Math.ceil(CACHE_KIB / journals)
+}
+
+export interface BackupContents {
+  /** Whether no attempt was running, as after a stop or during a pause. */
+  readonly isOrderly?: boolean
+  /** By shard. */
+  readonly journals: readonly JournalSource[]
+  events(): Iterable<BackupEvent | NoticeInLog>
+  messages(): Iterable<SavedCommand>
+  commands(): Iterable<SavedCommand>
+  blobHashes(): Iterable<string>
+  readonly blobs: BlobSource
+}
+
+export interface RestoreDeps {
+  readonly holder: Holder
+  readonly signal: AbortSignal
+  readonly onProgress: OnProgress
+  readonly erasures?: LaterErasures | undefined
+}
+
+/**
+ * @param work a directory for copies of the backup's journals.
+ * @throws SetupError `JournalMissing`, `JournalCorrupt`, `JournalTooNew`, `JournalFull`; the signal's reason
+ */
+export async function withContents<Result>(
+  backup: string,
+  work: string,
+  deps: RestoreDeps,
+  use: (contents: BackupContents) => Promise<Result>,
+): Promise<Result> {
+  const manifest = readClusterManifest(backup)
+  if (manifest !== undefined) await assertComplete(backup, manifest)
+  const directories = manifest?.shards.map((_, shard) => shardDirectory(shard, { path: backup })) ?? [backup]
+  const copies: string[] = []
+  const journals: JournalSource[] = []
+  let isOrderly = true
+  const inspect = (journal: Journal) => {
+    isOrderly &&= losesNoAttempt(journal)
+  }
+  try {
+    for (const [shard, directory] of directories.entries()) {
+      deps.onProgress('checking the journals of the backup', shard, directories.length)
+      const copy = join(work, `from-${shard}`)
+      await restoreJournal(directory, copy, deps)
+      copies.push(copy)
+    }
+    await deps.erasures?.applyTo(copies)
+    for (const copy of copies) {
+      journals.push(new JournalSource(copy, { ...deps, inspect, cacheKib: cacheKibEach(directories.length) }))
+    }
+    const contents = manifest === undefined ? ofEmbedded(backup, journals[0]!) : ofCluster(backup, journals)
+    const kept = deps.erasures === undefined ? contents : withoutErased(contents, deps.erasures)
+    return await use({ ...kept, isOrderly })
+  } finally {
+    for (const journal of journals) journal.close()
+  }
+}
+
+function withoutErased(all: BackupContents, erasures: LaterErasures): BackupContents {
+  return {
+    ...all,
+    events: () => erasures.keptEvents(all.events()),
+    messages: () => erasures.keptCommands(all.messages()),
+    commands: () => erasures.keptCommands(all.commands()),
+    blobHashes: () => erasures.keptBlobs(all.blobHashes(), all.journals, all.messages(), all.commands()),
+  }
+}
+
+async function assertComplete(backup: string, { shards, files }: ClusterManifest): Promise<void> {
+  for (const name of VALUE_FILES) await assertChecksum(join(backup, name), files[name].sha256)
+  for (const [shard, sha256] of shards.entries()) {
+    const directory = shardDirectory(shard, { path: backup })
+    const isThere = existsSync(journalFiles(directory).journal)
+    if (isThere && readManifest(directory).sha256 === sha256) continue
+    const found = isThere ? 'belongs to another backup' : 'is missing'
+    throw new SetupError('JournalCorrupt', `the backup is damaged: the journal in ${directory} ${found}`, {
+      directory,
+    })
+  }
+}
+
+function ofCluster(backup: string, journals: readonly JournalSource[]): BackupContents {
+  return {
+    journals,
+    events: () => clusterEvents(journals, readValues(join(backup, 'events'))),
+    messages: () => readValues(join(backup, 'messages')),
+    commands: () => readValues(join(backup, 'commands')),
+    blobHashes: () => readValues(join(backup, 'blobs')),
+    blobs: new BlobFiles(backup),
+  }
+}
+
+function ofEmbedded(backup: string, journal: JournalSource): BackupContents {
+  if (journal.logPosition !== undefined)
+    throw new SetupError(
+      'InvalidDefinition',
+      `${backup} holds only one shard of a cluster, so no cluster can be made from it: back up the whole cluster with 'perdure backup DIR --nats …'`,
+      { directory: backup, directoryKind: 'shard' },
+    )
+  return {
+    journals: [journal],
+    events: () => embeddedEvents(journal),
+    messages: () => [],
+    commands: () => unappliedCommands(backup, journal.taken),
+    blobHashes: () => journal.storedBlobs(),
+    blobs: journal.blobs,
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * The events of a backup in one order. Those of a cluster are in its journals, in its stream `EVENTS`, or in both: the stream expires, and
+ * journals lose the events of removed actors. They keep the order of the stream and that of each journal.
+ */
+import { toReplyJson } from '../../../actors/codec/codec.js'
+import type { PublishedEvent } from '../../../actors/model/commit.js'
+import { inShard } from '../../../actors/ports/event-log.js'
+import { required } from '../../../actors/util/invariant.js'
+import { type EventInLog, type NoticeInLog, shardOf } from '../../../cluster/index.js'
+import type { JournalSource } from '../../../journal/index.js'
+import type { OldEvent } from '../../features/consumer-groups/offset-translation.js'
+
+/** Its position is the location of its entry in the journal of its shard. */
+export type BackupEvent = OldEvent & Pick<EventInLog, 'json'>
+
+export function* embeddedEvents(journal: JournalSource): Generator<BackupEvent> {
+  for (const events of byPosition(journal, undefined))
+    for (const { inJournal, ...event } of events) yield { ...event, inLog: inJournal }
+}
+
+export function* clusterEvents(
+  journals: readonly JournalSource[],
+  stream: Iterable<EventInLog | NoticeInLog>,
+): Generator<BackupEvent | NoticeInLog> {
+  const cursors = journals.map((journal, shard) => {
+    const rest = byPosition(journal, shard)
+    return { rest, next: rest.next().value, historyFrom: journal.historyFrom, position: 0, number: 0 }
+  })
+  for (const item of stream) {
+    if ('isNotice' in item) {
+      yield item
+      continue
+    }
+    const { id, originalId, number, ...logged } = item
+    const shard = shardOf(logged.address, journals.length)
+    const cursor = required(cursors[shard], 'every shard has a journal')
+    for (
+      ;
+      cursor.next !== undefined && (cursor.next[0]?.position ?? 0) < logged.position;
+      cursor.next = cursor.rest.next().value
+    )
+      yield* cursor.next
+    cursor.number = number ?? (cursor.position === logged.position ? cursor.number + 1 : 1)
+    cursor.position = logged.position
+    const counted = inShard(`${cursor.position}.${cursor.number}`, shard)
+    const upToMatch =
+      cursor.next?.splice(0, indexIn(cursor.next, logged, number === undefined ? undefined : counted) + 1) ??
+      []
+    // The stream has events as JSON, while the journal has the values themselves.
+    const exact = upToMatch.pop()
+    yield* upToMatch
+    const entry = inShard(`${logged.position}.0`, shard)
+    yield {
+      ...(exact ?? logged),
+      ...(logged.position < cursor.historyFrom && {
+        inJournal: { id: counted, originalId: originalId ?? counted },
+      }),
+      inLog: { id, originalId: originalId ?? id },
+      entry,
+    }
+  }
+  for (const { next = [], rest } of cursors) {
+    yield* next
+    for (const events of rest) yield* events
+  }
+}
+
+/** The stream may have lost the first events of an entry. Without its id in the journal, an event is known by its contents. */
+function indexIn(
+  events: readonly BackupEvent[],
+  { address, seq, position, event, json }: Omit<EventInLog, 'id'>,
+  id: string | undefined,
+): number {
+  const isAlike = (one: PublishedEvent) =>
+    one.position === position && one.address === address && one.seq === seq && one.event.type === event.type
+  if (id !== undefined) return events.findIndex(one => isAlike(one) && one.inJournal?.id === id)
+  const text = json === undefined ? toReplyJson(event) : Buffer.from(json).toString()
+  const equal = events.findIndex(one => isAlike(one) && toReplyJson(one.event) === text)
+  return equal === -1 ? events.findIndex(isAlike) : equal
+}
+
+function* byPosition(journal: JournalSource, shard: number | undefined): Generator<BackupEvent[], undefined> {
+  let events: BackupEvent[] = []
+  for (const event of journal.events()) {
+    if (events.length > 0 && events[0]?.position !== event.position) {
+      yield events
+      events = []
+    }
+    const id = inShard(`${event.position}.${events.length + 1}`, shard)
+    events.push({ ...event, inJournal: { id, originalId: event.originalId ?? id } })
+  }
+  yield events
+}

@@ -1,0 +1,68 @@
+/**
+ * The files of a cluster's backup. All are as of one cut through the log.
+ *
+ * - `shard-N/`: a backup of each shard's journal, as an embedded runtime makes one.
+ * - `messages`: what shards had sent to each other and not yet read.
+ * - `commands`: commands from outside that were acknowledged and not yet read.
+ * - `events`: the event log, in order.
+ * - `blobs`: the hashes of the blobs that all of this names, whose bytes are in `blob-files/`.
+ * - `backup.json`: the manifest, with the checksums of all these.
+ */
+import { existsSync, readFileSync } from 'node:fs'
+import { type ErrorValue, SetupError } from '../../../actors/errors/errors.js'
+import type { Command } from '../../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { manifestFile } from '../../../journal/index.js'
+import type { FileSummary } from './value-file.js'
+
+export const VALUE_FILES = ['messages', 'commands', 'events', 'blobs'] as const
+
+export interface ClusterManifest {
+  /** Name of the cluster. */
+  readonly cluster: string
+  /** The format of the version that made it (actors/model/formats.ts). */
+  readonly format: number
+  /** Time of the cut, in ms since 1970. */
+  readonly at: number
+  /** The SHA-256 of each shard's journal. */
+  readonly shards: readonly string[]
+  readonly files: Readonly<Record<(typeof VALUE_FILES)[number], FileSummary>>
+}
+
+/** An item of the files `messages` and `commands`, and of the restored commands in a data directory. */
+export interface SavedCommand {
+  readonly command: Command
+  /** Set if what a client published is not a valid command. */
+  readonly refusal?: ErrorValue
+}
+
+/** Reports how far a backup or a restore is. It may be called very often. */
+export type OnProgress = (step: string, done: number, total?: number) => void
+
+/**
+ * Undefined if the directory holds anything else, such as the backup of one journal.
+ * @throws SetupError `JournalTooNew`, `JournalCorrupt`
+ */
+export function readClusterManifest(directory: string): ClusterManifest | undefined {
+  const file = manifestFile(directory)
+  const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  if (!text.includes('"cluster"')) return undefined
+  const manifest = parseManifest(text)
+  if (typeof manifest?.format === 'number' && manifest.format > CURRENT_FORMAT)
+    throw new SetupError(
+      'JournalTooNew',
+      `the backup in ${directory} has format ${manifest.format}, but this version of Perdure reads formats up to ${CURRENT_FORMAT}: upgrade Perdure`,
+      { file, found: manifest.format, known: CURRENT_FORMAT },
+    )
+  const hasFiles = VALUE_FILES.every(name => typeof manifest?.files?.[name]?.sha256 === 'string')
+  if (hasFiles && Array.isArray(manifest?.shards) && manifest.shards.length > 0) return manifest
+  throw new SetupError('JournalCorrupt', `${file} is damaged: it is not a valid backup manifest`, { file })
+}
+
+function parseManifest(text: string): ClusterManifest | undefined {
+  try {
+    return JSON.parse(text) as ClusterManifest
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,55 @@
+/** `backup` of a cluster's clients and members. It has a connection of its own, so that it delays no command. */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { type ClusterOptions, readTables } from '../../../cluster/index.js'
+import type { Holder } from '../../../journal/index.js'
+import type { Backup } from '../../api/client/operations.js'
+import { openCluster } from '../../api/nats/connect-cluster.js'
+import { mintCommandId } from '../../core/util/command-id.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { copiesOf } from '../member/api/member-replies.js'
+import { backupCluster } from './cluster-backup.js'
+
+interface ClientBackupDeps {
+  readonly cluster: ClusterOptions
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly holder: Omit<Holder, 'since'>
+  readonly signal: AbortSignal
+}
+
+/** @throws as `backupCluster` */
+export function backupFromClient(to: string, deps: ClientBackupDeps): Promise<Backup> {
+  return connectAndBackUp(to, deps).catch((error: unknown) => {
+    if (!deps.signal.aborted) deps.logger.warn({ to, error: toErrorValue(error) }, 'a backup has failed')
+    throw error
+  })
+}
+
+async function connectAndBackUp(to: string, deps: ClientBackupDeps): Promise<Backup> {
+  const { clock, holder } = deps
+  const access = await openCluster({ ...deps, mintId: mintCommandId })
+  const copies = async () => {
+    const { members } = await readTables(access.connection, access.layout, () => clock.now())
+    return copiesOf(
+      access,
+      members.map(({ id }) => id),
+    )
+  }
+  try {
+    const { bytes, warnings } = await backupCluster(to, {
+      ...access,
+      ...deps,
+      holder: { ...holder, since: clock.now() },
+      onProgress: () => {},
+      warn: (what, error) => deps.logger.warn({ to, error: toErrorValue(error) }, what),
+      copies,
+    })
+    return { to, bytes, warnings }
+  } finally {
+    await access.close()
+  }
+}

@@ -1,0 +1,446 @@
+/**
+ * Takes one consistent backup of a cluster, while it runs or when its members are stopped (backup-format.ts):
+ *
+ * 1. The purging of commits is suspended. Each shard's journal is copied from a member, or else read from the log or a checkpoint.
+ * 2. The purging of messages is suspended too, and the log is cut. Each copy follows the log up to the cut, and what its shard had not
+ *    read by then is saved.
+ * 3. The blobs that all this names are saved; their collection has been suspended since the start.
+ * 4. The event log is saved up to the cut, and each journal is checked.
+ */
+
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { blobHashesIn } from '../../../actors/codec/blob.js'
+import { encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { typeOf } from '../../../actors/model/address.js'
+import type { InboxPosition, PublishedEvent } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { onAbort } from '../../../actors/util/listeners.js'
+import {
+  assertRestoreComplete,
+  CheckpointStore,
+  ClusterCut,
+  ClusterNotes,
+  followCommits,
+  LostTails,
+  Reservation,
+  readStoreId,
+  readTail,
+  verifyPosition,
+} from '../../../cluster/index.js'
+import {
+  atomicDirectory,
+  backupJournal,
+  CheckpointFiles,
+  commitForm,
+  type Holder,
+  JournalSource,
+  manifestFile,
+  openJournal,
+  readManifest,
+} from '../../../journal/index.js'
+import type { ClusterAccess } from '../../api/nats/connect-cluster.js'
+import { storeRedactedFields } from '../../core/shard/redacted-fields.js'
+import { ensureStoreId } from '../../core/shard/store-id.js'
+import { noteBackupFailure, noteClusterBackup, sharedRedactedFields } from '../member/api/backup-notes.js'
+import { MARKER_TYPE } from '../member/api/cluster-erasure.js'
+import { fetchJournal } from '../member/api/journal-transfer.js'
+import type { MemberCopies } from '../member/api/member-replies.js'
+import type { LocalShard } from '../member/api/member-views.js'
+import { ColdStart } from '../member/repair/cold-start.js'
+import { assertNext } from '../member/shards/replicated-log.js'
+import { shardDirectory } from '../member/shards/shard-directory.js'
+import type { ClusterManifest, OnProgress, SavedCommand } from './backup-format.js'
+import { BlobFiles } from './blob-files.js'
+import { Outages } from './outages.js'
+import { type FileSummary, readValues, writeValues } from './value-file.js'
+
+const SHARDS_AT_ONCE = 4
+/** Before the cut, the copies catch up with the log until one round is this short. */
+const ROUND_MS_MAX = 5_000
+const ROUNDS_MAX = 3
+const CACHE_KIB = 2 * 1024
+const NO_SETTINGS =
+  "the backup may lack the option 'redact' and the identity in idempotency keys, since neither NATS nor a running member has them: " +
+  'start a member of this release and back up again'
+
+export interface BackupDeps extends Omit<ClusterAccess, 'close'> {
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly holder: Holder
+  readonly signal: AbortSignal
+  readonly onProgress: OnProgress
+  /** For a failure that changes nothing in the backup. */
+  warn(what: string, error: unknown): void
+  /** The copies of shards that the members have now. */
+  copies(): Promise<readonly MemberCopies[]>
+}
+
+export interface ClusterBackupReport {
+  /** Time of the cut, in ms since 1970. */
+  readonly at: number
+  readonly shards: number
+  /** Of the journals. */
+  readonly bytes: number
+  readonly messages: number
+  readonly commands: number
+  readonly events: number
+  readonly blobs: number
+  /** What the backup lacks. */
+  readonly warnings: readonly string[]
+}
+
+/** The end of a shard's copy. */
+interface CopyState {
+  readonly position: number
+  readonly historyFrom: number
+  readonly taken: readonly InboxPosition[]
+  /** Events of its last commit that are not in the log before the cut. */
+  readonly unpublished: readonly PublishedEvent[]
+}
+
+/** @throws SetupError for the directory; UnavailableError; LogMismatchError; the signal's reason. Nothing remains then. */
+export async function backupCluster(to: string, deps: BackupDeps): Promise<ClusterBackupReport> {
+  const outages = new Outages(deps)
+  const notes = new ClusterNotes(deps.connection, deps.layout.names)
+  try {
+    const report = await atomicDirectory(to, directory => new ClusterBackup(directory, deps, outages).run())
+    const warnings = await outages
+      .retry(() => noteClusterBackup(notes, report.at))
+      .then(
+        () => [],
+        error => [
+          `the backup is complete, but the members' metrics do not show it: ${toErrorValue(error).message}`,
+        ],
+      )
+    return { ...report, warnings: [...report.warnings, ...warnings] }
+  } catch (error) {
+    const failure = { at: deps.clock.now(), reason: toErrorValue(error).message }
+    if (!deps.signal.aborted && deps.connection.isConnected)
+      await noteBackupFailure(notes, failure).catch((cause: unknown) =>
+        deps.warn("could not note the backup's failure for 'perdure doctor'", cause),
+      )
+    throw error
+  } finally {
+    outages.close()
+  }
+}
+
+class ClusterBackup {
+  readonly #directory: string
+  /** Holds the copies while they follow the log. */
+  readonly #work: { readonly path: string }
+  readonly #deps: BackupDeps & Pick<Outages, 'stalls'> & { readonly form: typeof commitForm }
+  readonly #outages: Outages
+  readonly #checkpoints: CheckpointStore
+  readonly #checkpointFiles = new CheckpointFiles()
+  /** For shards whose copy lacks history: why no better one could be had. */
+  readonly #reasons = new Map<number, string>()
+  readonly #missingBlobs = new Set<string>()
+  #storeId: string | undefined
+  #redact: readonly string[] | undefined
+
+  constructor(directory: string, deps: BackupDeps, outages: Outages) {
+    this.#outages = outages
+    this.#directory = directory
+    this.#work = { path: join(directory, 'work') }
+    this.#deps = { ...deps, form: commitForm, signal: outages.signal, stalls: outages.stalls }
+    this.#checkpoints = new CheckpointStore(deps)
+  }
+
+  async run(): Promise<ClusterBackupReport> {
+    const { connection, layout, clock, signal, onProgress } = this.#deps
+    const notes = new ClusterNotes(connection, layout.names)
+    await this.#outages.retry(() => assertRestoreComplete(notes, layout.names.name))
+    this.#storeId = await this.#outages.retry(() => readStoreId(notes))
+    this.#redact = await this.#outages.retry(() => sharedRedactedFields(notes))
+    const reservation = await Reservation.take('backup', notes, clock, write => this.#outages.retry(write))
+    const { cut, at, states, ...files } = await this.#copyUpToCut(reservation).finally(async () => {
+      await this.#checkpointFiles.close()
+      await reservation
+        .release()
+        .catch((error: unknown) =>
+          this.#deps.warn("could not release the backup's reservation, which expires by itself", error),
+        )
+    })
+    const events = await this.#writeFile('events', async writer => {
+      let count = 0
+      for await (const event of cut.events(states.flatMap(({ unpublished }) => unpublished))) {
+        signal.throwIfAborted()
+        writer.write(event)
+        if (!('isNotice' in event)) onProgress('saving events', ++count)
+      }
+    })
+    const journals = await this.#eachShard('checking shards', shard => this.#seal(shard))
+    rmSync(this.#work.path, { recursive: true })
+    const manifest: ClusterManifest = {
+      cluster: layout.names.name,
+      format: CURRENT_FORMAT,
+      at,
+      shards: journals.map(({ sha256 }) => sha256),
+      files: { ...files, events },
+    }
+    writeFileSync(manifestFile(this.#directory), `${JSON.stringify(manifest)}\n`, { flush: true })
+    return {
+      at,
+      shards: layout.shards,
+      bytes: journals.reduce((sum, { bytes }) => sum + bytes, 0),
+      messages: files.messages.count,
+      commands: files.commands.count,
+      blobs: files.blobs.count,
+      events: events.count,
+      warnings: [...this.#missingBlobs]
+        .map(hash => `blob ${hash} is not in the backup: it was erased meanwhile, lost, or never stored`)
+        .concat(
+          this.#storeId === undefined ? [NO_SETTINGS] : [],
+          reservation.warning ?? [],
+          states.flatMap(({ historyFrom }, shard) =>
+            historyFrom === 1
+              ? []
+              : `the history of shard ${shard} before position ${historyFrom} is not in the backup: ${this.#reasons.get(shard)}`,
+          ),
+        ),
+    }
+  }
+
+  async #copyUpToCut(reservation: Reservation) {
+    const { clock } = this.#deps
+    let since = clock.elapsed()
+    const members = await this.#memberCopies()
+    const settings = members.flatMap(member => member.settings ?? [])
+    const hidden = new Set(settings.flatMap(({ redact = [] }) => redact))
+    if (hidden.size > 0) this.#redact ??= [...hidden]
+    this.#storeId = settings[0]?.storeId ?? this.#storeId
+    await this.#eachShard('copying shards', shard =>
+      this.#copy(
+        shard,
+        members.flatMap(({ member, copies }) =>
+          copies.filter(copy => copy.shard === shard).map(copy => ({ ...copy, member })),
+        ),
+      ),
+    )
+    for (let round = 0; round < ROUNDS_MAX && clock.elapsed() - since > ROUND_MS_MAX; round++) {
+      since = clock.elapsed()
+      await this.#eachShard('catching up with the log', shard => this.#follow(shard))
+    }
+    await this.#outages.retry(() => reservation.needMessages(true))
+    const at = clock.now()
+    const cut = await this.#outages.retry(() => ClusterCut.make(this.#deps))
+    const states = await this.#eachShard('reading the log', shard => this.#follow(shard, cut))
+    const messages = await this.#saveUnread('messages', cut, states)
+    const commands = await this.#saveUnread('commands', cut, states)
+    await this.#outages.retry(() => reservation.needMessages(false))
+    return { cut, at, states, messages, commands, blobs: await this.#saveBlobs() }
+  }
+
+  /** A member that seems to have nothing may have been asked during an outage, and the backup would lack its histories. */
+  async #memberCopies(): ReturnType<BackupDeps['copies']> {
+    const ask = () => this.#outages.retry(() => this.#deps.copies())
+    const members = await ask()
+    return members.every(({ copies }) => copies.length > 0) ? members : ask()
+  }
+
+  /** After an outage the file is written again from its beginning. */
+  #writeFile<Value>(name: string, write: Parameters<typeof writeValues<Value>>[1]): Promise<FileSummary> {
+    const file = join(this.#directory, name)
+    return this.#outages.retry(() => {
+      rmSync(file, { force: true })
+      return writeValues(file, write)
+    })
+  }
+
+  #saveBlobs(): Promise<FileSummary> {
+    const { client, holder, signal, onProgress } = this.#deps
+    const files = new BlobFiles(this.#directory)
+    let count = 0
+    return writeValues<string>(join(this.#directory, 'blobs'), async index => {
+      const save = async (hashes: Iterable<string>) => {
+        for (const hash of hashes) {
+          const outcome = await this.#outages.retry(() => files.save(hash, client.blobs, signal))
+          if (outcome === 'missing') this.#missingBlobs.add(hash)
+          if (outcome !== 'saved') continue
+          index.write(hash)
+          onProgress('saving blobs', ++count)
+        }
+      }
+      await this.#eachShard('saving the blobs of shards', async shard => {
+        const journal = new JournalSource(shardDirectory(shard, this.#work), { holder, cacheKib: CACHE_KIB })
+        try {
+          await save(journal.referencedBlobs())
+          await save(blobHashesIn(encode(journal.pending)))
+        } finally {
+          journal.close()
+        }
+      })
+      for (const file of ['messages', 'commands'])
+        for (const saved of readValues(join(this.#directory, file))) await save(blobHashesIn(encode(saved)))
+    })
+  }
+
+  /** Tries the sources with the longest history first, and standbys before owners. */
+  async #copy(shard: number, copies: readonly (LocalShard & { readonly member: string })[]): Promise<void> {
+    const { signal } = this.#deps
+    const directory = shardDirectory(shard, this.#work)
+    const positionMin = Math.max(
+      await this.#outages.retry(() => this.#knownPosition(shard)),
+      ...copies.map(({ position }) => position),
+    )
+    const fromMembers = copies
+      .filter(({ role }) => role !== 'broken')
+      .sort((a, b) => Number(a.role === 'owner') - Number(b.role === 'owner'))
+      .map(({ member, historyFrom = 1 }) => ({
+        historyFrom,
+        load: () => fetchJournal(member, shard, directory, this.#deps),
+      }))
+    const sources = [
+      ...fromMembers,
+      // An empty journal, which the log fills unless its beginning was purged.
+      { historyFrom: 1, load: async () => {} },
+      { historyFrom: Number.MAX_SAFE_INTEGER, load: () => this.#loadCheckpoint(shard) },
+    ].sort((a, b) => a.historyFrom - b.historyFrom)
+    const failures: string[] = []
+    this.#reasons.set(shard, copies.length === 0 ? 'no running member has the shard' : 'no member has it')
+    for (const source of sources) {
+      try {
+        await this.#outages.retry(source.load)
+        const { position } = await this.#follow(shard)
+        if (position >= positionMin) return
+        throw new UnavailableError(`the log ends at position ${position}, but a copy has ${positionMin}`)
+      } catch (error) {
+        signal.throwIfAborted()
+        if (error instanceof Error && 'syscall' in error) throw error
+        failures.push(toErrorValue(error).message)
+        if (fromMembers.includes(source)) this.#reasons.set(shard, failures.at(-1)!)
+        rmSync(directory, { recursive: true, force: true })
+      }
+    }
+    throw new UnavailableError(
+      `shard ${shard} cannot be copied: ${failures.join('; ')}. Run 'perdure doctor'`,
+    )
+  }
+
+  /** A position that the shard is known to have reached. @throws UnavailableError while it has not recovered from a lost log */
+  async #knownPosition(shard: number): Promise<number> {
+    const { connection, layout } = this.#deps
+    const [tail, lost, [checkpoint]] = await Promise.all([
+      readTail(this.#deps, shard),
+      new LostTails(connection, layout.names).get(shard),
+      this.#checkpoints.kept(shard),
+    ])
+    if (layout.incarnation > 1 && tail?.incarnation !== layout.incarnation)
+      throw new UnavailableError(
+        `shard ${shard} has not been recovered since the log was lost: start the members, and retry once every shard has an owner`,
+      )
+    const isCurrent = checkpoint?.log.incarnation === layout.incarnation
+    return Math.max(lost?.position ?? 0, isCurrent ? checkpoint.position : 0)
+  }
+
+  async #loadCheckpoint(shard: number): Promise<void> {
+    const { names, incarnation } = this.#deps.layout
+    const coldStart = new ColdStart({
+      ...this.#work,
+      checkpoints: this.#checkpoints,
+      files: this.#checkpointFiles,
+      stream: names.journalStream,
+      incarnation,
+      logger: { warn() {}, error() {} },
+      verify: (_, at) => verifyPosition(this.#deps, shard, at),
+    })
+    await coldStart.begin(shard, 'not the beginning of the shard', () => {})
+  }
+
+  /** Applies the commits that the copy lacks: all that are in the log now, or those before the cut. */
+  async #follow(shard: number, cut?: ClusterCut): Promise<CopyState> {
+    const { layout, holder, signal } = this.#deps
+    const journal = openJournal({ path: shardDirectory(shard, this.#work), holder, durability: 'normal' })
+    const log = { stream: layout.names.journalStream, shard }
+    let last = journal.logPosition
+    let end = () => {}
+    const ended = new Promise<void>(resolve => {
+      end = resolve
+    })
+    const stopListening = onAbort(signal, () => end())
+    const reader = followCommits(this.#deps, shard, journal.logPosition, async ({ commit, at }) => {
+      if (cut !== undefined && at.sequence > cut.sequence) return end()
+      last = at
+      if (commit === undefined) return
+      assertNext(commit, journal, log)
+      await journal.append(
+        commit.whole(address => journal.stateOf(address), log),
+        at,
+      )
+    })
+    try {
+      await Promise.race([this.#outages.retry(() => reader.caughtUp()), ended])
+      await reader.stop()
+      signal.throwIfAborted()
+      const storeId = this.#storeId
+      if (storeId !== undefined) ensureStoreId(journal, () => storeId)
+      if (this.#redact !== undefined)
+        storeRedactedFields(journal, shardDirectory(shard, this.#work), this.#redact)
+      // Deletes what was removed or erased, so that the backup does not keep it.
+      journal.materialize()
+      if (cut !== undefined && journal.hasErasure) await journal.compact()
+      const { position, historyFrom } = journal
+      const published = () => [...journal.published(position - 1)].flatMap(one => one.published)
+      const unpublished =
+        (await this.#outages.retry(async () => last && cut?.unpublishedAt(last, published))) ?? []
+      return { position, historyFrom, taken: journal.taken(), unpublished }
+    } finally {
+      stopListening()
+      await reader.stop()
+      journal.close()
+    }
+  }
+
+  #saveUnread(
+    file: 'messages' | 'commands',
+    cut: ClusterCut,
+    states: readonly CopyState[],
+  ): Promise<FileSummary> {
+    const inbox = file === 'messages' ? 'sends' : 'commands'
+    return this.#writeFile<SavedCommand>(file, async writer => {
+      await this.#eachShard(`saving the unread ${file} of shards`, async shard => {
+        for await (const { command, refusal } of cut.unread(shard, inbox, states[shard]!.taken)) {
+          this.#deps.signal.throwIfAborted()
+          if (typeOf(command.target) !== MARKER_TYPE)
+            writer.write(refusal === undefined ? { command } : { command, refusal: toErrorValue(refusal) })
+        }
+      })
+    })
+  }
+
+  async #seal(shard: number): Promise<{ readonly sha256: string; readonly bytes: number }> {
+    const [from, to] = [shardDirectory(shard, this.#work), shardDirectory(shard, { path: this.#directory })]
+    await backupJournal(from, to, this.#deps)
+    rmSync(from, { recursive: true })
+    return readManifest(to)
+  }
+
+  /** Results by shard. After a failure it waits for the work that has begun. */
+  async #eachShard<Result>(step: string, work: (shard: number) => Promise<Result>): Promise<Result[]> {
+    const { layout, signal, onProgress } = this.#deps
+    const results: Result[] = []
+    let [next, done] = [0, 0]
+    onProgress(step, 0, layout.shards)
+    const worker = async () => {
+      try {
+        while (next < layout.shards) {
+          signal.throwIfAborted()
+          const shard = next++
+          results[shard] = await work(shard)
+          onProgress(step, ++done, layout.shards)
+        }
+      } finally {
+        next = layout.shards
+      }
+    }
+    const workers = Array.from({ length: SHARDS_AT_ONCE }, worker)
+    await Promise.allSettled(workers)
+    await Promise.all(workers)
+    return results
+  }
+}

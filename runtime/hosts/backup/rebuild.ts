@@ -1,0 +1,467 @@
+/**
+ * Distributes the contents of a backup over any number of new journals, by hashing each address again. No user code runs.
+ *
+ * Entries are copied shard by shard in their order, interleaved so that their events keep the order of the event log.
+ *
+ * Invariants: memory does not grow with the number of actors, entries or events; a message between two actors of one new shard is pending
+ * there, so no later message overtakes it.
+ */
+
+import TinyQueue from 'tinyqueue'
+import { readBlob } from '../../../actors/codec/blob.js'
+import { encodedLength } from '../../../actors/codec/codec.js'
+import { joined } from '../../../actors/codec/split-bytes.js'
+import type { Pause } from '../../../actors/contract/views.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit, JournalEntry, RecordChange } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { inShard, parseOffset } from '../../../actors/ports/event-log.js'
+import type { Journal, LogPosition, StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
+import { type EventInLog, type NoticeInLog, shardOf } from '../../../cluster/index.js'
+import {
+  checkIntegrity,
+  entryHead,
+  JournalBuilder,
+  type JournalTotals,
+  openJournal,
+  type SourceEntry,
+} from '../../../journal/index.js'
+import { indexOf } from '../../core/engine/commit/open-commit.js'
+import { orderlyStopAt } from '../../core/engine/recovery/lost-attempts.js'
+import { revive } from '../../core/engine/step/actor-instance.js'
+import { applyCommand } from '../../core/engine/step/apply-command.js'
+import { Bindings } from '../../core/engine/step/bindings.js'
+import { mintCommandId } from '../../core/util/command-id.js'
+import { afterMoves, GROUP_TYPE, groupActor } from '../../features/consumer-groups/group-actor.js'
+import type { GroupState } from '../../features/consumer-groups/group-state.js'
+import { isConsumerCommand, OffsetTranslation } from '../../features/consumer-groups/offset-translation.js'
+import { type BackupContents, cacheKibEach, type RestoreDeps } from './backup-contents.js'
+import type { BackupEvent } from './backup-events.js'
+
+/** Entries that all builders together may buffer. */
+const BUFFERED_ENTRIES_MAX = 50_000
+const BUFFERED_BYTES_MAX = 32 * 1024 * 1024
+/** Items after which signals, timers and connections get a turn. */
+const ITEMS_PER_TURN = 2_000
+
+/** What differs between a data directory and a cluster. */
+export interface RestoreTarget {
+  readonly shards: number
+  directoryOf(shard: number): string
+  readonly cluster?: {
+    readonly incarnation: number
+    /** The offset before all events of its stream. */
+    readonly streamStart: string
+    /** Adds an event to the stream, and returns its offset; undefined if it is left out. */
+    publish(event: EventInLog, isNeeded: boolean): string | undefined
+    publishNotice(notice: NoticeInLog): void
+  }
+  /** Queues a message behind the pending ones of its target's shard. */
+  send(fromShard: number, command: Command): void
+  command(command: Command): void
+  /** @param journal the builder of the first shard. */
+  storeBlob(hash: string, chunks: AsyncIterable<Uint8Array>, journal: JournalBuilder): Promise<void>
+  /** A promise while nothing more may be published or sent. */
+  backpressure(): Promise<void> | undefined
+  /** Called with the last commit of each journal, before that is appended. Returns its position in a cluster's log. */
+  begin(shard: number, commit: Commit, journal: Journal): Promise<LogPosition | undefined>
+}
+
+export interface RebuildDeps extends RestoreDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+  /** What is restored is paused from the beginning. */
+  readonly pause?: Pause | undefined
+}
+
+export interface RestoreReport {
+  readonly shards: number
+  readonly actors: number
+  readonly entries: number
+  readonly events: number
+  /** Between actors, and from outside, that have yet to be applied. */
+  readonly messages: number
+  readonly commands: number
+  readonly deadLetters: number
+  readonly groups: number
+  readonly blobs: number
+  /** What could not be kept. */
+  readonly warnings: readonly string[]
+}
+
+export class Rebuild {
+  readonly #contents: BackupContents
+  readonly #target: RestoreTarget
+  readonly #deps: RebuildDeps
+  readonly #builders: JournalBuilder[] = []
+  readonly #bindings = new Bindings([groupActor()])
+  readonly #offsets: OffsetTranslation
+  /** The highest position in the former journals. */
+  readonly #after: number
+  readonly #pending: { readonly commands: Command[]; bytes: number; isFull: boolean }[]
+  readonly #counts = { events: 0, messages: 0, commands: 0, deadLetters: 0, blobs: 0 }
+  readonly #warnings: string[] = []
+  readonly #totals: JournalTotals
+  /** The next entry of each former shard. */
+  readonly #cursors: { readonly entries: Iterator<SourceEntry>; next: SourceEntry | undefined }[] = []
+  readonly #buffered = { entries: 0, bytes: 0 }
+  #lastEntry: Pick<JournalEntry, 'address' | 'seq'> | undefined
+  #copiedEntries = 0
+  #items = 0
+
+  constructor(contents: BackupContents, target: RestoreTarget, deps: RebuildDeps) {
+    this.#contents = contents
+    this.#target = target
+    this.#deps = deps
+    this.#pending = Array.from({ length: target.shards }, () => ({ commands: [], bytes: 0, isFull: false }))
+    this.#after = Math.max(...contents.journals.map(({ position }) => position))
+    this.#offsets = new OffsetTranslation({
+      isFromCluster: contents.journals.some(({ logPosition }) => logPosition !== undefined),
+      historyFrom: contents.journals.map(({ historyFrom }) => historyFrom),
+      start: `${this.#after + 1}.0`,
+      cluster: target.cluster && { ...target.cluster, shards: target.shards },
+    })
+    this.#totals = sumOf(contents.journals.map(journal => journal.totals()))
+  }
+
+  /** @throws SetupError `JournalCorrupt` when the new journals do not hold what the backup does; what the target throws */
+  async run(): Promise<RestoreReport> {
+    const { shards } = this.#target
+    const options = { after: this.#after, at: this.#deps.clock.now(), cacheKib: cacheKibEach(shards) }
+    try {
+      for (let shard = 0; shard < shards; shard++)
+        this.#builders.push(new JournalBuilder(this.#target.directoryOf(shard), options))
+      await this.#copyActors()
+      this.#findGroups()
+      await this.#copyHistories()
+      await this.#copyBlobs()
+      await this.#copyDeadLetters()
+      await this.#copyAudit()
+      await this.#copyIds()
+      await this.#copyCommands()
+      await this.#finish()
+    } finally {
+      for (const builder of this.#builders) builder.close()
+    }
+    const { actors, entries } = this.#totals
+    return {
+      shards,
+      actors,
+      entries,
+      ...this.#counts,
+      groups: this.#offsets.groups,
+      warnings: this.#warnings,
+    }
+  }
+
+  async #copyActors(): Promise<void> {
+    const incomplete = new Set<JournalBuilder>()
+    let copied = 0
+    for (const [shard, journal] of this.#contents.journals.entries()) {
+      for (const actor of journal.actors()) {
+        const builder = this.#builderOf(actor.row.address)
+        builder.addActor(actor)
+        if (journal.historyFrom > 1) incomplete.add(builder)
+        await this.#pace('restoring actors', ++copied, this.#totals.actors)
+      }
+      if (journal.historyFrom > 1)
+        this.#warnings.push(
+          `the backup lacks the history of its shard ${shard} before position ${journal.historyFrom}; the states of those actors are complete`,
+        )
+    }
+    const fingerprints = new Map(
+      this.#contents.journals
+        .toReversed()
+        .flatMap(journal =>
+          [...journal.fingerprints()].map(row => [`${row.type} ${row.version}`, row] as const),
+        ),
+    )
+    for (const builder of this.#builders) builder.addFingerprints(fingerprints.values())
+    for (const builder of incomplete) builder.markHistoryIncomplete()
+  }
+
+  #findGroups(): void {
+    for (const journal of this.#contents.journals) {
+      for (const record of journal.recordsOf(GROUP_TYPE)) {
+        const { logic } = this.#bindings.of(record)
+        if (record.status !== 'active') continue
+        const state = logic.snapshot(logic.decode(joined(record.state))).context as GroupState
+        const pending = journal.pending.filter(({ target }) => target === record.address)
+        this.#offsets.addGroup(
+          record.address,
+          afterMoves(state, [...(record.quarantine?.held ?? []), ...pending]),
+        )
+      }
+      for (const { command } of journal.deadLetters()) this.#offsets.addDeadLetter(command)
+    }
+  }
+
+  async #copyHistories(): Promise<void> {
+    const { journals } = this.#contents
+    for (const journal of journals) {
+      const entries = journal.entries()
+      this.#cursors.push({ entries, next: entries.next().value })
+    }
+    for (const event of this.#contents.events()) {
+      if ('isNotice' in event) {
+        this.#target.cluster?.publishNotice(event)
+        this.#offsets.addNotice(event.address, event.id)
+      } else {
+        await this.#copyEntries(shardOf(event.address, journals.length), event.position)
+        this.#publish(event)
+      }
+      await this.#pace('restoring histories', this.#copiedEntries, this.#totals.entries)
+    }
+    for (const shard of journals.keys()) await this.#copyEntries(shard, Number.POSITIVE_INFINITY)
+  }
+
+  async #copyEntries(shard: number, upTo: number): Promise<void> {
+    const cursor = this.#cursors[shard]!
+    const buffered = this.#buffered
+    for (
+      ;
+      cursor.next !== undefined && cursor.next.location <= upTo;
+      cursor.next = cursor.entries.next().value
+    ) {
+      if (buffered.entries >= BUFFERED_ENTRIES_MAX || buffered.bytes >= BUFFERED_BYTES_MAX) {
+        for (const builder of this.#builders) builder.flush()
+        Object.assign(buffered, { entries: 0, bytes: 0 })
+      }
+      const { bytes } = cursor.next
+      const head = entryHead(bytes)
+      this.#builderOf(head.address).addEntry(head, bytes)
+      this.#lastEntry = head
+      buffered.entries++
+      buffered.bytes += bytes.length
+      const pause = this.#pace('restoring histories', ++this.#copiedEntries, this.#totals.entries)
+      if (pause !== undefined) await pause
+    }
+  }
+
+  #publish(event: BackupEvent): void {
+    const { address, seq, inLog } = event
+    const { shards, cluster } = this.#target
+    const shard = shardOf(address, shards)
+    const builder = this.#builderOf(address)
+    const hasEntry = this.#lastEntry?.address === address && this.#lastEntry.seq === seq
+    if (!hasEntry) this.#lastEntry = undefined
+    this.#offsets.move(event, shard, (fields, neededIn) => {
+      // A journal keeps the events of a removed actor only for a group that needs them.
+      const journal =
+        hasEntry || neededIn.has('journal')
+          ? inShard(builder.addEvent({ ...event, ...fields }, hasEntry), cluster && shard)
+          : undefined
+      const number = journal === undefined ? undefined : parseOffset(journal)[1]
+      const stream =
+        inLog &&
+        cluster?.publish({ ...event, ...inLog, position: builder.position, number }, neededIn.has('stream'))
+      if ((journal ?? stream) !== undefined) this.#counts.events++
+      return { journal, stream }
+    })
+  }
+
+  async #copyBlobs(): Promise<void> {
+    const { journals, blobs } = this.#contents
+    for (const journal of journals)
+      for (const hold of journal.blobReferences()) this.#builderOf(hold.address).addBlobReference(hold)
+    for (const hash of this.#contents.blobHashes()) {
+      if ((await blobs.size(hash)) === undefined)
+        throw new SetupError('JournalCorrupt', `the backup is damaged: blob ${hash} is missing`, { hash })
+      await this.#target.storeBlob(hash, readBlob(hash, blobs), this.#builders[0]!)
+      this.#deps.signal.throwIfAborted()
+      this.#deps.onProgress('restoring blobs', ++this.#counts.blobs)
+    }
+  }
+
+  /** Oldest first, and those of one former shard in their order. */
+  async #copyDeadLetters(): Promise<void> {
+    type Head = { readonly letter: StoredDeadLetter; readonly rest: Iterator<StoredDeadLetter> }
+    const heads = new TinyQueue<Head>([], (a, b) => a.letter.at - b.letter.at)
+    const advance = (rest: Head['rest']) => {
+      const { done, value: letter } = rest.next()
+      if (done !== true) heads.push({ letter, rest })
+    }
+    for (const journal of this.#contents.journals) advance(journal.deadLetters())
+    for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
+      const command = this.#offsets.deadLetter(head.letter.command)
+      this.#builderOf(command.target).addDeadLetter({ ...head.letter, command })
+      advance(head.rest)
+      // A held command is stored like a dead letter, but is applied once its code is there.
+      this.#counts[head.letter.heldFor === undefined ? 'deadLetters' : 'commands']++
+      await this.#pace('restoring dead letters', this.#counts.deadLetters)
+    }
+  }
+
+  /** Records of erased actors have no address, and go to the first shard. */
+  async #copyAudit(): Promise<void> {
+    let count = 0
+    for (const journal of this.#contents.journals)
+      for (const record of journal.audit()) {
+        const builder = record.address === undefined ? this.#builders[0]! : this.#builderOf(record.address)
+        builder.audit.insert(record)
+        await this.#pace('restoring the audit log', ++count)
+      }
+  }
+
+  async #copyIds(): Promise<void> {
+    let count = 0
+    for (const journal of this.#contents.journals)
+      for (const row of journal.ids()) {
+        this.#builderOf(row.address).ids.insert(row)
+        await this.#pace('restoring command ids', ++count)
+      }
+  }
+
+  async #copyCommands(): Promise<void> {
+    const contents = this.#contents
+    let late = 0
+    const send = async (command: Command) => {
+      if (isConsumerCommand(command)) return
+      if (!this.#send(command)) late++
+      await this.#pace('restoring messages', ++this.#counts.messages)
+    }
+    for (const journal of contents.journals) for (const command of journal.pending) await send(command)
+    for (const { command } of contents.messages()) await send(command)
+    for (const { command, refusal } of contents.commands()) {
+      if (command.sender !== undefined || command.unheard === true) await send(command)
+      else if (refusal !== undefined) {
+        const builder = this.#builderOf(command.target)
+        builder.addDeadLetter({
+          position: builder.position,
+          at: this.#deps.clock.now(),
+          command,
+          error: refusal,
+        })
+        this.#counts.deadLetters++
+      } else if (!isConsumerCommand(command)) {
+        this.#target.command(command)
+        await this.#pace('restoring commands', ++this.#counts.commands)
+      }
+    }
+    if (late > 0)
+      this.#warnings.push(
+        `${late} messages between actors exceed the queue of their shard: all are delivered, but newer messages may overtake them`,
+      )
+  }
+
+  /** Returns false if the message should be pending, but does not fit. */
+  #send(given: Command): boolean {
+    const { shards } = this.#target
+    const { pendingCommandsMax, pendingBytesMax } = this.#deps.limits
+    const command = given.sender === undefined ? { ...given, unheard: true as const } : given
+    const from = shardOf(command.sender ?? command.target, shards)
+    const to = shardOf(command.target, shards)
+    const pending = this.#pending[to]!
+    // The other half is left for what these messages cause.
+    pending.isFull ||=
+      pending.commands.length >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2
+    if (from !== to || pending.isFull) {
+      this.#target.send(from, command)
+      return from !== to
+    }
+    pending.commands.push(command)
+    pending.bytes += encodedLength(command)
+    return true
+  }
+
+  async #finish(): Promise<void> {
+    const { shards } = this.#target
+    const { signal, holder, onProgress } = this.#deps
+    const moves = this.#offsets.commands(mintCommandId, this.#deps.clock.now())
+    const totals: JournalTotals[] = []
+    for (const [shard, builder] of this.#builders.entries()) {
+      onProgress('checking the new journals', shard, shards)
+      await this.#nextTurn()
+      signal.throwIfAborted()
+      totals.push(builder.finish())
+      const path = this.#target.directoryOf(shard)
+      const journal = openJournal({ path, holder })
+      try {
+        const own = moves.filter(({ target }) => shardOf(target, shards) === shard)
+        const commit = this.#lastCommit(journal, own, this.#pending[shard]!.commands)
+        await journal.append(commit, await this.#target.begin(shard, commit, journal))
+      } finally {
+        journal.close()
+      }
+      for (const address of checkIntegrity(path).damagedRecords)
+        this.#warnings.push(`the record of ${address} is damaged: a runtime will rebuild it from its history`)
+    }
+    const [expected, found] = [this.#totals, sumOf(totals)].map(
+      ({ actors, checksums, entries }) =>
+        `${actors} actors with checksum ${checksums} and ${entries} entries`,
+    )
+    if (found !== expected)
+      throw new SetupError(
+        'JournalCorrupt',
+        `the restored journals are incomplete: expected ${expected}, found ${found}`,
+      )
+  }
+
+  /** Moves the groups by ordinary steps, so that their records stay folds of their entries. */
+  #lastCommit(journal: Journal, moves: readonly Command[], pending: Command[]): Commit {
+    const { clock, limits } = this.#deps
+    const first = journal.position + 1
+    const entries: JournalEntry[] = []
+    const records: RecordChange[] = []
+    for (const command of moves) {
+      const { record } = required(journal.read(command.target), 'a group that is moved has been restored')
+      const application = applyCommand(revive(record, this.#bindings.of(record)), command, {
+        position: first + entries.length,
+        // The journal may be in event time.
+        now: record.at,
+        limits,
+        bindings: this.#bindings,
+        format: CURRENT_FORMAT,
+        sendsMax: 0,
+        sendsBytesMax: 0,
+      })
+      // A quarantined group gets it at its release.
+      if (application.kind !== 'applied') pending.unshift({ ...command, unheard: true })
+      else {
+        const { entry, instance } = application
+        entries.push(entry)
+        records.push({ record: instance.record, index: indexOf(instance), persistSnapshot: false })
+      }
+    }
+    return {
+      first,
+      at: clock.now(),
+      entries,
+      records,
+      pending,
+      published: [],
+      deadLetters: [],
+      settledLetters: [],
+      ...(this.#contents.isOrderly && { losses: [orderlyStopAt(journal.position + entries.length)] }),
+    }
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise(resolve => this.#deps.clock.soon(resolve))
+  }
+
+  #builderOf(address: Address): JournalBuilder {
+    return this.#builders[shardOf(address, this.#builders.length)]!
+  }
+
+  /** To be called after each item. Returns a promise when the caller must pause. */
+  #pace(step: string, done: number, total?: number): Promise<void> | undefined {
+    if (++this.#items % ITEMS_PER_TURN !== 0) return this.#target.backpressure()
+    this.#deps.signal.throwIfAborted()
+    this.#deps.onProgress(step, done, total)
+    return this.#target.backpressure() ?? this.#nextTurn()
+  }
+}
+
+function sumOf(all: readonly JournalTotals[]): JournalTotals {
+  return all.reduce((sum, one) => ({
+    actors: sum.actors + one.actors,
+    checksums: sum.checksums + one.checksums,
+    entries: sum.entries + one.entries,
+  }))
+}

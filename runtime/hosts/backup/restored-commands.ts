@@ -1,0 +1,66 @@
+/**
+ * Commands that a cluster had acknowledged and not applied when it was backed up. A restore leaves them in a file of the data directory,
+ * since only a runtime can validate and apply them. It does so before it accepts new ones, and reads the file like a stream: each commit
+ * stores how far it has come, so every command is applied once.
+ */
+import { existsSync, rmSync } from 'node:fs'
+import { encodedLength } from '../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { InboxPosition } from '../../../actors/model/commit.js'
+import { journalFiles } from '../../../journal/index.js'
+import type { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
+import { checkCommand } from '../member/shards/inbox.js'
+import type { SavedCommand } from './backup-format.js'
+import { readValues } from './value-file.js'
+
+/** What is delivered before a commit is awaited. */
+const COMMANDS_AT_ONCE = 1_000
+const BYTES_AT_ONCE = 8 * 1024 * 1024
+
+/** Those after the position up to which a journal has applied them, numbered from 1. */
+export function* unappliedCommands(
+  directory: string,
+  taken: readonly InboxPosition[],
+): Generator<SavedCommand & { readonly sequence: number }> {
+  const file = journalFiles(directory).commands
+  if (!existsSync(file)) return
+  const applied = appliedIn(taken)
+  let sequence = 0
+  for (const saved of readValues<SavedCommand>(file)) if (++sequence > applied) yield { ...saved, sequence }
+}
+
+/** Deletes the file afterwards. @throws UnavailableError when a commit fails */
+export async function applyRestoredCommands(
+  directory: string,
+  { shard: { host, journal }, bindings }: Pick<EmbeddedRuntime, 'shard' | 'bindings'>,
+): Promise<void> {
+  let settled: Promise<unknown>[] = []
+  let [bufferedBytes, last] = [0, 0]
+  const commit = async () => {
+    await Promise.all(settled)
+    settled = []
+    bufferedBytes = 0
+    if (appliedIn(journal.taken()) < last)
+      throw new UnavailableError(
+        `the restored commands in ${directory} could not be committed: check the disk`,
+      )
+  }
+  for (const { command, sequence } of unappliedCommands(directory, journal.taken())) {
+    const isExternal = command.sender === undefined && command.unheard === undefined
+    const refusal = isExternal ? await checkCommand(command, undefined, bindings) : undefined
+    const bytes = encodedLength(command)
+    const place = { inbox: 'commands', sequence, hash: '' } as const
+    settled.push(
+      new Promise(settle => host.deliver({ command, bytes, place, refusal, wantsNoReply: true, settle })),
+    )
+    bufferedBytes += bytes
+    last = sequence
+    if (settled.length >= COMMANDS_AT_ONCE || bufferedBytes >= BYTES_AT_ONCE) await commit()
+  }
+  await commit()
+  rmSync(journalFiles(directory).commands)
+}
+
+function appliedIn(taken: readonly InboxPosition[]): number {
+  return taken.find(({ inbox }) => inbox === 'commands')?.sequence ?? 0
+}

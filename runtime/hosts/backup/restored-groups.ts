@@ -1,0 +1,63 @@
+/**
+ * Tells the consumer groups of a copied journal that it was restored. Its positions are used again, so what a consumer in another process
+ * has read of the original must not count: the group would pass over the new events at those positions.
+ */
+import { rmSync, writeFileSync } from 'node:fs'
+import { encodedLength } from '../../../actors/codec/codec.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { hasEarlierSchema, journalFiles, openJournal } from '../../../journal/index.js'
+import { commitOffline } from '../../core/shard/offline-operations.js'
+import { mintCommandId } from '../../core/util/command-id.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { NO_MOVE } from '../../features/consumer-groups/group-actor.js'
+import { groupsIn } from '../../features/consumer-groups/unread-events.js'
+import type { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
+import type { RebuildDeps } from './rebuild.js'
+
+export async function markGroupsRestored(
+  path: string,
+  { holder, clock, limits }: RebuildDeps,
+): Promise<void> {
+  // Writing would migrate it, and the release that made it must still be able to run it.
+  if (hasEarlierSchema(path)) return writeFileSync(journalFiles(path).restoredGroups, '', { flush: true })
+  const marks = marksAt(path)
+  if (marks.length === 0) return
+  const journal = openJournal({ path, holder })
+  try {
+    await commitOffline({ pending: [...marks, ...journal.pending()] }, { journal, clock, limits })
+  } finally {
+    journal.close()
+  }
+}
+
+/** For a journal of an earlier schema, before consumers can connect. A second mark, after a failure, does no harm. */
+export async function markGroupsAtStart(
+  path: string,
+  { shard: { host, journal } }: Pick<EmbeddedRuntime, 'shard'>,
+  logger: HostLogger,
+): Promise<void> {
+  const deliver = (command: Command) =>
+    new Promise<boolean>(resolve =>
+      host.deliver({ command, bytes: encodedLength(command), settle: ({ ok }) => resolve(ok) }),
+    )
+  const stored = await Promise.all(marksFor(journal).map(deliver))
+  if (stored.every(Boolean)) rmSync(journalFiles(path).restoredGroups)
+  else logger.error({ path }, 'a consumer group was not told of the restore: restart its consumers')
+}
+
+function marksAt(path: string): Command[] {
+  const journal = openJournal({ path, readOnly: true })
+  try {
+    return journal.logPosition === undefined ? marksFor(journal) : []
+  } finally {
+    journal.close()
+  }
+}
+
+function marksFor(journal: Journal): Command[] {
+  return [...groupsIn(journal, 'active')].map(target => {
+    const commandId = mintCommandId()
+    return { kind: 'message', commandId, target, event: { ...NO_MOVE, restore: commandId }, unheard: true }
+  })
+}

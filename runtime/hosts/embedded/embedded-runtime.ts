@@ -1,0 +1,364 @@
+/**
+ * The embedded runtime: one shard on one journal in this process. For tests it can be stopped like a killed process and started
+ * again on the same journal.
+ */
+
+import { addBlobSource } from '../../../actors/codec/blob.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { QueueSettings } from '../../../actors/contract/queues.js'
+import type { Pause } from '../../../actors/contract/views.js'
+import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Definition } from '../../../actors/model/definition.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { within } from '../../../actors/ports/timers.js'
+import { lastBackupAt, type Replication } from '../../../journal/index.js'
+import { LocalClient } from '../../api/client/local-client.js'
+import type { Runtime } from '../../api/client/types.js'
+import { type HandlerDeps, type Health, metricsOff } from '../../api/http/handler.js'
+import { type About, type LiveDeps, liveApi } from '../../api/verbs/live-api.js'
+import { Followers } from '../../core/engine/dispatch/followers.js'
+import { type Grace, graceOf, type StopOptions, USERS_GO_ON } from '../../core/engine/dispatch/grace.js'
+import { MemoryInbox } from '../../core/engine/inbox/command-sources.js'
+import type { Hooks } from '../../core/engine/ports/hooks.js'
+import { PauseSwitch } from '../../core/engine/ports/pause-switch.js'
+import type { VerifyOptions } from '../../core/engine/ports/shard-options.js'
+import { ShardHost } from '../../core/engine/shard-host.js'
+import type { ActorInstance } from '../../core/engine/step/actor-instance.js'
+import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
+import { Bindings } from '../../core/engine/step/bindings.js'
+import {
+  admitDefinitions,
+  assertVersioned,
+  warnOfMissingVersions,
+} from '../../core/engine/verify/versions.js'
+import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
+import { EngineObserver } from '../../core/observe/engine-observer.js'
+import type { Tracing } from '../../core/observe/tracing.js'
+import { readPause, writePause } from '../../core/shard/pause-file.js'
+import { type Shard, ShardService } from '../../core/shard/shard-service.js'
+import { ensureStoreId } from '../../core/shard/store-id.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { packageVersion } from '../../core/util/package-version.js'
+import { StorageHealth } from '../../core/util/storage-health.js'
+import type { OwnClient } from '../../features/batches/client.js'
+import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../../features/built-in.js'
+import { DetachedAttempts, type DetachedDeps, FormerOwners } from './detached-attempts.js'
+
+export interface EmbeddedOptions extends Pick<LiveDeps, 'relay'> {
+  readonly actors: readonly Definition[]
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  mintId(): string
+  /** Replaces the identity that the journal has, or gets at its first start, in idempotency keys. */
+  readonly storeId?: string
+  /** Opens the journal at the start and after each `restart`. */
+  openJournal(): Journal
+  /** The data directory, if other runtimes own it before or after this one. */
+  readonly directory?: string
+  /** Pauses it before anything runs. Requires `directory`. */
+  readonly initialPause?: Pause | undefined
+  /** Whether each definition must state its version. A fingerprint changes with every edit, which leaves running actors behind. */
+  readonly versionsRequired?: boolean
+  /** Whether a step fails if it changes its arguments in place. */
+  readonly isFrozen?: boolean
+  readonly time?: 'wall' | 'event'
+  readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
+  readonly onAttempt?: (attempt: AttemptRequest) => void
+  readonly onFailed?: (error: Error) => void
+  readonly metrics?: EngineMetrics
+  readonly tracing?: Tracing
+  readonly verify?: VerifyOptions
+  readonly queues?: QueueSettings
+  readonly hooks?: Hooks
+  /** What `describe` says about this process; empty when absent. */
+  readonly about?: About
+}
+
+/** Something that accepts requests from outside: an HTTP server, the control socket, the inspector. */
+export interface Endpoint {
+  /** Accepts no more requests; those in progress are completed. */
+  retire(): void
+  /** Resolves once all requests are completed and everything is closed. */
+  close(): Promise<void>
+}
+
+const NO_PAUSE = "a runtime with time: 'event' cannot be paused"
+
+export class EmbeddedRuntime extends LocalClient implements Runtime {
+  readonly service: ShardService
+  readonly bindings: Bindings
+  /** Address of the inspector, if there is one. */
+  inspectUrl: string | undefined
+  replication: Replication | undefined
+  readonly #options: EmbeddedOptions
+  readonly #followers: Followers
+  readonly #observer: EngineObserver | undefined
+  readonly #endpoints: Endpoint[] = []
+  readonly #startedAt: number
+  readonly #storage: StorageHealth
+  readonly #pause: PauseSwitch
+  #api: Api | undefined
+  #shard: Shard
+  #stopped: Promise<void> | undefined
+  /** Set when the grace period of a stop begins, if it spares any attempt. */
+  #gracePeriod: Promise<unknown> | undefined
+  #endGracePeriod = () => {}
+
+  /** @throws SetupError for definitions or a journal that must be refused. */
+  constructor(options: EmbeddedOptions) {
+    const own = (): OwnClient => ({ service, bindings, api: this.api })
+    const bindings = new Bindings(options.actors, { ...options, builtIn: builtInDefinitions(own) })
+    if (options.versionsRequired === true) assertVersioned(bindings)
+    const { clock, limits } = options
+    const service = new ShardService({
+      bindings,
+      clock,
+      limits,
+      logger: options.logger,
+      mintId: () => options.mintId(),
+      shard: () => this.#shard,
+      tracing: options.tracing,
+      api: () => this.api,
+    })
+    super(service, options.logger)
+    this.service = service
+    this.bindings = bindings
+    this.#options = options
+    const { metrics, tracing } = options
+    if (metrics !== undefined || tracing !== undefined)
+      this.#observer = new EngineObserver({ clock, metrics, tracing })
+    this.#followers = new Followers(error =>
+      options.logger.warn({ error: toErrorValue(error) }, 'a listener threw'),
+    )
+    this.#startedAt = clock.now()
+    this.#storage = new StorageHealth(options.logger)
+    this.#pause = new PauseSwitch(async wanted => this.#storePause(wanted), options.logger)
+    this.#shard = this.#begin()
+    const blobs = {
+      size: async (hash: string) => service.blobs.size(hash),
+      read: (hash: string) => service.blobs.read(hash),
+    }
+    this.#followers.onEnd(addBlobSource(blobs))
+  }
+
+  override get api(): Api {
+    this.#api ??= liveApi({
+      service: this.service,
+      about: this.#options.about ?? { perdure: packageVersion(), path: '', pid: 0 },
+      startedAt: this.#startedAt,
+      pause: this.#pause,
+      relay: this.#options.relay,
+      replication: () => this.replication,
+      storageProblem: () => this.#storage.problem,
+      shard: () => this.#shard,
+    })
+    return this.#api
+  }
+
+  override get handlerDeps(): HandlerDeps {
+    return {
+      ...super.handlerDeps,
+      metrics: () => this.metrics(),
+      health: () => this.#health(),
+      watch: (address, listener) => {
+        // Not retryable here, so the stream ends, and its client can reach another server.
+        if (this.#shard.host.isOver) throw new UnavailableError('the runtime has stopped', undefined, false)
+        return this.service.watch(address, listener)
+      },
+      admit: request => admitBuiltIn(request, this.service, this.bindings),
+    }
+  }
+
+  #health(): Health {
+    if ((this.#stopped ?? this.#gracePeriod) !== undefined) return { unready: 'the runtime is stopping' }
+    const why = this.#shard.host.refusal?.message
+    if (why !== undefined) return { unhealthy: why }
+    const { problem } = this.#storage
+    return problem === undefined ? {} : { unready: problem }
+  }
+
+  get shard(): Shard {
+    return this.#shard
+  }
+
+  #storePause(wanted: Pause | undefined): Pause | undefined {
+    const { directory, time } = this.#options
+    const { refusal } = this.#shard.host
+    if (refusal !== undefined) throw refusal
+    if (time === 'event' && wanted !== undefined) throw new UnavailableError(NO_PAUSE, undefined, false)
+    return directory === undefined ? wanted && (this.#pause.current ?? wanted) : writePause(directory, wanted)
+  }
+
+  #loadPause(): void {
+    const { directory, initialPause, time } = this.#options
+    if (directory === undefined) return
+    const pause = initialPause ?? readPause(directory)
+    if (pause === undefined) return
+    if (time === 'event')
+      throw new SetupError('InvalidDefinition', `${NO_PAUSE}: remove 'paused', or run 'perdure resume'`)
+    this.#pause.follow(writePause(directory, pause))
+  }
+
+  #begin(): Shard {
+    const { clock, limits, logger, time, onCommitted, onAttempt, onFailed, verify } = this.#options
+    const journal = this.#options.openJournal()
+    let { storeId } = this.#options
+    try {
+      admitDefinitions(this.bindings, journal, logger)
+      warnOfMissingVersions(this.bindings, journal, logger)
+      this.#loadPause()
+      storeId ??= ensureStoreId(journal, () => this.#options.mintId())
+    } catch (error) {
+      journal.close()
+      throw error
+    }
+    const inbox = new MemoryInbox(limits)
+    const { directory: path } = this.#options
+    const formerOwners =
+      path === undefined ? undefined : new FormerOwners({ path, clock, logger }, () => host.review())
+    if (formerOwners !== undefined) this.#followers.onEnd(() => formerOwners.close())
+    const host: ShardHost = new ShardHost({
+      features: shardFeatures,
+      journal,
+      storeId,
+      inbox,
+      bindings: this.bindings,
+      clock,
+      limits,
+      logger,
+      followers: this.#followers,
+      storage: this.#storage,
+      pause: this.#pause,
+      time,
+      onCommitted,
+      onAttempt,
+      verify,
+      queues: this.#options.queues,
+      hooks: this.#options.hooks,
+      relay: this.#options.relay,
+      observer: this.#observer,
+      isGone: at => formerOwners?.isGone(at) ?? true,
+      onFailed: error => {
+        this.#followers.end(new UnavailableError('the runtime failed'))
+        // Another runtime may have the directory, and a replica must have one writer.
+        void this.#endReplication()
+        onFailed?.(error)
+      },
+    })
+    host.start()
+    return { host, inbox, journal }
+  }
+
+  /** Drops everything in memory, as a kill does, and opens the journal again. */
+  restart(): void {
+    this.#shard.host.kill()
+    this.#shard.journal.close()
+    this.#shard = this.#begin()
+  }
+
+  async metrics(): Promise<string> {
+    const { metrics, clock, directory } = this.#options
+    if (metrics === undefined) throw metricsOff()
+    metrics.backedUp('backup', directory === undefined ? undefined : lastBackupAt(directory), clock.now())
+    if (this.replication !== undefined)
+      metrics.backedUp('litestream', this.replication.uploadedAt, clock.now())
+    metrics.paused.set(Number(this.#pause.current !== undefined))
+    metrics.queues.set(this.#shard.host.queues.backlogs())
+    return metrics.text(this.service.load(), this.#storage)
+  }
+
+  /** It is retired when the runtime begins to stop, and closed once that has stopped. */
+  addEndpoint(endpoint: Endpoint): void {
+    this.#endpoints.push(endpoint)
+  }
+
+  async stop(options?: StopOptions): Promise<void> {
+    this.#stopped ??= this.#stop(graceOf(options, this.#options.limits, this.#options.logger))
+    return this.#stopped
+  }
+
+  async #stop(grace: Grace): Promise<void> {
+    const consumers = this.groups.stop()
+    if (consumers !== undefined) await consumers
+    const gracePeriod = this.beginGracePeriod(grace)
+    if (gracePeriod !== undefined) await gracePeriod
+    await this.#close(() => this.#shard.host.stop(this.#options.limits.stopMsMax))
+  }
+
+  /**
+   * The first phase of a stop, which a handover ends early. Commands are still accepted: activities may send them, and workers renew
+   * their leases. Undefined if no attempt is waited for.
+   */
+  beginGracePeriod(grace: Grace): Promise<unknown> | undefined {
+    const { runner } = this.#shard.host
+    if (this.#gracePeriod === undefined && runner.stop('the runtime is stopping', grace)) {
+      const ended = new Promise<void>(resolve => {
+        this.#endGracePeriod = resolve
+        void runner.drain().then(resolve)
+      })
+      this.#gracePeriod = within(this.#options.clock, grace.ms, () => ended)
+    }
+    return this.#gracePeriod
+  }
+
+  /** Stops for another owner of the directory, and leaves the attempts of users running. Resolves with them, if there are any. */
+  async handOver(deps: DetachedDeps): Promise<DetachedAttempts | undefined> {
+    const { host } = this.#shard
+    const detached = this.#stopped === undefined ? this.#detach(deps) : undefined
+    if (detached === undefined) return void (await this.stop())
+    this.#endGracePeriod()
+    this.#stopped = this.#close(() => host.handOver(deps.limits.stopMsMax, detached))
+    await this.#stopped.catch(error =>
+      deps.logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly'),
+    )
+    return detached
+  }
+
+  #detach(deps: DetachedDeps): DetachedAttempts | undefined {
+    const { runner } = this.#shard.host
+    try {
+      return runner.stop('the runtime is stopping', USERS_GO_ON)
+        ? new DetachedAttempts(runner, deps)
+        : undefined
+    } catch (error) {
+      deps.logger.warn(
+        { error: toErrorValue(error) },
+        'running activities cannot outlast the handover, and are stopped',
+      )
+      return undefined
+    }
+  }
+
+  async #close(stopHost: () => Promise<void>): Promise<void> {
+    for (const endpoint of this.#endpoints) endpoint.retire()
+    await stopHost()
+    if (this.replication !== undefined) await this.#endReplication()
+    try {
+      this.#shard.journal.close()
+    } finally {
+      this.#followers.end(new UnavailableError('the runtime has stopped'))
+      await Promise.all(this.#endpoints.map(endpoint => endpoint.close()))
+    }
+    if (this.replication !== undefined) await this.replication.checkAfterEnd()
+  }
+
+  async #endReplication(): Promise<void> {
+    try {
+      await this.replication?.end()
+    } catch (error) {
+      this.#options.logger.error({ error: toErrorValue(error) }, 'Litestream did not stop cleanly')
+    }
+  }
+
+  close(): Promise<void> {
+    return this.stop()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+}

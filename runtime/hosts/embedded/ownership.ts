@@ -1,0 +1,291 @@
+/**
+ * Decides which of the runtimes with `ifHeld` on one data directory owns it. The owner holds the directory's lock; the others stand by and
+ * poll it.
+ *
+ * A runtime opens the directory only while it holds a second lock, the election lock. One that takes over holds that lock from before it
+ * asks the owner until it has started or failed, so no standby gets in between; if it fails or is killed, the former owner opens the
+ * directory again. Both are locks of the operating system, which end with their process.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { Wakeup } from '../../../actors/util/listeners.js'
+import { lockedError, tryLockElection } from '../../../journal/index.js'
+import type { Runtime } from '../../api/client/types.js'
+import type { ControlApi } from '../../api/control/control-api.js'
+import { isAway } from '../../api/remote/reconnecting.js'
+import type { Grace } from '../../core/engine/dispatch/grace.js'
+import type { RunOwner } from '../../core/engine/verify/code-trial.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import type { DetachedAttempts, DetachedDeps } from './detached-attempts.js'
+
+/** How often a starting runtime, and one that stands by, try the locks. */
+const START_POLL_MS = 20
+const STANDBY_POLL_MS = 100
+/** How long a runtime that was replaced leaves a free directory to those with newer code. */
+const YIELD_MS = 500
+/** The pause after a standby could not start on the directory. */
+const FAILED_PAUSE_MS = 5_000
+
+export interface OwnershipDeps<Owner> {
+  /** Absolute path of the data directory. */
+  readonly path: string
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly control: Pick<ControlApi, 'describe' | 'requestHandover'> & RunOwner & DetachedDeps['control']
+  mintId(): string
+  /** Whether the runtimes are members of a cluster. */
+  readonly isMember: boolean
+  /** Identifies this process among those that can reach the directory. */
+  readonly process: string
+  /**
+   * Starts a runtime on the directory.
+   * @param onHandover called when the given process asks for the directory
+   * @param isTried whether `assertRunsReplay` has just accepted this code
+   */
+  open(onHandover: (process: string, takesDetached: boolean) => void, isTried: boolean): Promise<Owner>
+  /** Checks this code against the journal without locking it. @throws SetupError if `open` would refuse the code */
+  assertAccepted(): void
+  /** Tries this code on runs that wait at the owner. @throws SetupError if it breaks them */
+  assertRunsReplay(owner: RunOwner): Promise<void>
+}
+
+interface Resigning extends Pick<Runtime, 'stop'> {
+  /** Absent for a member of a cluster, whose attempts end with its session. */
+  handOver?(deps: DetachedDeps): Promise<DetachedAttempts | undefined>
+  beginGracePeriod?(grace: Grace): Promise<unknown> | undefined
+}
+
+export class Ownership<Owner extends Resigning> {
+  /** The runtime on the directory, while this process has one. */
+  owner: Owner | undefined
+  readonly #deps: OwnershipDeps<Owner>
+  /** Ends the current pause. */
+  readonly #wakeup = new Wakeup()
+  /** The handover and standby in progress. */
+  #standingBy: Promise<void> | undefined
+  /** Resolves when the last handover has released the directory. */
+  #released: Promise<void> | undefined
+  /** What earlier runtimes of this process have left running. */
+  readonly #detached = new Set<DetachedAttempts>()
+  /** Whether it was replaced within this process, and waits for a call. */
+  #isDormant = false
+  #isStopped = false
+
+  constructor(deps: OwnershipDeps<Owner>) {
+    this.#deps = deps
+  }
+
+  get isHandingOver(): boolean {
+    return this.owner !== undefined && this.#standingBy !== undefined
+  }
+
+  /** Becomes the owner, or a standby once the owner responds. @throws SetupError */
+  async share(): Promise<void> {
+    await this.#poll(async () => {
+      const outcome = await this.#tryOwn()
+      return outcome === 'owner' || (outcome === 'locked' && (await this.#responds()))
+    })
+    if (this.owner !== undefined) return
+    this.#deps.assertAccepted()
+    this.#standingBy = this.#standBy(0)
+  }
+
+  /** Becomes the owner. @throws SetupError */
+  async take(): Promise<void> {
+    const { path, control, assertAccepted, assertRunsReplay } = this.#deps
+    let unlock: (() => void) | undefined
+    await this.#poll(async () => {
+      unlock = tryLockElection(path)
+      return unlock !== undefined
+    })
+    try {
+      if (await this.#open()) return
+      assertAccepted()
+      await this.#poll(async () => (await this.#responds()) || this.#open())
+      if (this.owner !== undefined) return
+      await assertRunsReplay(control)
+      const graceMs = this.#deps.isMember ? takeoverGraceMsOf(this.#deps.limits) : 0
+      await this.#poll(async () => {
+        await this.#requestHandover()
+        return this.#open(true)
+      }, graceMs)
+    } finally {
+      unlock?.()
+    }
+  }
+
+  /** To be called for each request to another owner. */
+  readonly used = (): void => {
+    if (this.#isDormant) this.#wakeup.notify()
+  }
+
+  /**
+   * Resolves when `owner` no longer changes. Stopping that runtime is left to the caller. Detached attempts end first, since this process
+   * may have to take the directory back for their results. Until the grace period is over, the directory can still be taken.
+   */
+  async stop(grace: Grace): Promise<void> {
+    const { clock } = this.#deps
+    const endsAt = clock.elapsed() + grace.ms
+    if (!this.isHandingOver) await this.owner?.beginGracePeriod?.(grace)
+    let released: Promise<void> | undefined
+    while (released !== this.#released) {
+      released = this.#released
+      await released
+      const left = { ...grace, ms: Math.max(0, endsAt - clock.elapsed()) }
+      await Promise.all([...this.#detached].map(one => one.stop(left)))
+    }
+    this.#isStopped = true
+    this.#wakeup.notify()
+    await this.#standingBy
+  }
+
+  /** Repeats the attempt for as long as an owner may need to stop or to start. @throws SetupError `DirectoryHeld` */
+  async #poll(attempt: () => Promise<boolean>, graceMs = 0): Promise<void> {
+    const { clock, limits, path } = this.#deps
+    const waitMs = limits.remoteAwayMsMax + limits.stopMsMax + graceMs
+    for (const endsAt = clock.elapsed() + waitMs; !(await attempt()); await this.#pause(START_POLL_MS))
+      if (clock.elapsed() >= endsAt)
+        throw this.#lockedError(
+          `it neither responded nor released ${path} within ${waitMs} ms. It may hang, or run with 'control: false'`,
+        )
+  }
+
+  #lockedError(why: string): SetupError {
+    const { path } = this.#deps
+    return (
+      lockedError(path, why) ??
+      new SetupError('DirectoryHeld', `${path} is in use: ${why}`, { directory: path })
+    )
+  }
+
+  async #responds(): Promise<boolean> {
+    return (await this.#deps.control.describe().catch(unlessAway)) !== undefined
+  }
+
+  /** Does nothing while the owner has no control socket, as when it starts or stops. @throws SetupError `DirectoryHeld` */
+  async #requestHandover(): Promise<void> {
+    const { control, process } = this.#deps
+    const isAccepted = await control.requestHandover(process).catch(unlessAway)
+    if (isAccepted !== false) return
+    throw this.#lockedError(
+      "it does not hand the directory over, because it was started without ifHeld: 'take' or 'share'. Stop that process first",
+    )
+  }
+
+  /** `busy` while another runtime is opening the directory or taking it over. */
+  async #tryOwn(): Promise<'owner' | 'locked' | 'busy'> {
+    const unlock = tryLockElection(this.#deps.path)
+    if (unlock === undefined) return 'busy'
+    try {
+      return (await this.#open()) ? 'owner' : 'locked'
+    } finally {
+      unlock()
+    }
+  }
+
+  /** False if the directory is locked. */
+  async #open(isTried = false): Promise<boolean> {
+    if (lockedError(this.#deps.path) !== undefined) return false
+    try {
+      this.owner = await this.#deps.open(
+        (process, takesDetached) => this.#handOver(process, takesDetached),
+        isTried,
+      )
+      this.#standingBy = undefined
+      return true
+    } catch (error) {
+      if (error instanceof SetupError && error.code === 'DirectoryHeld') return false
+      throw error
+    }
+  }
+
+  #handOver(successor: string, takesDetached: boolean): void {
+    const { owner } = this
+    if (owner === undefined || this.#isStopped || this.#standingBy !== undefined) return
+    this.#released = this.#release(owner, takesDetached)
+    this.#standingBy = this.#released.then(() => this.#resign(successor))
+  }
+
+  async #release(owner: Owner, takesDetached: boolean): Promise<void> {
+    const { limits, logger } = this.#deps
+    try {
+      const mayDetach = takesDetached && owner.handOver !== undefined
+      // Otherwise the successor, and with it every request, waits for the attempts.
+      if (!mayDetach) await owner.stop({ graceMs: takeoverGraceMsOf(limits) })
+      const detached = mayDetach
+        ? await owner.handOver?.({ ...this.#deps, onUnreachable: this.used })
+        : undefined
+      if (detached !== undefined) this.#detached.add(detached)
+      void detached?.ended().then(() => this.#detached.delete(detached))
+    } catch (error) {
+      logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly')
+    }
+    this.owner = undefined
+  }
+
+  async #resign(successor: string): Promise<void> {
+    const { logger, path, process } = this.#deps
+    while (!this.#isStopped) {
+      const outcome = await this.#tryTakeOver()
+      if (outcome === 'owner')
+        return logger.warn(
+          { path, successor },
+          'the runtime that asked for the directory did not start: this one continues',
+        )
+      if (outcome === 'locked') return this.#standBy(YIELD_MS, successor === process)
+      await this.#pause(STANDBY_POLL_MS)
+    }
+  }
+
+  /**
+   * @param yieldMs how long the directory must stay free
+   * @param isReloaded whether a hot reload has replaced this runtime. Then it polls only while it is used, so that it does not keep the
+   * process alive.
+   */
+  async #standBy(yieldMs: number, isReloaded = false): Promise<void> {
+    while (!this.#isStopped) {
+      this.#isDormant = isReloaded
+      if (isReloaded) await this.#wakeup.wait()
+      this.#isDormant = false
+      await this.#pause(STANDBY_POLL_MS)
+      if ((await this.#tryTakeOver(yieldMs)) === 'owner') return
+    }
+  }
+
+  /** As `#tryOwn`, but a failure is logged. */
+  async #tryTakeOver(yieldMs = 0): Promise<'owner' | 'locked' | 'busy'> {
+    const { path, logger } = this.#deps
+    try {
+      if (yieldMs > 0 && lockedError(path) !== undefined) return 'locked'
+      if (yieldMs > 0) await this.#pause(yieldMs)
+      return this.#isStopped ? 'busy' : await this.#tryOwn()
+    } catch (error) {
+      logger.error(
+        { path, error: toErrorValue(error), retryMs: FAILED_PAUSE_MS },
+        'the data directory has no owner, and this runtime cannot start on it',
+      )
+      await this.#pause(FAILED_PAUSE_MS)
+      return 'busy'
+    }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    if (this.#isStopped) return
+    const cancel = this.#deps.clock.after(ms, this.#wakeup.notify)
+    await this.#wakeup.wait()
+    cancel()
+  }
+}
+
+function takeoverGraceMsOf({ takeoverGraceMs, onceGraceMs }: Limits): number {
+  return Math.max(takeoverGraceMs, onceGraceMs)
+}
+
+function unlessAway(error: unknown): undefined {
+  if (isAway(error)) return undefined
+  throw error
+}

@@ -1,0 +1,163 @@
+/**
+ * The runtime for `ifHeld: 'take'` and `'share'`: a client of whichever runtime owns the data directory, in this process or another
+ * (ownership.ts). For its handles, waits, subscriptions and consumers a change of owner is a restart of their runtime, which they outlast.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { verbOf } from '../../../actors/contract/contract.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
+import { within } from '../../../actors/ports/timers.js'
+import type { LocalClient } from '../../api/client/local-client.js'
+import { assertCompatibleDefinitions, RemoteClient } from '../../api/client/remote-client.js'
+import type { Runtime } from '../../api/client/types.js'
+import { type ControlApi, controlApi } from '../../api/control/control-api.js'
+import type { HandlerDeps, Health } from '../../api/http/handler.js'
+import { type RemoteDeps, RemoteService } from '../../api/remote/remote-service.js'
+import { type Transport, throughVerbs } from '../../api/remote/transport.js'
+import { graceMsOf, graceOf, NO_GRACE, type StopOptions } from '../../core/engine/dispatch/grace.js'
+import { callByName, forwardingApi } from '../../core/views/forwarding-api.js'
+import { EmbeddedRuntime } from './embedded-runtime.js'
+import { Ownership, type OwnershipDeps } from './ownership.js'
+
+/** An embedded runtime, or a member of a cluster. */
+export type Owner = Runtime &
+  Pick<LocalClient, 'api' | 'handlerDeps'> &
+  Partial<Pick<EmbeddedRuntime, 'handOver' | 'beginGracePeriod'>>
+
+type OwnTransport = Transport & { close?(): Promise<void> }
+
+export interface SharedDeps extends Omit<RemoteDeps, 'transport'>, Omit<OwnershipDeps<Owner>, 'control'> {
+  readonly ifHeld: 'take' | 'share'
+  /** For a member: handles reach its cluster directly, whoever owns the directory. */
+  connectToCluster?(): Promise<OwnTransport>
+}
+
+/** @throws SetupError as `createRuntime` does */
+export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & LocalClient> {
+  const control = controlApi(deps)
+  const ownership = new Ownership({ ...deps, control })
+  try {
+    await ownership[deps.ifHeld]()
+    const transport: OwnTransport =
+      (await deps.connectToCluster?.()) ?? ownerTransport(ownership, control, deps.limits)
+    if (ownership.owner === undefined) await warnOfDifferences(control, deps)
+    return new SharedRuntime(new RemoteService({ ...deps, transport }), transport, ownership, control)
+  } catch (error) {
+    await ownership.stop(NO_GRACE)
+    await ownership.owner?.stop()
+    control.close()
+    throw error
+  }
+}
+
+/** No reason to refuse the start: during a rolling restart, new code runs beside an old owner. */
+async function warnOfDifferences(control: ControlApi, { bindings, logger }: SharedDeps): Promise<void> {
+  const description = await control.describe().catch(() => undefined)
+  try {
+    if (description !== undefined) assertCompatibleDefinitions(bindings, description)
+  } catch (error) {
+    logger.warn(
+      { error: toErrorValue(error), owner: description?.pid },
+      "the owner of the data directory has other definitions; this code runs once the owner ends, or at once with ifHeld: 'take'",
+    )
+  }
+}
+
+/** The transport to the current owner: direct calls while that is in this process, and otherwise the control socket. */
+function ownerTransport(ownership: Ownership<Owner>, control: ControlApi, limits: Limits): Transport {
+  const verbs = forwardingApi((name, input) => {
+    const { owner } = ownership
+    if (owner === undefined) ownership.used()
+    const result = callByName(owner?.api ?? control, name, input)
+    // A local stream is established by the call.
+    if (owner !== undefined && verbOf(name).stream !== undefined) (input as { onOpen?(): void }).onOpen?.()
+    return result
+  })
+  const withBlobs = async <Result>(use: (store: BlobStore) => Promise<Result>) => {
+    const { owner } = ownership
+    if (!(owner instanceof EmbeddedRuntime)) {
+      ownership.used()
+      return use(control.blobs)
+    }
+    return use(owner.service.blobs).catch(error => Promise.reject(owner.shard.host.refusal ?? error))
+  }
+  const { submit, watch } = throughVerbs(verbs, limits)
+  return {
+    ...verbs,
+    watch,
+    blobs: {
+      size: hash => withBlobs(store => store.size(hash)),
+      write: (hash, content) => withBlobs(store => store.write(hash, content)),
+      async *read(hash) {
+        yield* await withBlobs(async store => store.read(hash))
+      },
+    },
+    mayHaveArrived: control.mayHaveArrived,
+    async submit(command, until) {
+      const { owner } = ownership
+      if (!(owner instanceof EmbeddedRuntime)) return submit(command, until)
+      // The handle has checked the command against the same definitions.
+      return { durability: 'disk', ...(await owner.service.submit(command, until)) }
+    },
+  }
+}
+
+class SharedRuntime extends RemoteClient implements Runtime {
+  readonly #service: RemoteService
+  readonly #ownership: Ownership<Owner>
+  readonly #control: ControlApi
+  #stopped: Promise<void> | undefined
+
+  constructor(
+    service: RemoteService,
+    { close }: OwnTransport,
+    ownership: Ownership<Owner>,
+    control: ControlApi,
+  ) {
+    super(service, close)
+    this.#service = service
+    this.#ownership = ownership
+    this.#control = control
+  }
+
+  get inspectUrl(): string | undefined {
+    return this.#ownership.owner?.inspectUrl
+  }
+
+  override get handlerDeps(): HandlerDeps {
+    return { ...super.handlerDeps, metrics: () => this.metrics(), health: () => this.#health() }
+  }
+
+  #health(): Health {
+    if (this.#stopped !== undefined) return { unready: 'the runtime is stopping' }
+    const { owner, isHandingOver } = this.#ownership
+    return (isHandingOver ? undefined : owner?.handlerDeps.health?.()) ?? {}
+  }
+
+  metrics(): Promise<string> {
+    return (this.#ownership.owner ?? this.#control).metrics()
+  }
+
+  stop(options?: StopOptions): Promise<void> {
+    this.#stopped ??= this.#stop({ graceMs: graceMsOf(options, this.#service.logger) })
+    return this.#stopped
+  }
+
+  async #stop(options: StopOptions): Promise<void> {
+    const { clock, limits, logger } = this.#service
+    await this.groups.stop()
+    await within(clock, limits.stopMsMax, () => this.#service.whenIdle())
+    await this.#ownership.stop(graceOf(options, limits, logger))
+    try {
+      await this.#ownership.owner?.stop(options)
+    } finally {
+      await super.close()
+      this.#control.close()
+    }
+  }
+
+  override close(): Promise<void> {
+    return this.stop()
+  }
+}

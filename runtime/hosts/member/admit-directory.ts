@@ -1,0 +1,270 @@
+/**
+ * Decides whether a member's directory and the streams on the servers belong to the same cluster, and prepares the streams.
+ *
+ * Invariants: a log is created without an operator's consent only if neither the directory nor the servers show that the cluster has
+ * existed; a directory of another cluster joins in no case, and none of its journals is moved.
+ */
+import { resolve } from 'node:path'
+import { LogMismatchError, SetupError } from '../../../actors/errors/errors.js'
+import {
+  agreeOnIdentity,
+  agreeOnStoreId,
+  assertRestoreComplete,
+  type ClusterConnection,
+  type ClusterLayout,
+  ClusterNotes,
+  DEFAULT_SHARDS,
+  identityFromLog,
+  inferShards,
+  readStoredCluster,
+  restoreIncomplete,
+  type StoredCluster,
+  shardOf,
+  surveyLog,
+  verifyPosition,
+} from '../../../cluster/index.js'
+import { commitForm } from '../../../journal/index.js'
+import { waitForServers, waitForStreams } from '../../api/nats/connect-cluster.js'
+import { type MemberFile, readMemberFile, shardsIn } from '../../core/shard/directory-mode.js'
+import { MemberDirectory } from './repair/member-directory.js'
+import { openToRead, readCopies, type ShardCopy, type ShardDirectoryDeps } from './shards/shard-directory.js'
+
+interface AdmissionDeps extends ShardDirectoryDeps {
+  readonly member: string
+  readonly connection: ClusterConnection
+  readonly cluster: {
+    readonly name?: string
+    readonly member?: string
+    readonly shards?: number
+    readonly replicas?: number
+    readonly acceptLogLoss?: boolean
+  }
+  mintId(): string
+}
+
+export interface AdmittedDirectory {
+  readonly layout: ClusterLayout
+  readonly notes: ClusterNotes
+  readonly directory: MemberDirectory
+  /** The identity in idempotency keys. */
+  readonly storeId: string
+  /** The journals as they were at the start. They are opened at the first call. */
+  copies(): readonly ShardCopy[]
+}
+
+/** What is known before streams are created. */
+interface Found extends AdmissionDeps, Pick<AdmittedDirectory, 'copies'> {
+  readonly file: MemberFile | undefined
+  readonly stored: StoredCluster
+}
+
+/** Actors of each journal that are checked against the number of shards. */
+const SAMPLED_ACTORS = 32
+
+/** @throws SetupError `StreamMismatch`; UnavailableError. */
+export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirectory> {
+  const { connection, cluster, path } = deps
+  const file = readMemberFile(path)
+  let read: readonly ShardCopy[] | undefined
+  const copies = () => {
+    read ??= readCopies(deps)
+    return read
+  }
+  const stored = await waitForServers(deps, () => readStoredCluster(connection, cluster.name))
+  if (stored.isBeingRestored) throw restoreIncomplete(stored.name)
+  const found: Found = { ...deps, file, stored, copies }
+  assertLogExists(found)
+  if (stored.id !== undefined) assertIdentity(found, stored.id)
+  const defaultShards = defaultShardsFor(found)
+  const shape = {
+    shards: shardsFor(found, defaultShards),
+    defaultShards,
+    replicas: cluster.replicas,
+    recreatedAbove: cluster.acceptLogLoss === true ? highestIncarnation(copies()) : undefined,
+  }
+  const layout = await waitForStreams(connection, cluster.name, shape, deps)
+  const notes = new ClusterNotes(connection, layout.names)
+  const id = await waitForServers(deps, async () => {
+    await assertSameLog(found, layout)
+    // A recreated log waits for the identity in a directory of the previous one.
+    return agreeOnIdentity(
+      notes,
+      file?.cluster ?? (layout.incarnation === 1 ? identityFromLog(layout) : undefined),
+    )
+  })
+  await waitForServers(deps, () => assertRestoreComplete(notes, layout.names.name))
+  if (id !== undefined) assertIdentity(found, id)
+  const proposed = file?.store ?? id ?? identityFromLog(layout)
+  const storeId = await waitForServers(deps, () => agreeOnStoreId(notes, proposed))
+  return {
+    layout,
+    notes,
+    copies,
+    storeId,
+    directory: directoryOf(found, layout, { cluster: id, store: storeId }),
+  }
+}
+
+function directoryOf(
+  found: Found,
+  layout: ClusterLayout,
+  ids: Pick<MemberFile, 'cluster' | 'store'>,
+): MemberDirectory {
+  const { file, stored, path, clock } = found
+  const directory = file?.directory ?? found.mintId()
+  const isFounder = layout.incarnation === 1 && (stored.log?.isUnused ?? true)
+  const first = isFounder ? { at: clock.now(), members: { [directory]: found.member } } : undefined
+  const { names, shards, journalCreated: logCreated } = layout
+  const copies = file?.copies ?? shardsIn(path)
+  const roster = file?.roster ?? first
+  const defaultMember = found.cluster.member === undefined ? found.member : file?.defaultMember
+  return new MemberDirectory(
+    path,
+    {
+      ...ids,
+      name: names.name,
+      shards,
+      logCreated,
+      directory,
+      defaultMember,
+      copies,
+      roster,
+      settings: file?.settings,
+    },
+    file,
+  )
+}
+
+function highestIncarnation(copies: readonly ShardCopy[]): number {
+  return Math.max(0, ...copies.map(({ logPosition }) => logPosition?.incarnation ?? 0))
+}
+
+function assertLogExists({ file, stored, path, cluster }: Found): void {
+  if (stored.log !== undefined || cluster.acceptLogLoss === true) return
+  const isUsed = file !== undefined || shardsIn(path).length > 0
+  if (!isUsed && stored.remains.length === 0) return
+  const evidence = isUsed
+    ? `${resolve(path)} belongs to ${file === undefined ? 'a cluster' : `cluster '${file.name}'`} that has run before`
+    : `the servers hold ${stored.remains.join(', ')} of a cluster that has run before`
+  throw new SetupError(
+    'StreamMismatch',
+    `stream ${stored.logStream} is missing, and ${evidence}. Check the servers and the cluster's name. If NATS has lost its data, ` +
+      'restore it from a backup, or stop all members and start them together with --accept-log-loss (cluster.acceptLogLoss) to ' +
+      `continue from their journals. To start a new cluster, ${isUsed ? 'use an empty directory' : 'use another --cluster-name'}`,
+    {
+      stream: stored.logStream,
+      field: 'it',
+      expected: 'there',
+      found: 'no such stream',
+      path: resolve(path),
+    },
+  )
+}
+
+/** A directory that last used this very log belongs to it, whatever became of the bucket. */
+function assertIdentity(found: Found, id: string): void {
+  const { file, stored } = found
+  if (file?.cluster !== undefined && file.cluster !== id && file.logCreated !== stored.log?.created)
+    throw anotherCluster(found, id)
+}
+
+function defaultShardsFor(found: Found): number {
+  const { file, stored, cluster, path } = found
+  if ((cluster.shards ?? stored.shards ?? file?.shards) !== undefined) return DEFAULT_SHARDS
+  return inferShards(stored.exceedsDefault, shardsIn(path), shards => fitsShards(found, shards))
+}
+
+/** Another number of shards would look for actors in journals that do not hold them. */
+function shardsFor(found: Found, defaultShards: number): number | undefined {
+  const { file, stored, cluster, path } = found
+  const asked = cluster.shards ?? stored.shards
+  // Refused with the settings of the streams.
+  if (stored.shards !== undefined && asked !== stored.shards) return asked
+  const isConsistent =
+    file === undefined ? fitsShards(found, asked ?? defaultShards) : (asked ?? file.shards) === file.shards
+  if (isConsistent) return asked ?? file?.shards
+  const expected = file?.shards ?? 'another number of'
+  const advice =
+    stored.shards === undefined
+      ? 'start with the --shards (cluster.shards) that the cluster was created with'
+      : 'check the servers and the directory. If the streams were recreated after a loss, stop all members, delete the streams, and ' +
+        'start with --accept-log-loss and the --shards that the cluster was created with'
+  throw new SetupError(
+    'StreamMismatch',
+    `${resolve(path)} belongs to a cluster with ${expected} shards, not ${asked ?? defaultShards}: ${advice}`,
+    { stream: stored.logStream, field: 'shards', expected: file?.shards, found: asked ?? defaultShards },
+  )
+}
+
+function fitsShards(found: Found, shards: number): boolean {
+  return found.copies().every(({ shard, position }) => {
+    if (position === 0) return true
+    const journal = openToRead(shard, found)
+    try {
+      return journal
+        .list({ roots: true, limit: SAMPLED_ACTORS })
+        .every(({ address }) => shardOf(address, shards) === shard)
+    } finally {
+      journal.close()
+    }
+  })
+}
+
+/** Where the identity does not decide: the directory has none, or the servers had none. */
+async function assertSameLog(found: Found, layout: ClusterLayout): Promise<void> {
+  const { file, stored } = found
+  if (file?.logCreated === layout.journalCreated) return
+  if (file?.cluster !== undefined && file.cluster === stored.id) return
+  const written = found.copies().filter(({ position }) => position > 0)
+  const isRecreated = layout.incarnation > Math.max(1, highestIncarnation(written))
+  if (isRecreated || (written.length === 0 && file?.cluster === undefined)) return
+  if (!(await sharesCommits(found, layout, written))) throw anotherCluster(found, stored.id)
+}
+
+/** Whether the log holds a commit of one of the journals, or has purged them all. */
+async function sharesCommits(
+  found: Found,
+  layout: ClusterLayout,
+  copies: readonly ShardCopy[],
+): Promise<boolean> {
+  const deps = { ...found, layout, form: commitForm }
+  const ends = await Promise.all(
+    copies.map(({ shard, logPosition }) =>
+      logPosition?.incarnation !== layout.incarnation
+        ? 'earlier'
+        : verifyPosition(deps, shard, logPosition).then(
+            () => 'found',
+            (error: unknown) => (error instanceof LogMismatchError ? error.kind : Promise.reject(error)),
+          ),
+    ),
+  )
+  if (ends.includes('found')) return true
+  for (const [index, { shard, position }] of copies.entries()) {
+    const journal = openToRead(shard, found)
+    try {
+      const [last] = journal.commits(position - 1)
+      const isOlderThanLog = last !== undefined && last.at < Date.parse(layout.journalCreated)
+      if (ends[index] === 'purged' && !isOlderThanLog) return true
+      // The log may have lost its end.
+      if ((await surveyLog(deps, shard, journal.commits(0))).agreed > 0) return true
+    } finally {
+      journal.close()
+    }
+  }
+  return false
+}
+
+function anotherCluster({ file, stored, path }: Found, id: string | undefined): SetupError {
+  const own =
+    file?.cluster === undefined ? 'another cluster' : `cluster '${file.name}' with id ${file.cluster}`
+  const other = `cluster '${stored.name}'${id === undefined ? '' : ` with id ${id}`}`
+  const since = stored.log === undefined ? '' : `, whose log was created at ${stored.log.created}`
+  return new SetupError(
+    'StreamMismatch',
+    `${resolve(path)} belongs to ${own}, but the servers hold ${other}${since}. Check the servers, the cluster's name and the directory. ` +
+      'If NATS has lost its data and a member with an empty directory has created a new cluster since: stop that member, empty its ' +
+      "directory, delete the new streams ('nats stream rm'), and start the former members together with --accept-log-loss " +
+      "(cluster.acceptLogLoss). To join the servers' cluster without the actors of this directory, use an empty one",
+    { stream: stored.logStream, field: 'cluster', expected: file?.cluster, found: id, path: resolve(path) },
+  )
+}

@@ -1,0 +1,100 @@
+/**
+ * How the types and versions that other members announce differ from this member's. Commands for those that it lacks are held, not refused
+ * (runtime/core/engine/commit/held-for-code.ts). An announcement counts for `deployWaitMsMax` after its member is gone, which may be restarting.
+ */
+
+import type { Limits } from '../../../actors/limits/limits.js'
+import { typeOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Membership } from '../../../cluster/index.js'
+import type { Deploy } from '../../core/engine/ports/shard-options.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../core/util/repeated-failures.js'
+
+interface AnnouncedDeps extends Pick<Deploy, 'validate'> {
+  readonly membership: Membership
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  /** Called when a member has joined, and again later if it rejects. */
+  onJoined(): Promise<void>
+}
+
+export class AnnouncedCode implements Deploy {
+  readonly validate: Deploy['validate']
+  readonly #failures: RepeatedFailures
+  readonly #deps: AnnouncedDeps
+  /** By `type@version`. */
+  readonly #missing = new Map<
+    string,
+    { readonly type: string; readonly isNewer: boolean; readonly seenAt: number }
+  >()
+  /** By type, the other versions on which live members start new actors. */
+  #others = new Map<string, Set<string>>()
+  #sessions: ReadonlySet<string> = new Set()
+
+  constructor(deps: AnnouncedDeps) {
+    this.#deps = deps
+    this.#failures = new RepeatedFailures(deps.logger)
+    this.validate = deps.validate
+    deps.membership.onChange(() => this.#update())
+  }
+
+  get isUnderWay(): boolean {
+    return this.#missing.size > 0
+  }
+
+  isAnnounced(type: string, version?: string): boolean {
+    if (version !== undefined) return this.#missing.has(`${type}@${version}`)
+    return [...this.#missing.values()].some(one => one.type === type)
+  }
+
+  isNewer(type: string, version: string): boolean {
+    return this.#missing.get(`${type}@${version}`)?.isNewer === true
+  }
+
+  isMixed(type: string): boolean {
+    return this.#others.has(type)
+  }
+
+  startVersionOf({ target, callerVersion }: Command): string | undefined {
+    if (callerVersion === undefined) return undefined
+    const type = typeOf(target)
+    const isOlder =
+      this.#others.get(type)?.has(callerVersion) && this.#deps.bindings.hasVersion(type, callerVersion)
+    return isOlder ? callerVersion : undefined
+  }
+
+  #update(): void {
+    this.#others = new Map()
+    const { membership, bindings, clock, limits, onJoined } = this.#deps
+    const now = clock.elapsed()
+    for (const { versions, previous = {} } of membership.announcements())
+      for (const [type, current] of Object.entries(versions)) {
+        if (bindings.has(type) && bindings.current(type).version !== current)
+          this.#others.set(type, (this.#others.get(type) ?? new Set<string>()).add(current))
+        const older = Object.hasOwn(previous, type) ? previous[type]! : []
+        const succeedsOwn = bindings.has(type) && older.includes(bindings.current(type).version)
+        for (const version of [current, ...older].filter(one => !bindings.hasVersion(type, one))) {
+          const isNewer = (version === current && succeedsOwn) || this.isNewer(type, version)
+          this.#missing.set(`${type}@${version}`, { type, isNewer, seenAt: now })
+        }
+      }
+    for (const [name, { seenAt }] of this.#missing)
+      if (now - seenAt > limits.deployWaitMsMax) this.#missing.delete(name)
+    const work = "read the other members' versions"
+    const known = this.#sessions
+    this.#sessions = membership.sessions()
+    if ([...this.#sessions].some(session => !known.has(session)))
+      onJoined().then(
+        () => this.#failures.succeeded(work),
+        (error: unknown) => {
+          this.#failures.failed(work, error)
+          this.#sessions = new Set()
+        },
+      )
+  }
+}

@@ -1,0 +1,299 @@
+/**
+ * Continues an erasure in the whole cluster, led by the owner of the actor's shard after its own journal is clean. The actor's events are
+ * deleted from the event log, and then from the consumer groups of all shards. With `wait` these steps follow:
+ *
+ * 1. Every member cleans its copies of the shard, and of those with such groups.
+ * 2. The streams are padded (cluster/erasure.ts).
+ * 3. Every shard reads its inboxes past the padding and gets a new checkpoint, since all shards share the streams' files.
+ * 4. Once all standbys have read that far, the floors are raised and the streams purged.
+ *
+ * Invariant: nothing is purged before every shard has its checkpoint. It keeps no state; after a failure it is repeated from the start.
+ */
+
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import { PerdureError, UnavailableError } from '../../../../actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
+import { type Address, addressOf, typeOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { CheckpointMetadata } from '../../../../actors/ports/checkpoint.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type {
+  ClusterClient,
+  ClusterLayout,
+  LogFloors,
+  Membership,
+  StreamErasure,
+  StreamMarks,
+} from '../../../../cluster/index.js'
+import { openDataDirectory } from '../../../core/shard/data-directory.js'
+import { eraseOffline } from '../../../core/shard/offline-operations.js'
+import type { StorageHealth } from '../../../core/util/storage-health.js'
+import { offlineFeatures } from '../../../features/built-in.js'
+import { hasGroups } from '../../../features/consumer-groups/unread-events.js'
+import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
+import type { BlobCollector } from '../shards/cluster-blobs.js'
+import type { MemberShard } from '../shards/member-shard.js'
+import { hasJournal, type ShardDirectoryDeps, setAside } from '../shards/shard-directory.js'
+import { whileCommitting } from './while-committing.js'
+
+/** The verb under which members take the steps. */
+export const ERASURE_VERB = 'erasure'
+/** No runtime has actors of this type: commands for them only move the read positions. */
+export const MARKER_TYPE = 'perdure:marker'
+const POLL_MS = 20
+/** Shards may move while their owners take a step. */
+const ROUNDS_MAX = 5
+
+export interface ClusterErasureDeps extends ShardDirectoryDeps {
+  readonly clock: Clock
+  readonly client: ClusterClient
+  readonly storage: StorageHealth
+  readonly layout: ClusterLayout
+  readonly membership: Membership
+  readonly streams: StreamErasure
+  readonly floors: LogFloors
+  readonly keeper: CheckpointKeeper
+  readonly blobCollector: BlobCollector
+  shards(): readonly MemberShard[]
+  /** Deletes the copies of a shard that are on their way between members. */
+  discardCopies(shard: number): Promise<void>
+  /** Sends a command through a shard's inbox for other shards. */
+  send(shard: number, command: Command): Promise<void>
+  mintId(): string
+}
+
+/** Steps and their replies are sent between members of different versions, so their names are fixed. */
+type Step =
+  | { readonly step: 'events'; readonly root: Address; readonly done: readonly number[] }
+  | { readonly step: 'clean'; readonly root: Address; readonly others?: readonly number[] }
+  | {
+      readonly step: typeof STORED_NAME.checkpoint
+      readonly marks: StreamMarks
+      readonly done: readonly number[]
+    }
+  | { readonly step: 'catch-up' }
+
+type ShardCheckpoint = Pick<CheckpointMetadata, 'log' | 'position'> & { readonly shard: number }
+type CleanedShard = { readonly shard: number; readonly isChanged: boolean }
+/** The field of a reply that has a result for each shard, whatever the step. */
+const RESULTS = STORED_NAME.checkpoints
+type StepReply<Result> = { readonly [RESULTS]: readonly Result[] } | { readonly message: string }
+
+export class ClusterErasure {
+  readonly #deps: ClusterErasureDeps
+
+  constructor(deps: ClusterErasureDeps) {
+    this.#deps = deps
+  }
+
+  /** @param position of the root's shard when it was removed. @throws UnavailableError */
+  async eraseCopies(root: Address, position: number, isComplete: boolean): Promise<void> {
+    const { streams, floors, clock, membership } = this.#deps
+    try {
+      const others = await this.#eraseEvents(root, position)
+      if (!isComplete) return
+      await this.#deps.blobCollector.flush()
+      await this.#askAll({ step: 'clean', root, others })
+      const marks = await streams.pad(bytes => this.#sendMarker(0, bytes))
+      await this.#until('published events to be copied', () => streams.hasCopiedEvents(marks))
+      const checkpoints = await this.#askOwners<ShardCheckpoint>('create a new checkpoint for', done => ({
+        step: STORED_NAME.checkpoint,
+        marks,
+        done,
+      }))
+      await this.#askAll({ step: 'catch-up' })
+      for (const { shard, ...floor } of checkpoints)
+        await floors.raise(shard, { ...floor, at: clock.now(), member: membership.id })
+      await streams.purge(marks)
+    } catch (error) {
+      if (isComplete) await streams.removePadding().catch(() => {})
+      const why = toErrorValue(error).message
+      this.#deps.logger.warn({ type: typeOf(root), reason: why }, 'an erasure is not complete: repeat it')
+      throw new UnavailableError(
+        `the actor was removed, but the cluster may still hold copies (${why}): repeat the erasure`,
+        root,
+      )
+    }
+  }
+
+  /** Takes a step for the member that leads. Never rejects. */
+  answer(body: Uint8Array): Promise<Uint8Array> {
+    return whileCommitting(this.#takeStep(body), 'its shards', this.#deps).catch((error: unknown) =>
+      encode({ message: toErrorValue(error).message }),
+    )
+  }
+
+  async #takeStep(body: Uint8Array): Promise<Uint8Array> {
+    const request = decodeReceived(body) as Step
+    if (request.step === 'events')
+      return encode({ [RESULTS]: await this.#cleanGroups(request.root, request.done) })
+    if (request.step === STORED_NAME.checkpoint)
+      return encode({ [RESULTS]: await this.#makeCheckpoints(request.marks, request.done) })
+    for (const shard of this.#deps.shards()) await shard.followedToEnd()
+    if (request.step === 'clean')
+      for (const shard of new Set([this.#deps.client.shardOf(request.root), ...(request.others ?? [])]))
+        await this.#clean(request.root, shard)
+    return encode({ [RESULTS]: [] })
+  }
+
+  /** Returns the shards whose consumer groups it has changed. */
+  async #eraseEvents(root: Address, position: number): Promise<number[]> {
+    const { streams, membership, logger } = this.#deps
+    const last = await streams.lastEvent()
+    await this.#until('published events to be copied', () => streams.hasCopiedEvents(last))
+    await streams.eraseEvents(root, position, last)
+    if (membership.format < FORMAT_OF.erasedLetters) {
+      logger.warn(
+        { type: typeOf(root) },
+        'dead letters of consumer groups may keep events of an erased actor: repeat the erasure once all members are upgraded',
+      )
+      return []
+    }
+    const step = (done: number[]): Step => ({ step: 'events', root, done })
+    const shards = await this.#askOwners<CleanedShard>('reach the consumer groups of', step)
+    return shards.filter(({ isChanged }) => isChanged).map(({ shard }) => shard)
+  }
+
+  async #cleanGroups(root: Address, done: readonly number[]): Promise<CleanedShard[]> {
+    const cleaning = this.#deps.shards().map(async ({ number, shard }) => {
+      if (shard === undefined || shard.host.refusal !== undefined || done.includes(number)) return []
+      const { host, journal } = shard
+      try {
+        const isChanged = hasGroups(journal) && (await host.retention.eraseEvents(root))
+        if (isChanged && journal.hasErasure) await journal.compact()
+        return [{ shard: number, isChanged }]
+      } catch (error) {
+        // Its next owner is asked in the next round.
+        if (host.isOver) return []
+        throw error
+      }
+    })
+    return (await Promise.all(cleaning)).flat()
+  }
+
+  /** Has the owner of every shard take a step. @param step gets the shards that have taken it */
+  async #askOwners<Result extends { readonly shard: number }>(
+    what: string,
+    step: (done: number[]) => Step,
+  ): Promise<Result[]> {
+    const { layout, membership } = this.#deps
+    const results: Result[] = []
+    for (let round = 0; round < ROUNDS_MAX; round++) {
+      await this.#until('every shard to have an owner', () =>
+        [...Array(layout.shards).keys()].every(shard => membership.owner(shard) !== undefined),
+      )
+      results.push(...(await this.#askAll<Result>(step(results.map(one => one.shard)))))
+      if (new Set(results.map(one => one.shard)).size === layout.shards) return results
+      await this.#pause(this.#deps.limits.shardRetryMs)
+    }
+    throw new UnavailableError(`could not ${what} every shard`)
+  }
+
+  async #askAll<Result>(step: Step): Promise<Result[]> {
+    const { membership, client, layout } = this.#deps
+    const replies = membership.members().map(async ({ id }) => {
+      const pending = client.requests.ask(
+        layout.names.member(id, ERASURE_VERB),
+        `member ${id}`,
+        encode(step),
+        TIMEOUT_MS_MAX,
+      )
+      let stopWatching = () => {}
+      const gone = new Promise<never>((_, reject) => {
+        stopWatching = membership.onChange(() => {
+          if (membership.members().every(one => one.id !== id))
+            reject(new UnavailableError(`member ${id} left the cluster`))
+        })
+      })
+      try {
+        const answer = decodeReceived(await Promise.race([pending.reply, gone])) as StepReply<Result>
+        if ('message' in answer) throw new UnavailableError(`member ${id}: ${answer.message}`)
+        return answer[RESULTS]
+      } finally {
+        stopWatching()
+        pending.cancel()
+      }
+    })
+    return (await Promise.all(replies)).flat()
+  }
+
+  /** Includes the journals of the shard that this member no longer follows. Changed alone they differ from the log, so they are set aside. */
+  async #clean(root: Address, number: number): Promise<void> {
+    const deps = this.#deps
+    await deps.discardCopies(number)
+    const shard = deps.shards().find(one => one.number === number)
+    // Its journal may have been replaced by a fetched one since it caught up.
+    await shard?.followedToEnd()
+    if (shard === undefined && hasJournal(number, deps)) setAside(number, 'erasure', deps)
+    if (shard?.journal?.hasErasure === true) await shard.journal.compact()
+    // A checkpoint in progress may be of the journal as it was.
+    await deps.keeper.inTurn(async () => {
+      for (const name of readdirSync(deps.path).filter(one => one.startsWith(`shard-${number}.set-aside-`))) {
+        const journal = openDataDirectory({ ...deps, path: join(deps.path, name), acceptLoss: true })
+        await eraseOffline(root, { ...deps, journal, ...offlineFeatures() }).finally(() => journal.close())
+      }
+    })
+  }
+
+  async #makeCheckpoints(marks: StreamMarks, done: readonly number[]): Promise<ShardCheckpoint[]> {
+    const checkpoints: ShardCheckpoint[] = []
+    for (const shard of this.#deps.shards()) {
+      const { number } = shard
+      if (!shard.isOwned || done.includes(number)) continue
+      const marker = {
+        kind: 'timer',
+        commandId: this.#deps.mintId(),
+        target: this.#markerIn(number),
+        timer: 0,
+      } as const
+      await this.#deps.send(number, marker)
+      await this.#sendMarker(number, 1)
+      const readTo = (inbox: string) => shard.journal?.taken().find(one => one.inbox === inbox)?.sequence ?? 0
+      const isPast = () => readTo('commands') > marks.commands && readTo('sends') > marks.journal
+      await this.#until(`shard ${number} to read its inboxes`, () => !shard.isOwned || isPast())
+      const checkpoint = shard.isOwned && isPast() ? await this.#deps.keeper.makeNow(shard) : undefined
+      if (checkpoint !== undefined && checkpoint.log.sequence > marks.journal)
+        checkpoints.push({ shard: number, log: checkpoint.log, position: checkpoint.position })
+    }
+    return checkpoints
+  }
+
+  async #sendMarker(shard: number, bytes: number): Promise<void> {
+    const { client, limits } = this.#deps
+    const command = {
+      kind: 'start',
+      commandId: this.#deps.mintId(),
+      target: this.#markerIn(shard),
+      input: ' '.repeat(bytes),
+    } as const
+    await client.command(command, { timeoutMs: limits.askTimeoutMs }).catch((error: unknown) => {
+      if (!(error instanceof PerdureError) || error.code !== 'NotFound') throw error
+    })
+  }
+
+  #markerIn(shard: number): Address {
+    for (let key = 0; ; key++) {
+      const address = addressOf(MARKER_TYPE, String(key))
+      if (this.#deps.client.shardOf(address) === shard) return address
+    }
+  }
+
+  async #until(what: string, isMet: () => boolean | Promise<boolean>): Promise<void> {
+    const { clock, limits } = this.#deps
+    const deadline = clock.elapsed() + limits.askTimeoutMs
+    while (!(await isMet())) {
+      if (this.#deps.membership.hasLeft) throw new UnavailableError('the member has stopped')
+      if (clock.elapsed() > deadline)
+        throw new UnavailableError(`timed out after ${limits.askTimeoutMs} ms waiting for ${what}`)
+      await this.#pause(POLL_MS)
+    }
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise(resolve => this.#deps.clock.after(ms, resolve))
+  }
+}

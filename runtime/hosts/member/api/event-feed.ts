@@ -1,0 +1,109 @@
+/**
+ * Sends the events of an actor's entries to a subscriber in another process. It ends after `changesWaitMs` as a `Feed` does, or after one
+ * page of the history if more follow.
+ *
+ * Invariant: once it has caught up, it sends each entry when that is dispatched, before retention can remove it.
+ */
+
+import { HistoryPrunedError } from '../../../../actors/errors/errors.js'
+import { eventsMessage, NO_ACTOR_MESSAGE } from '../../../api/nats/feeds.js'
+import type { FeedRequest } from '../../../api/remote/transport.js'
+import { assertHistoryAfter } from '../../../core/views/views.js'
+import type { FeedDeps } from './feed.js'
+
+export class EventFeed {
+  readonly #deps: FeedDeps
+  readonly #address: string
+  /** The last entry that was sent, and the journal's position at the last read. */
+  #after: number
+  #position: number
+  readonly #stops: (() => void)[] = []
+
+  constructor({ address, after = 0, position }: FeedRequest, deps: FeedDeps) {
+    this.#address = address
+    this.#after = after
+    this.#position = position ?? deps.service.journal.position
+    this.#deps = deps
+  }
+
+  /** Resolves when the feed has ended. @throws PerdureError when the runtime has ended, or the journal lacks entries to send */
+  run(): Promise<void> {
+    const { service, clock, limits } = this.#deps
+    return new Promise((resolve, reject) => {
+      if (this.#isRemoved() || this.#isReplaced()) {
+        // It may have had further entries since the last feed.
+        this.#after = 0
+        this.#deps.send(NO_ACTOR_MESSAGE)
+      }
+      this.#sendPage()
+      if (service.journal.events(this.#address, this.#after, 1).length > 0) return resolve()
+      const fail = (error: unknown) => {
+        reject(error)
+        this.end()
+      }
+      const guarded = (work: () => void): void => {
+        try {
+          work()
+        } catch (error) {
+          fail(error)
+        }
+      }
+      this.#stops.push(
+        service.watch(this.#address, { next: ({ seq }) => guarded(() => this.#sendUpTo(seq)) }).stop,
+        service.onEnd(fail),
+        clock.after(limits.changesWaitMs, () => guarded(() => this.#expire())),
+        resolve,
+      )
+    })
+  }
+
+  end(): void {
+    for (const stop of this.#stops.splice(0)) stop()
+  }
+
+  #expire(): void {
+    if (this.#isRemoved()) this.#restart()
+    this.end()
+  }
+
+  #isRemoved(): boolean {
+    return this.#after > (this.#deps.service.journal.stateOf(this.#address)?.seq ?? 0)
+  }
+
+  #sendUpTo(seq: number): void {
+    if (seq === 1 && this.#isReplaced()) this.#restart()
+    while (this.#after < seq) if (this.#sendPage() === 0) return
+  }
+
+  #isReplaced(): boolean {
+    const [first] = this.#deps.service.journal.entries(this.#address, 0, 1)
+    return first !== undefined && first.seq <= Math.max(1, this.#after) && first.position > this.#position
+  }
+
+  /** The next actor at an address counts its entries from the beginning. */
+  #restart(): void {
+    this.#after = 0
+    this.#deps.send(eventsMessage(this.#address, 0, [], this.#position))
+  }
+
+  /** Returns the number of entries. */
+  #sendPage(): number {
+    const { service, limits, send } = this.#deps
+    const { journal } = service
+    assertHistoryAfter(this.#address, this.#after, journal)
+    const page = journal.events(
+      this.#address,
+      this.#after,
+      limits.readAheadEntriesMax,
+      limits.readAheadBytesMax,
+    )
+    this.#position = journal.position
+    for (const { seq, published } of page) {
+      if (seq > this.#after + 1) throw new HistoryPrunedError(this.#address, this.#after + 1, seq)
+      const events = published.map(one => one.event)
+      send(eventsMessage(this.#address, seq, events, this.#position))
+      this.#after = seq
+    }
+    return page.length
+  }
+}

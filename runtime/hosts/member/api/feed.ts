@@ -1,0 +1,127 @@
+/**
+ * Sends an actor's states to a subscriber in another process, each as soon as it is durable. A feed ends by itself after
+ * `changesWaitMs` or `readAheadEntriesMax` states, so that nothing is sent for long to a subscriber that is gone; a subscriber that
+ * is still there asks the current owner of the shard again, and continues after the last state it had.
+ */
+
+import { hasFailedTimer } from '../../../../actors/contract/views.js'
+import { LaterEntryError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { NO_ACTOR_MESSAGE, stateMessage } from '../../../api/nats/feeds.js'
+import type { FeedRequest } from '../../../api/remote/transport.js'
+import { replacedError } from '../../../core/handle/same-actor.js'
+import type { CommittedState, StateSource } from '../../../core/handle/service.js'
+import { StateFollower } from '../../../core/handle/states.js'
+
+export interface FeedDeps {
+  readonly service: StateSource & {
+    readonly journal: Journal
+    readSync(address: Address): CommittedState | undefined
+  }
+  readonly clock: Clock
+  /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
+  readonly limits: Limits
+  send(message: Uint8Array): void
+}
+
+export class Feed {
+  readonly #deps: FeedDeps
+  readonly #request: FeedRequest
+  #left: number
+  /** Whether the subscriber knows that the actor exists. */
+  #isKnown: boolean
+  /** The newest state, if it was left out. It is sent at the end, so that the next feed need not read the history. */
+  #skipped: CommittedState | undefined
+  #isOver = false
+  readonly #stops: (() => void)[] = []
+  #resolve: () => void = () => {}
+  #reject: (error: unknown) => void = () => {}
+
+  constructor(request: FeedRequest, deps: FeedDeps) {
+    this.#request = request
+    this.#deps = deps
+    this.#isKnown = (request.after ?? 0) > 0
+    this.#left = deps.limits.readAheadEntriesMax
+  }
+
+  /** Resolves when the feed has ended, by itself or by `end`. @throws PerdureError when the runtime has ended */
+  run(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+      try {
+        this.#begin()
+      } catch (error) {
+        this.#over(() => reject(error))
+      }
+    })
+  }
+
+  end(): void {
+    if (this.#skipped !== undefined && !this.#isOver) this.#sendState(this.#skipped)
+    this.#over(this.#resolve)
+  }
+
+  #begin(): void {
+    const { service, clock, limits } = this.#deps
+    const { address, after } = this.#request
+    const follower = new StateFollower(address, service, {
+      next: state => this.#push(state),
+      failed: error => this.#over(() => this.#reject(error)),
+    })
+    this.#stops.push(
+      () => follower.stop(),
+      clock.after(limits.changesWaitMs, () => this.end()),
+    )
+    const now = service.readSync(address)
+    const lastSeq = now?.seq ?? 0
+    let afterSeq = lastSeq
+    if (after === undefined) this.#sendState(now)
+    else if (after > lastSeq || this.#isReplaced(now)) {
+      // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
+      if (this.#request.isCompact !== true)
+        throw after > lastSeq ? new LaterEntryError(address, after, lastSeq) : replacedError(address, after)
+      this.#sendState(undefined)
+      afterSeq = 0
+    }
+    // Only the history shows whether the last entry was a heartbeat, which makes no state, or a timer whose step threw.
+    else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
+      this.#push(now)
+    else afterSeq = after
+    follower.start(afterSeq, lastSeq, now?.at)
+  }
+
+  #isReplaced(now: CommittedState | undefined): boolean {
+    const { address, after = 0, at } = this.#request
+    if (typeof at !== 'number' || after === 0 || now === undefined || now.at <= at) return false
+    const [first] = this.#deps.service.journal.entries(address, 0, 1)
+    return first !== undefined && first.seq <= after && first.at > at
+  }
+
+  #push(state: CommittedState): undefined {
+    const maySkip = this.#request.isForEnd === true && this.#isKnown
+    if (maySkip && state.snapshot.status === 'active' && state.failure === undefined) {
+      this.#skipped = state
+      return
+    }
+    this.#sendState(state)
+    if (--this.#left <= 0) this.end()
+  }
+
+  #sendState(state: CommittedState | undefined): void {
+    const { address, isCompact } = this.#request
+    this.#isKnown = state !== undefined
+    this.#skipped = undefined
+    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, !isCompact))
+  }
+
+  #over(how: () => void): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    for (const stop of this.#stops) stop()
+    how()
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Transfers a shard's journal, with its history, from a member to another process. The member makes a backup of the journal in its own
+ * directory, which blocks no commit, and serves the files in chunks. The result is a backup of that one journal.
+ *
+ * Invariant: a member keeps a copy only while it is being fetched.
+ */
+import { createHash } from 'node:crypto'
+import { mkdir, open, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { within } from '../../../../actors/ports/timers.js'
+import { onAbort } from '../../../../actors/util/listeners.js'
+import type { ClusterClient, ClusterLayout } from '../../../../cluster/index.js'
+import { backupJournal, journalFiles, manifestFile, readManifest } from '../../../../journal/index.js'
+import { mintCommandId } from '../../../core/util/command-id.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
+
+export const TRANSFER_VERB = 'transfer'
+
+const CHUNK_BYTES = 512 * 1024
+/** How long a request waits for the copy before it is repeated. */
+const POLL_MS = 2_000
+/** A copy that nobody has asked for during this time is deleted. */
+const IDLE_MS = 60_000
+
+const FILES = {
+  manifest: manifestFile,
+  highWater: (directory: string) => journalFiles(directory).highWater,
+  journal: (directory: string) => journalFiles(directory).journal,
+}
+
+/** Requests and replies are sent between different versions, so their fields are fixed. */
+interface Request {
+  /** Chosen by the caller. The first request with an id begins the copy. */
+  readonly id: string
+  readonly shard: number
+  /** Absent: the transfer is over. */
+  readonly file?: keyof typeof FILES
+  readonly offset: number
+}
+
+/** Without `chunk`, the copy is not ready yet. An empty chunk is the end of the file. */
+type Reply =
+  | { readonly ok: true; readonly chunk?: Uint8Array }
+  | { readonly ok: false; readonly message: string }
+
+interface Transfer {
+  readonly shard: number
+  readonly directory: string
+  readonly copied: Promise<unknown>
+  readonly aborting: AbortController
+  cancelExpiry(): void
+}
+
+interface TransfersDeps {
+  readonly logger: HostLogger
+  /** The member's data directory. */
+  readonly path: string
+  readonly clock: Clock
+  /** The journal of a shard that the member owns or stands by for. */
+  journalOf(shard: number): Journal | undefined
+}
+
+/** The member's side. It also serves journals of shards that it no longer follows. */
+export class JournalTransfers {
+  readonly #deps: TransfersDeps
+  readonly #directory: string
+  readonly #transfers = new Map<string, Transfer>()
+  /** A killed process may have left copies. */
+  readonly #cleaned: Promise<void>
+
+  constructor(deps: TransfersDeps) {
+    this.#deps = deps
+    this.#directory = join(deps.path, 'transfers')
+    this.#cleaned = remove(this.#directory, deps)
+  }
+
+  /** Never rejects. */
+  async handle(body: Uint8Array): Promise<Uint8Array> {
+    try {
+      return encode({ ok: true, chunk: await this.#read(decodeReceived(body) as Request) } satisfies Reply)
+    } catch (error) {
+      return encode({ ok: false, message: toErrorValue(error).message } satisfies Reply)
+    }
+  }
+
+  /** Ends the transfers of a shard, and deletes their copies. */
+  async endAll(shard: number): Promise<void> {
+    await Promise.all([...this.#transfers].flatMap(([id, one]) => (one.shard === shard ? this.#end(id) : [])))
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#transfers.keys()].map(id => this.#end(id)))
+    await remove(this.#directory, this.#deps)
+  }
+
+  async #read({ id, shard, file, offset }: Request): Promise<Uint8Array | undefined> {
+    if (file === undefined) return void (await this.#end(id))
+    if (!Object.hasOwn(FILES, file) || !Number.isSafeInteger(shard))
+      throw new Error('the request is malformed')
+    const { clock } = this.#deps
+    const isFirst = file === 'manifest' && offset === 0
+    const transfer = this.#transfers.get(id) ?? (isFirst ? this.#begin(id, shard) : undefined)
+    if (transfer === undefined) throw new Error('the transfer has expired, or the member was restarted')
+    transfer.cancelExpiry()
+    transfer.cancelExpiry = clock.after(IDLE_MS, () => void this.#end(id))
+    if (!(await within(clock, POLL_MS, () => transfer.copied.then(noop, noop)))) return undefined
+    await transfer.copied
+    const handle = await open(FILES[file](transfer.directory))
+    try {
+      const { buffer, bytesRead } = await handle.read(new Uint8Array(CHUNK_BYTES), 0, CHUNK_BYTES, offset)
+      return buffer.subarray(0, bytesRead)
+    } finally {
+      await handle.close()
+    }
+  }
+
+  #begin(id: string, shard: number): Transfer {
+    if (!hasJournal(shard, this.#deps)) throw new Error(`this member has no journal of shard ${shard}`)
+    this.#deps.journalOf(shard)?.flush()
+    const directory = join(this.#directory, mintCommandId())
+    const aborting = new AbortController()
+    const copied = this.#cleaned.then(() =>
+      backupJournal(shardDirectory(shard, this.#deps), directory, aborting),
+    )
+    const transfer = { shard, directory, copied, aborting, cancelExpiry: noop }
+    this.#transfers.set(id, transfer)
+    return transfer
+  }
+
+  async #end(id: string): Promise<void> {
+    const transfer = this.#transfers.get(id)
+    if (transfer === undefined) return
+    this.#transfers.delete(id)
+    transfer.cancelExpiry()
+    transfer.aborting.abort()
+    await transfer.copied.catch(noop)
+    await remove(transfer.directory, this.#deps)
+  }
+}
+
+export interface FetchDeps {
+  readonly client: Pick<ClusterClient, 'requests'>
+  readonly layout: Pick<ClusterLayout, 'names'>
+  readonly limits: Limits
+  readonly signal?: AbortSignal
+  /** Called with the size of each chunk that has arrived. */
+  onBytes?(bytes: number): void
+}
+
+/**
+ * Fetches a member's journal of a shard into a new directory, and checks it against its manifest. After a failure nothing remains.
+ * @throws UnavailableError, also for a member of a release without transfers; the signal's reason.
+ */
+export async function fetchJournal(
+  member: string,
+  shard: number,
+  to: string,
+  deps: FetchDeps,
+): Promise<void> {
+  const id = mintCommandId()
+  const request = (fields: Pick<Request, 'file' | 'offset'>) => ask(member, { id, shard, ...fields }, deps)
+  await mkdir(to, { recursive: true, mode: 0o700 })
+  try {
+    const hash = createHash('sha256')
+    for (const file of Object.keys(FILES) as (keyof typeof FILES)[]) {
+      const handle = await open(FILES[file](to), 'wx')
+      try {
+        for (let offset = 0, isEnd = false; !isEnd; ) {
+          deps.signal?.throwIfAborted()
+          const chunk = await request({ file, offset })
+          if (chunk === undefined) continue
+          await handle.writeFile(chunk)
+          if (file === 'journal') hash.update(chunk)
+          deps.onBytes?.(chunk.length)
+          offset += chunk.length
+          isEnd = chunk.length === 0
+        }
+      } finally {
+        await handle.close()
+      }
+    }
+    if (hash.digest('hex') !== readManifest(to).sha256)
+      throw new UnavailableError(
+        `the journal of shard ${shard} from member ${member} does not match its checksum`,
+      )
+  } catch (error) {
+    await rm(to, { recursive: true, force: true })
+    throw error
+  } finally {
+    // Otherwise the member deletes its copy when that expires.
+    const ended = ask(member, { id, shard, offset: 0 }, { ...deps, signal: undefined }).catch(noop)
+    if (deps.signal?.aborted !== true) await ended
+  }
+}
+
+async function ask(
+  member: string,
+  request: Request,
+  { client, layout, limits, signal }: FetchDeps,
+): Promise<Uint8Array | undefined> {
+  const subject = layout.names.member(member, TRANSFER_VERB)
+  const timeoutMs = POLL_MS + limits.remoteReplyMsMax
+  const pending = client.requests.ask(subject, `member ${member}`, encode(request), timeoutMs)
+  const bytes = await new Promise<Uint8Array>((resolve, reject) => {
+    pending.reply.then(resolve, reject).finally(signal && onAbort(signal, () => reject(signal.reason)))
+  })
+  const reply = decodeReceived(bytes) as Reply
+  if (reply.ok) return reply.chunk
+  throw new UnavailableError(
+    `member ${member} cannot send its journal of shard ${request.shard}: ${reply.message}`,
+  )
+}
+
+function remove(directory: string, { logger }: TransfersDeps): Promise<void> {
+  return rm(directory, { recursive: true, force: true }).catch((error: unknown) =>
+    logger.warn(
+      { directory, error: toErrorValue(error) },
+      'could not delete the copy of a journal, which erasures do not reach: delete it',
+    ),
+  )
+}
+
+function noop(): void {}

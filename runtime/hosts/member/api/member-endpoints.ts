@@ -1,0 +1,74 @@
+/**
+ * What a member answers over NATS besides the verbs of its shards: public requests about any actor, and requests of the command line
+ * about the member itself.
+ */
+
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { HEADER_RESERVE_BYTES } from '../../../../cluster/connection/connection-settings.js'
+import {
+  type ClusterClient,
+  type ClusterConnection,
+  type ClusterLayout,
+  PublicService,
+} from '../../../../cluster/index.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import type { Endpoint } from '../../embedded/embedded-runtime.js'
+import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
+import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'
+import { handleMemberVerb, type MemberViews } from './member-views.js'
+import { WireService } from './wire-service.js'
+
+export interface MemberEndpointsDeps {
+  /** The API of the whole cluster, since public requests may be about actors of any shard. */
+  readonly api: Api
+  readonly views: MemberViews
+  readonly erasure: ClusterErasure
+  readonly transfers: JournalTransfers
+  /** The member's id. */
+  readonly member: string
+  /** Version of Perdure. */
+  readonly version: string
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly client: ClusterClient
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  mintId(): string
+}
+
+/** Resolves once the servers know the subscriptions. */
+export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<Endpoint> {
+  const { api, views, member, version, connection, layout, client, clock, limits, logger } = deps
+  const { names } = layout
+  const retiring = new AbortController()
+  const handler = new WireService({
+    retired: retiring.signal,
+    api,
+    name: names.name,
+    clock,
+    limits,
+    logger,
+    mintId: () => deps.mintId(),
+    replyBytesMax: () => connection.maxPayload - HEADER_RESERVE_BYTES,
+  })
+  const service = await PublicService.open({ connection, names, clock, limits, version, member, handler })
+  const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) => {
+    if (verb === TRANSFER_VERB) return deps.transfers.handle(body)
+    return verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(views, verb, body)
+  })
+  return {
+    // Other members answer from now on. Errors do not matter: without a connection no request arrives.
+    retire: () => {
+      retiring.abort()
+      service.retire().catch(() => {})
+    },
+    close: async () => {
+      stopServing()
+      await deps.transfers.close()
+      await service.close()
+    },
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * What one member reports to the command line about its copies of shards, and the operations it accepts from there. What all members agree on
+ * (which are alive, which shard is whose) is read from the buckets instead.
+ */
+
+import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { HeldBlob } from '../../../../actors/ports/blobs.js'
+import { defined } from '../../../../actors/util/defined.js'
+import type { Membership } from '../../../../cluster/index.js'
+import type { HeldSummary } from '../../../core/engine/commit/held-for-code.js'
+import type { StorageHealth } from '../../../core/util/storage-health.js'
+import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
+import type { MemberShard } from '../shards/member-shard.js'
+
+/** Blobs of all shards together that the doctor looks up. */
+const SAMPLED_BLOBS = 512
+
+/** The copy of a shard on one member. */
+export interface LocalShard {
+  readonly shard: number
+  readonly role: 'owner' | 'standby' | 'broken'
+  /** Position of its journal, and the last commit of the log that it has; absent: it has none. */
+  readonly position: number
+  readonly sequence?: number
+  readonly incarnation?: number
+  /** Owners only. */
+  readonly epoch?: number
+  /** Owners only: commands that wait for a step. */
+  readonly waiting?: number
+  /** Owners only: commands that wait for code which this member lacks. Absent: none. */
+  readonly held?: readonly HeldSummary[]
+  /** Position of the first entry it has; absent: the shard's very first. */
+  readonly historyFrom?: number
+  /** Whether it is getting the earlier entries from elsewhere. */
+  readonly isFetching?: true
+  /** Why the shard cannot run here. */
+  readonly error?: string
+  /** Why its commits cannot be stored right now. */
+  readonly noSpace?: string
+}
+
+/** The lists are of shards. Members of earlier releases send none. */
+export interface Drained {
+  /** Whether other members have taken all shards and their histories. */
+  readonly drained: boolean
+  /** Histories that other members have yet to get from this one. */
+  readonly histories?: readonly number[]
+  /** Those of them that no other member has. */
+  readonly lastCopies?: readonly number[]
+  /** Those of them that a member is fetching now. */
+  readonly fetched?: readonly number[]
+}
+
+/** What a backup needs besides the journals. The cluster's bucket has it too, unless that was lost. */
+export interface BackupSettings {
+  readonly storeId?: string | undefined
+  readonly redact?: readonly string[] | undefined
+}
+
+/** Reply to the verbs `shards`, `drain`, `blobs` and `digest`. */
+export type MemberReply =
+  | { readonly ok: true; readonly blobs: readonly HeldBlob[] }
+  | { readonly ok: true; readonly digest: CopyDigest }
+  | {
+      readonly ok: true
+      readonly shards: readonly LocalShard[]
+      /** Why commits cannot be stored there. */
+      readonly [STORED_NAME.storageProblem]?: string
+      /** Absent in releases that neither send nor fetch histories. */
+      readonly fetchesHistories?: true
+      readonly settings?: BackupSettings
+    }
+  | ({ readonly ok: true } & Drained)
+  | { readonly ok: false; readonly message: string }
+
+interface ViewedMember {
+  readonly membership: Membership
+  readonly broken: ReadonlyMap<number, unknown>
+  readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
+  shard(number: number): MemberShard | undefined
+  /** Hands all shards over to other members and takes no new ones. Waits for that at most `leaveMsMax`. It stays a member. */
+  drain(): Promise<Drained>
+}
+
+export interface MemberViews extends BackupSettings {
+  readonly member: ViewedMember
+  readonly shards: number
+  readonly storage: StorageHealth
+}
+
+/** Never rejects. */
+export async function handleMemberVerb(
+  views: MemberViews,
+  verb: string,
+  body: Uint8Array,
+): Promise<Uint8Array> {
+  const failure = (error: unknown): MemberReply => ({ ok: false, message: toErrorValue(error).message })
+  return encode(await replyTo(views, verb, body).catch(failure))
+}
+
+async function replyTo(
+  { member, shards, storage, storeId, redact }: MemberViews,
+  verb: string,
+  body: Uint8Array,
+): Promise<MemberReply> {
+  if (verb === 'shards') {
+    const copies = Array.from(
+      { length: shards },
+      (_, shard) => localShard(member, shard, storage) ?? [],
+    ).flat()
+    return {
+      ok: true,
+      shards: copies,
+      fetchesHistories: true,
+      settings: { storeId, redact },
+      ...defined({ [STORED_NAME.storageProblem]: storage.problem }),
+    }
+  }
+  if (verb === 'drain') return { ok: true, ...(await member.drain()) }
+  if (verb === 'blobs') {
+    const owned = Array.from({ length: shards }, (_, shard) => member.shard(shard)?.shard ?? []).flat()
+    return {
+      ok: true,
+      blobs: owned.flatMap(({ journal }) => journal.blobs.sample(Math.ceil(SAMPLED_BLOBS / shards))),
+    }
+  }
+  if (verb !== 'digest')
+    return { ok: false, message: `expected the verb shards, drain, blobs or digest, found '${verb}'` }
+  const { shard, ...range } = decodeReceived(body) as DigestRequest
+  const journal = member.shard(shard)?.journal
+  if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
+  return { ok: true, digest: copyDigest(journal, range) }
+}
+
+function localShard(member: ViewedMember, shard: number, storage: StorageHealth): LocalShard | undefined {
+  const noSpace = storage.problemOfShard(shard)
+  const { membership, broken } = member
+  const error = broken.get(shard)
+  const copy = member.shard(shard)
+  const journal = copy?.journal
+  if (error === undefined && journal === undefined) return undefined
+  const epoch = membership.epochs.get(shard)
+  const at = journal?.logPosition
+  const held = copy?.shard?.host.heldForCode.summary()
+  const waiting = copy?.shard?.inbox.size
+  return {
+    shard,
+    role: error !== undefined ? 'broken' : copy?.isOwned ? 'owner' : 'standby',
+    position: journal?.position ?? 0,
+    ...defined({
+      sequence: at?.sequence,
+      incarnation: at?.incarnation,
+      epoch: copy?.isOwned ? epoch : undefined,
+      waiting,
+      held: held?.length ? held : undefined,
+    }),
+    ...((journal?.historyFrom ?? 1) > 1 ? { historyFrom: journal?.historyFrom } : {}),
+    ...(copy !== undefined && member.historyKeeper.isFetching(copy) && { isFetching: true }),
+    ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noSpace }),
+  }
+}

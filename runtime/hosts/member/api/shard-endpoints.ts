@@ -1,0 +1,331 @@
+/**
+ * Serves requests to the owner of a shard, from its takeover until just before its release.
+ *
+ * Invariant: a request is handled only if the shard was still owned here after it arrived. A member that was paused gets the same
+ * requests as its successor, and would respond from old states.
+ */
+
+import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  type Api,
+  type Input,
+  type VerbName,
+  verbNames,
+  verbOf,
+} from '../../../../actors/contract/contract.js'
+import { PerdureError, UnavailableError } from '../../../../actors/errors/errors.js'
+import {
+  asPublicError,
+  errorBody,
+  internalError,
+  type PublicError,
+} from '../../../../actors/errors/wire-error.js'
+import { idOf } from '../../../../actors/model/address.js'
+import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
+import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
+import { coalesced } from '../../../../actors/util/coalesced.js'
+import { BLOBS_VERB, type ClusterClient, type ClusterCommitLog } from '../../../../cluster/index.js'
+import type { PageRequest } from '../../../api/nats/cluster-events.js'
+import { QUEUE_VERB } from '../../../api/nats/cluster-queues.js'
+import { END_MESSAGE, errorMessage, readFeedRequest } from '../../../api/nats/feeds.js'
+import { isFiltered, subjectTypeOf } from '../../../api/nats/shard-requests.js'
+import type { FeedRequest } from '../../../api/remote/transport.js'
+import { type About, type LiveDeps, liveApi } from '../../../api/verbs/live-api.js'
+import type { QueueMessage } from '../../../core/engine/ports/queues.js'
+import type { Bindings } from '../../../core/engine/step/bindings.js'
+import { logBrokenRuns } from '../../../core/engine/verify/code-trial.js'
+import type { ShardService } from '../../../core/shard/shard-service.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { callByName } from '../../../core/views/forwarding-api.js'
+import { progressOfGroups } from '../../../features/consumer-groups/unread-events.js'
+import type { BlobRequest } from '../shards/cluster-blobs.js'
+import type { MemberShard } from '../shards/member-shard.js'
+import { EventFeed } from './event-feed.js'
+import { Feed } from './feed.js'
+import { describedToOlderClient } from './legacy.js'
+import { MemberActors } from './member-actors.js'
+import { ShardEvents } from './shard-events.js'
+import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
+
+export interface ShardEndpointsDeps extends CommitWatchDeps {
+  readonly log: ClusterCommitLog
+  readonly client: ClusterClient
+  /** Of the whole cluster. */
+  readonly api: Pick<Api, 'doctor' | 'restorePoint' | 'prepareResume' | 'audit' | 'suggest'>
+  readonly bindings: Bindings
+  readonly about: About
+  readonly logger: HostLogger
+  readonly pause: LiveDeps['pause']
+  readonly eraseCopies: LiveDeps['eraseCopies']
+  readonly relay?: LiveDeps['relay']
+  readonly historyKeeper: { expectsHistory(shard: MemberShard): boolean }
+  readonly membership: { readonly format: number; readonly formatSince: number | undefined }
+  /** Subject of requests to the owner of a shard. */
+  verbsOf(shard: number): string
+}
+
+export class ShardEndpoints {
+  /** Actors of the shards that are open. */
+  readonly actors: MemberActors
+  readonly #deps: ShardEndpointsDeps
+  readonly #startedAt: number
+  readonly #verbs = new Map<number, () => void>()
+
+  constructor(deps: ShardEndpointsDeps) {
+    this.#deps = deps
+    this.#startedAt = deps.clock.now()
+    this.actors = new MemberActors(address => deps.client.shardOf(address))
+  }
+
+  /** Also announces the new owner to clients, with the position from which it answers commands, and tries changed code. */
+  open(number: number, owned: MemberShard): void {
+    const { service, shard, epoch } = owned
+    const { client, api: cluster, verbsOf, bindings, about, clock, logger, eraseCopies } = this.#deps
+    if (service === undefined || shard === undefined || epoch === undefined) return
+    this.actors.add(number, shard)
+    const api = liveApi({
+      service,
+      about,
+      startedAt: this.#startedAt,
+      durability: 'replicated',
+      eraseCopies,
+      relay: this.#deps.relay,
+      owners: cluster,
+      pause: this.#deps.pause,
+      checkCluster: () => cluster.doctor(),
+      shard: () => shard,
+    })
+    const isStillOwned = () => shard.host.isStillOwned
+    const events = this.#eventsOf(owned, service)
+    const verbs = new ShardVerbs({
+      api: { ...api, erase: request => this.#erase(request, api) },
+      events,
+      service,
+      shard,
+      cluster,
+      logger,
+      isHere: address => client.shardOf(address) === number,
+      hasSuccessor: coalesced(() => this.#hasSuccessor(number, epoch)),
+    })
+    const stop = client.requests.serve(
+      verbsOf(number),
+      (verb, body, requester) => verbs.handle(verb, body, requester),
+      isStillOwned,
+    )
+    const stopTyped = client.requests.serve(
+      `${verbsOf(number)}.*`,
+      (verb, body, requester) => verbs.handle(verb, body, requester, requester.sentTo.split('.').at(-2)),
+      isStillOwned,
+    )
+    this.#verbs.set(number, () => {
+      stop()
+      stopTyped()
+      verbs.end()
+      events.end()
+    })
+    const taken = shard.journal.taken().find(one => one.inbox === 'commands')
+    client.ownershipNotices.announce(number, taken?.sequence ?? 0)
+    void logBrokenRuns(api, () => service.journal, { bindings, clock, logger, shards: client.shards })
+  }
+
+  /** The log decides, so that reads go on while leases cannot be renewed, as on full servers. @throws UnavailableError */
+  async #hasSuccessor(number: number, epoch: number): Promise<boolean> {
+    const { epoch: last = 0 } = (await this.#deps.log.last(number)) ?? {}
+    if (last < epoch) throw ownerUnknown()
+    return last > epoch
+  }
+
+  #erase(request: Parameters<Api['erase']>[0], api: Api): ReturnType<Api['erase']> {
+    return whileCommitting(api.erase(request), request.address, this.#deps)
+  }
+
+  #eventsOf(owned: MemberShard, service: ShardService): ShardEvents {
+    const { client, historyKeeper, membership } = this.#deps
+    return new ShardEvents({
+      shard: owned.number,
+      service,
+      client,
+      expectsHistory: () => historyKeeper.expectsHistory(owned),
+      format: () => membership.format,
+      formatSince: () => membership.formatSince,
+    })
+  }
+
+  shut(number: number): void {
+    this.#verbs.get(number)?.()
+    this.#verbs.delete(number)
+  }
+
+  /** Shuts it, and forgets its actors: nothing more is committed here. */
+  leave(number: number): void {
+    this.shut(number)
+    this.actors.remove(number)
+  }
+}
+
+/** The verbs that a single shard can answer. */
+const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).servedBy ?? ''))
+
+type ForkRequest = Parameters<Api['fork']>[0] & { readonly point?: unknown }
+
+/** The sender of a request. `reply` may be called several times. */
+interface Requester {
+  readonly subject: string
+  reply(body: Uint8Array): void
+}
+
+interface ShardVerbsDeps {
+  readonly api: Api
+  readonly events: ShardEvents
+  readonly service: ShardService
+  readonly shard: NonNullable<MemberShard['shard']>
+  readonly cluster: Pick<Api, 'restorePoint'>
+  readonly logger: HostLogger
+  hasSuccessor(): Promise<boolean>
+  isHere(address: string): boolean
+}
+
+/**
+ * Handles the requests of one shard: all reads, and operations, which clients that may only publish commands must not be
+ * able to run. Commands go through the inbox instead. `follow` subscribes to an actor's states for a limited time (feed.ts).
+ */
+class ShardVerbs {
+  readonly #deps: ShardVerbsDeps
+  /** By the subject to which each feed is sent. */
+  readonly #feeds = new Map<string, Feed | EventFeed>()
+  #isShut = false
+
+  constructor(deps: ShardVerbsDeps) {
+    this.#deps = deps
+  }
+
+  /** Never rejects. @param type the type in the request's subject, for which alone its sender has permission */
+  async handle(
+    verb: string,
+    body: Uint8Array,
+    requester: Requester,
+    type?: string,
+  ): Promise<Uint8Array | undefined> {
+    try {
+      if (!this.#deps.shard.host.isStillOwned) {
+        if (await this.#deps.hasSuccessor()) return undefined
+        if (this.#isShut || this.#deps.shard.host.isOver) throw ownerUnknown()
+      }
+      if (type !== undefined && subjectTypeOf(verb, decodeReceived(body)) !== type)
+        throw new PerdureError(
+          'InvalidEvent',
+          `'${verb}' on the subject of the type '${type}' must be about that type`,
+        )
+      if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
+      if (verb === 'follow') return await this.#follow(readFeedRequest(body), requester)
+      const result = await this.#result(verb, decodeReceived(body))
+      const isFull = Array.isArray(result) && result.length >= this.#deps.service.limits.pageRowsMax
+      const response = isFull ? { ok: true, result, isFull } : { ok: true, result }
+      if (isFiltered(verb)) return encode({ ...response, format: CURRENT_FORMAT })
+      // An actor whose start is held has been acknowledged, so it is not reported as missing.
+      const waits = verb === 'get' && result === undefined ? this.#waitError(body) : undefined
+      return encode(waits === undefined ? response : errorBody(waits))
+    } catch (error) {
+      const mayLackCode =
+        error instanceof PerdureError && (error.code === 'NotFound' || error.code === 'Unavailable')
+      const publicError = (mayLackCode ? this.#waitError(body) : undefined) ?? this.#publicError(error)
+      return verb === 'follow' ? errorMessage(publicError) : encode(errorBody(publicError))
+    }
+  }
+
+  /** A retryable error, if the request is about an actor that waits for a member with its code. */
+  #waitError(body: Uint8Array): PerdureError | undefined {
+    const { heldForCode } = this.#deps.shard.host
+    if (!heldForCode.isActive) return undefined
+    try {
+      const { address, token } = decodeReceived(body) as {
+        readonly address?: string
+        readonly token?: string
+      }
+      return heldForCode.waitError(address ?? readAttemptToken(token!).actor)
+    } catch {
+      // It is about no actor.
+      return undefined
+    }
+  }
+
+  #result(verb: string, request: unknown): Promise<unknown> {
+    if (verb === QUEUE_VERB) return this.#deps.shard.host.queues.receive(request as QueueMessage)
+    if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
+    if (verb === 'eventPage') return this.#deps.events.page(request as PageRequest)
+    if (verb === 'shardOffsets') return this.#deps.events.offset(request as Input<'shardOffsets'>)
+    if (verb === 'eventExport') return this.#deps.events.exportOf(request as { address: string })
+    if (verb === 'describe') return this.#describe(request as { format?: number } | undefined)
+    if (verb === 'groups') return Promise.resolve(progressOfGroups(this.#deps.service))
+    if (verb === 'fork') return this.#fork(request as ForkRequest)
+    if (!isShardVerb(verb))
+      throw new PerdureError(
+        'InvalidEvent',
+        `unknown verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
+      )
+    return callByName(this.#deps.api, verb, request) as Promise<unknown>
+  }
+
+  async #describe(request: { readonly format?: number } | undefined): Promise<unknown> {
+    const description = await this.#deps.api.describe()
+    return request?.format === undefined
+      ? describedToOlderClient(description, this.#deps.events.isExported)
+      : description
+  }
+
+  /** The request lacks a restore point that is larger than a message. */
+  async #fork(request: ForkRequest): Promise<unknown> {
+    const point = request.point ?? (await this.#deps.cluster.restorePoint(request))
+    return this.#deps.api.fork({ ...request, point } as ForkRequest)
+  }
+
+  /** The shard may move while this waits, and a former owner does not know which blobs its successor references. */
+  async #aboutBlobs(request: BlobRequest): Promise<unknown> {
+    const result = await this.#deps.shard.blobs.handle(request)
+    if (!this.#deps.shard.host.isStillOwned) throw ownerUnknown()
+    return result
+  }
+
+  async #follow(request: FeedRequest, { subject, reply }: Requester): Promise<Uint8Array> {
+    const { service } = this.#deps
+    const { bindings, clock, limits } = service
+    bindings.current(idOf(request.address).type)
+    if (!this.#deps.isHere(request.address))
+      throw new UnavailableError('the cluster has another number of shards than this client expects')
+    const deps = { service, clock, limits, send: reply }
+    const feed = request.isForEvents === true ? new EventFeed(request, deps) : new Feed(request, deps)
+    this.#feeds.set(subject, feed)
+    try {
+      await feed.run()
+    } finally {
+      this.#feeds.delete(subject)
+    }
+    return END_MESSAGE
+  }
+
+  #unfollow(subject: string): Uint8Array {
+    this.#feeds.get(subject)?.end()
+    return new Uint8Array(0)
+  }
+
+  /** Ends all feeds because the shard leaves: subscribers then ask the new owner. */
+  end(): void {
+    this.#isShut = true
+    for (const feed of [...this.#feeds.values()]) feed.end()
+  }
+
+  #publicError(thrown: unknown): PublicError {
+    const known = asPublicError(thrown)
+    if (known !== undefined) return known
+    this.#deps.logger.error({ error: toErrorValue(thrown) }, 'a request from another member failed')
+    return internalError('the request')
+  }
+}
+
+function ownerUnknown(): UnavailableError {
+  return new UnavailableError('another member may own the shard now')
+}
+
+function isShardVerb(verb: string): verb is VerbName {
+  return (SHARD_VERBS as readonly string[]).includes(verb)
+}

@@ -1,0 +1,133 @@
+/** Serves the event log of an owned shard to consumer groups (runtime/api/nats/cluster-events.ts). */
+
+import type { Input } from '../../../../actors/contract/contract.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
+import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
+import {
+  type EventPage,
+  inShard,
+  parseOffset,
+  SKIPPED_MAX,
+  START_OFFSET,
+} from '../../../../actors/ports/event-log.js'
+import { onAbort } from '../../../../actors/util/listeners.js'
+import type { ClusterClient } from '../../../../cluster/index.js'
+import {
+  EVENTS_WAIT_MS,
+  type EventExport,
+  type PageRequest,
+  type ShardOffset,
+} from '../../../api/nats/cluster-events.js'
+import { journalPage, positionAt } from '../../../core/shard/journal-events.js'
+import type { ShardService } from '../../../core/shard/shard-service.js'
+import { cutTime } from '../shards/legacy.js'
+
+interface ShardEventsDeps {
+  readonly shard: number
+  readonly service: ShardService
+  readonly client: ClusterClient
+  /** Whether the journal lacks history that may still come. */
+  expectsHistory(): boolean
+  format(): number
+  /** Since when the cluster writes its present format. */
+  formatSince(): number | undefined
+}
+
+export class ShardEvents {
+  readonly #deps: ShardEventsDeps
+  readonly #waits = new Set<AbortController>()
+
+  constructor(deps: ShardEventsDeps) {
+    this.#deps = deps
+  }
+
+  readonly isExported = (type: string): boolean =>
+    this.#deps.service.bindings.isExported(type, this.#deps.format())
+
+  /** Disregards the cluster's format, which may be raised while the reader follows the actor. */
+  async exportOf({ address }: { readonly address: Address }): Promise<EventExport> {
+    const { bindings, journal } = this.#deps.service
+    return {
+      isExported: bindings.isExported(typeOf(address), CURRENT_FORMAT),
+      seq: journal.stateOf(address)?.seq ?? 0,
+      position: journal.position,
+    }
+  }
+
+  async offset({
+    type,
+    beginAt: at,
+    streamReadAt = 0,
+    streamOffset = START_OFFSET,
+  }: Input<'shardOffsets'>): Promise<ShardOffset> {
+    const { shard, service, client, expectsHistory, formatSince } = this.#deps
+    const { journal } = service
+    let position = journal.position + 1
+    if (at === 'start') position = expectsHistory() ? 1 : journal.historyFrom
+    else if (at === 'incarnation') position = positionAt(journal, client.logCreatedAt)
+    else if (at === 'cut') {
+      // Restored commits have the time of the restore, by the clock of any machine.
+      const afterRestore = (journal.rebuiltUpTo ?? 0) + 1
+      position = Math.max(afterRestore, positionAt(journal, cutTime(streamReadAt, formatSince(), service)))
+      await client.untilEventsCopied()
+      // No consumer reads past an omission notice before the cut.
+      position = Math.min(position, (await client.firstOmitted(type, shard, streamOffset)) ?? position)
+    }
+    return {
+      offset: inShard(`${position}.0`, shard),
+      incarnation: client.incarnation,
+      isExported: this.isExported(type),
+    }
+  }
+
+  async page(request: PageRequest): Promise<EventPage> {
+    const { shard, client } = this.#deps
+    const [position, index] = parseOffset(request.after)
+    const page = await this.#read({ ...request, after: `${position}.${index}` }, position)
+    const events = page.events.map(event => ({ ...event, offset: inShard(event.offset, shard) }))
+    return { ...page, events, offset: inShard(page.offset, shard), incarnation: client.incarnation }
+  }
+
+  /** The shard leaves: readers then ask its next owner. */
+  end(): void {
+    for (const wait of this.#waits) wait.abort()
+  }
+
+  async #read({ type, after, waits }: PageRequest, position: number): Promise<EventPage> {
+    const { service, expectsHistory } = this.#deps
+    const { journal, clock } = service
+    const { historyFrom } = journal
+    let page: EventPage = { events: [], offset: after }
+    if (Math.max(1, position) < historyFrom) {
+      if (!expectsHistory()) {
+        const [first] = journal.published(historyFrom - 1)
+        return { events: [], offset: `${historyFrom}.0`, gap: true, lostUntil: first?.at ?? clock.now() }
+      }
+      if (waits)
+        await this.#wait(
+          signal => new Promise(resolve => onAbort(signal, () => resolve())),
+          service.limits.shardRetryMs,
+        )
+      return page
+    }
+    if (!waits)
+      return position > journal.position ? { ...page, isLast: true } : journalPage(journal, type, after)
+    await this.#wait(async signal => {
+      for await (page of service.eventLog({ type, after, signal }))
+        if (page.events.length > 0 || parseOffset(page.offset)[0] - position >= SKIPPED_MAX) return
+    })
+    return page
+  }
+
+  async #wait(until: (signal: AbortSignal) => Promise<void>, ms = EVENTS_WAIT_MS): Promise<void> {
+    const wait = new AbortController()
+    const cancel = this.#deps.service.clock.after(Math.min(ms, EVENTS_WAIT_MS), () => wait.abort())
+    this.#waits.add(wait)
+    try {
+      await until(wait.signal)
+    } finally {
+      cancel()
+      this.#waits.delete(wait)
+    }
+  }
+}

@@ -1,0 +1,32 @@
+/** Ends the wait for an erasure, which has no timeout, when the member cannot commit. */
+
+import { JournalFullError, UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { repeat } from '../../../../actors/ports/timers.js'
+import type { StorageHealth } from '../../../core/util/storage-health.js'
+
+export interface CommitWatchDeps {
+  readonly storage: StorageHealth
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/** The work itself continues once commits do. @param subject for the error. @throws JournalFullError, UnavailableError */
+export function whileCommitting<Result>(
+  work: Promise<Result>,
+  subject: string,
+  { storage, clock, limits }: CommitWatchDeps,
+): Promise<Result> {
+  let stop = (): void => {}
+  const blocked = new Promise<never>((_, reject) => {
+    stop = repeat(clock, limits.streamsCheckMs, async () => {
+      const full = storage.problemAt('cluster') ?? storage.problemAt('journal')
+      const stall = storage.problemAt('stalled')
+      if (full !== undefined) reject(new JournalFullError(subject, full))
+      else if (stall !== undefined)
+        reject(new UnavailableError(`the erasure is not complete (${stall}): repeat it`, subject))
+    })
+  })
+  return Promise.race([work, blocked]).finally(stop)
+}

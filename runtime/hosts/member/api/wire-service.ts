@@ -1,0 +1,230 @@
+/**
+ * Handles public requests in the wire protocol (docs/reference/wire-protocol.md), as JSON or MessagePack.
+ *
+ * Invariants: a reply fits one message, since other clients cannot join parts: a history is shortened, and an `ask` that was applied is
+ * answered without its state. Replies hold no encoded states, which only our own clients can read.
+ */
+
+import { encode, toErrorValue, toReplyJson } from '../../../../actors/codec/codec.js'
+import { callVerb } from '../../../../actors/contract/command-verbs.js'
+import type { Api, Input } from '../../../../actors/contract/contract.js'
+import type { ActorView, AskReply, ReceiptReply } from '../../../../actors/contract/views.js'
+import { NoStateError, TimeoutError, TooLargeError } from '../../../../actors/errors/errors.js'
+import { asPublicError, errorBody, internalError } from '../../../../actors/errors/wire-error.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import { isIfActive } from '../../../../actors/model/command.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { defined } from '../../../../actors/util/defined.js'
+import {
+  type PublicMessage,
+  type PublicReply,
+  type PublicRequest,
+  type RequestHandler,
+  readRequest,
+} from '../../../../cluster/index.js'
+import { MSGPACK } from '../../../api/http/paths.js'
+import { requestStatuses, setupStatuses } from '../../../api/http/replies.js'
+import { Reconnecting } from '../../../api/remote/reconnecting.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { assertBodyNames } from '../../../core/views/parameters.js'
+import { releaseAll } from '../../../features/queues/worker-verbs.js'
+
+export interface WireServiceDeps {
+  readonly api: Api
+  /** Name of the cluster. */
+  readonly name: string
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  /** Bytes that a message may have, headers included. May change with a reconnection. */
+  replyBytesMax(): number
+  /** Aborted when the member begins to stop, which ends the polls of workers. */
+  readonly retired?: AbortSignal
+  mintId(): string
+}
+
+type RequestOf<Verb extends PublicRequest['verb']> = PublicRequest extends infer One
+  ? One extends { verb: infer Of }
+    ? Verb extends Of
+      ? One
+      : never
+    : never
+  : never
+
+type Write = (answer: object) => Uint8Array
+
+const JSON_TYPE = 'application/json'
+
+export class WireService implements RequestHandler {
+  readonly #deps: WireServiceDeps
+
+  constructor(deps: WireServiceDeps) {
+    this.#deps = deps
+  }
+
+  async answer(message: PublicMessage): Promise<PublicReply> {
+    const { type, write } = formOf(message)
+    try {
+      const { name, limits } = this.#deps
+      const request = readRequest(message, { name, limits })
+      return { body: await this.#dispatch(request, write), contentType: type }
+    } catch (error) {
+      return this.refuse(message, error)
+    }
+  }
+
+  refuse(message: PublicMessage, thrown: unknown): PublicReply {
+    const { type, write } = formOf(message)
+    const known = asPublicError(thrown)
+    if (known === undefined)
+      this.#deps.logger.error({ error: toErrorValue(thrown), subject: message.subject }, 'a request failed')
+    const error = known ?? internalError('the request')
+    const { code } = error
+    const status = { ...requestStatuses, ...setupStatuses }[code]
+    return { body: write(errorBody(error)), contentType: type, error: { status, code } }
+  }
+
+  #dispatch(request: PublicRequest, write: Write): Promise<Uint8Array> {
+    if (request.verb === 'ask') return this.#ask(request, write)
+    if (request.verb === 'poll') return this.#poll(request, write)
+    if (request.verb === 'get') return this.#get(request, write)
+    return request.verb === 'history' ? this.#history(request, write) : this.#complete(request, write)
+  }
+
+  /** Attempts that do not fit the reply return to the queue; one that does not fit alone fails. */
+  async #poll({ queue, fields }: RequestOf<'poll'>, write: Write): Promise<Uint8Array> {
+    const { api } = this.#deps
+    assertBodyNames('poll', fields)
+    const leased = await api.poll({ ...fields, queue, signal: this.#deps.retired })
+    for (let count = leased.length; ; count = Math.floor(count / 2)) {
+      const body = write({ ok: true, tasks: leased.slice(0, count) })
+      if (count === 0 || this.#fits(body)) {
+        await releaseAll(api, leased.slice(Math.max(1, count)))
+        return body
+      }
+      if (count > 1) continue
+      const { token, actor } = leased[0]!
+      const error = new TooLargeError(
+        actor,
+        'the attempt for a worker',
+        body.length,
+        this.#deps.replyBytesMax(),
+      )
+      await api.complete({ token, error: toErrorValue(error) })
+    }
+  }
+
+  /** Repeating it is safe: the result counts once, and later requests get the first reply. */
+  async #complete({ verb, token, fields }: RequestOf<'done'>, write: Write): Promise<Uint8Array> {
+    const { api } = this.#deps
+    assertBodyNames(verb === 'done' ? 'complete' : 'beat', fields)
+    const { output, error, details } = fields as Omit<Input<'complete'>, 'token'> & { details?: unknown }
+    const receipt = await this.#retry(undefined, () =>
+      verb === 'done'
+        ? api.complete({ token, ...defined({ output, error }) })
+        : api.beat({ token, ...defined({ details }) }),
+    )
+    return write({ ok: true, ...receipt })
+  }
+
+  /** Retries while the shard is between two owners. */
+  #retry<Result>(waitMs: number | undefined, request: () => Promise<Result>): Promise<Result> {
+    const { clock, limits } = this.#deps
+    const remoteAwayMsMax = Math.min(waitMs ?? limits.askTimeoutMs, limits.remoteAwayMsMax)
+    return new Reconnecting(clock, { ...limits, remoteAwayMsMax }).retry(request)
+  }
+
+  /** All tries use one id, so the command is applied once. It is a duplicate only if the first try already was. */
+  async #ask({ command, isNamed, ...waiting }: RequestOf<'ask'>, write: Write): Promise<Uint8Array> {
+    const id = isNamed ? command.commandId : this.#deps.mintId()
+    let tries = 0
+    const last = await this.#retry<ReceiptReply | AskReply>(waiting.timeoutMs, () => {
+      tries++
+      if (command.kind === 'message' && command.isCall === true) {
+        const { target: address, event, start, trace } = command
+        const ifActive = isIfActive(command) || undefined
+        return this.#deps.api.call({
+          address,
+          id,
+          event,
+          start,
+          trace,
+          ifActive,
+          timeoutMs: waiting.timeoutMs,
+        })
+      }
+      return callVerb(this.#deps.api, { ...command, commandId: id }, waiting)
+    })
+    const reply = { ...last, duplicate: last.duplicate && tries === 1 }
+    if (!('snapshot' in reply)) return write({ ok: true, ...reply })
+    const { snapshot, ...receipt } = reply
+    const full = write({ ok: true, ...receipt, snapshot: withoutState(snapshot) })
+    return this.#fits(full) ? full : write({ ok: true, ...receipt, snapshotBytes: full.length })
+  }
+
+  async #get(request: RequestOf<'get'>, write: Write): Promise<Uint8Array> {
+    const { address, atSeq } = request
+    const view = await this.#retry(request.timeoutMs, () => this.#view(request))
+    if (view === undefined) throw new NoStateError(address, atSeq)
+    const body = write({ ok: true, snapshot: withoutState(view) })
+    if (this.#fits(body)) return body
+    throw new TooLargeError(address, 'its encoded state', body.length, this.#deps.replyBytesMax())
+  }
+
+  /** Waits until the actor has reached entry `after`. */
+  async #view({ address, after, atSeq, timeoutMs }: RequestOf<'get'>): Promise<ActorView | undefined> {
+    const { api, clock, limits } = this.#deps
+    const now = await api.get({ address, atSeq })
+    if (after === undefined || atSeq !== undefined || (now?.seq ?? 0) >= after) return now
+    const waitMs = timeoutMs ?? limits.askTimeoutMs
+    const ending = new AbortController()
+    const cancel = clock.after(waitMs, () => ending.abort())
+    try {
+      for await (const view of api.changes({ address, after: now?.seq ?? 0, signal: ending.signal }))
+        if (view.seq >= after) return view
+    } finally {
+      cancel()
+      ending.abort()
+    }
+    throw new TimeoutError(address, `entry ${after}`, waitMs)
+  }
+
+  async #history({ verb: _, ...request }: RequestOf<'history'>, write: Write): Promise<Uint8Array> {
+    let entries = await this.#retry(undefined, () => this.#deps.api.history(request))
+    for (;;) {
+      const body = write(page(entries))
+      if (this.#fits(body)) return body
+      if (entries.length === 1)
+        throw new TooLargeError(
+          request.address,
+          `its entry ${entries[0]?.seq}, encoded,`,
+          body.length,
+          this.#deps.replyBytesMax(),
+        )
+      entries = entries.slice(0, Math.ceil(entries.length / 2))
+    }
+  }
+
+  #fits(body: Uint8Array): boolean {
+    return body.length <= this.#deps.replyBytesMax()
+  }
+}
+
+/** `next`: pass it as `after` to get the next page. A page without entries is past the end. */
+function page(entries: readonly JournalEntry[]): object {
+  const last = entries.at(-1)
+  return { ok: true, entries, ...defined({ next: last?.seq }) }
+}
+
+function withoutState({ state: _, ...view }: ActorView): Omit<ActorView, 'state'> {
+  return view
+}
+
+/** Replies have the content type of the request, or JSON when that is unknown. */
+function formOf({ headers }: PublicMessage): { readonly type: string; readonly write: Write } {
+  for (const [name, [value = '']] of headers ?? [])
+    if (name.toLowerCase() === 'content-type' && value.toLowerCase().startsWith(MSGPACK))
+      return { type: MSGPACK, write: encode }
+  return { type: JSON_TYPE, write: answer => Buffer.from(toReplyJson(answer)) }
+}

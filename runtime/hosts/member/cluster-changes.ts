@@ -1,0 +1,91 @@
+/** Follows what an operator changes in NATS under a running member: `max_payload`, the replicas of the log, a bucket, or the whole cluster by a restore. */
+
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { repeat } from '../../../actors/ports/timers.js'
+import { coalesced } from '../../../actors/util/coalesced.js'
+import {
+  type BlobBucket,
+  type ClusterConnection,
+  readStoredCluster,
+  streamInfo,
+} from '../../../cluster/index.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../core/util/repeated-failures.js'
+import type { AdmittedDirectory } from './admit-directory.js'
+import { restoreRedactedFields } from './api/backup-notes.js'
+import { assertRecordsFit, fitLimitsToServers } from './stream-maintenance.js'
+
+interface ChangesDeps extends Pick<AdmittedDirectory, 'layout' | 'directory' | 'notes'> {
+  readonly connection: ClusterConnection
+  readonly clock: Clock
+  /** Those in force. All parts of the member share this object, so it is changed in place. */
+  readonly limits: Limits
+  readonly givenLimits: Limits
+  readonly logger: HostLogger
+  readonly cluster: { readonly blobQuotaBytes?: number }
+  readonly about: { readonly redact?: readonly string[] | undefined }
+}
+
+/** @returns a function that stops it. */
+export function followClusterChanges(
+  deps: ChangesDeps,
+  blobs: BlobBucket,
+  onReplaced: (error: SetupError) => void,
+): () => void {
+  const { connection, layout, clock, limits, logger } = deps
+  const failures = new RepeatedFailures(logger)
+  const refit = async () => {
+    // Unfit servers are reported. Limits that were fitted to them would turn usual steps into dead letters.
+    if (connection.problem !== undefined) return
+    assertRecordsFit(deps.givenLimits, layout)
+    Object.assign(limits, fitLimitsToServers(deps.givenLimits, layout))
+  }
+  const compare = coalesced(async () => {
+    const log = await streamInfo(connection, layout.names.journalStream)
+    if (log === 'gone') return
+    if (log.created !== layout.journalCreated && (await isAnotherCluster(deps)))
+      return onReplaced(
+        new SetupError(
+          'StreamMismatch',
+          `cluster '${layout.names.name}' was restored or created anew at ${log.created}. After a restore, start this member ` +
+            "with a new directory. If NATS has lost its data instead, keep this directory, which may hold its actors' only copy: " +
+            'a start on it says how to recover them',
+          { stream: layout.names.journalStream, field: 'cluster' },
+        ),
+      )
+    const { num_replicas: replicas } = log.config
+    layout.durability.replicas = replicas
+    // Not awaited by the next comparison, which may be urgent.
+    if (replicas > 1)
+      void failures.watch('give the blobs as many replicas as the log', blobs.raiseReplicas(replicas))
+    void failures.watch('store the quota of blobs', blobs.restoreQuota(deps.cluster.blobQuotaBytes))
+    void failures.watch("store 'redact' for backups", restoreRedactedFields(deps.notes, deps.about.redact))
+  })
+  const check = async () => {
+    // A lost connection is reported separately.
+    if (!connection.isConnected) return
+    await failures.watch("adapt to the servers' max_payload", refit())
+    await failures.watch('check whether the cluster was changed', compare())
+  }
+  const stopRepeating = repeat(clock, limits.streamsCheckMs, check)
+  const stopListening = connection.onChange(state => {
+    if (state === 'connected') void check()
+  })
+  return () => {
+    stopRepeating()
+    stopListening()
+  }
+}
+
+/** A log that was recreated for the same cluster is a matter of its shards (repair/shard-repair.ts). */
+async function isAnotherCluster({ connection, layout, directory }: ChangesDeps): Promise<boolean> {
+  const own = directory.file.cluster
+  const {
+    id = own,
+    shards = layout.shards,
+    isBeingRestored,
+  } = await readStoredCluster(connection, layout.names.name)
+  return isBeingRestored || shards !== layout.shards || (own !== undefined && id !== own)
+}

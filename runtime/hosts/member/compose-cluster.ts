@@ -1,0 +1,602 @@
+/**
+ * Assembles a cluster member from its parts. Imported only when a cluster is configured, so that an embedded
+ * runtime loads nothing of NATS.
+ */
+
+import type { QueueSettings } from '../../../actors/contract/queues.js'
+import type { Pause } from '../../../actors/contract/views.js'
+import { assertForMember, type Limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
+import { DOWNGRADE_SCHEMAS } from '../../../actors/model/formats.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
+import { required } from '../../../actors/util/invariant.js'
+import {
+  assertBlobQuota,
+  assertIdUnused,
+  CheckpointStore,
+  ClusterClient,
+  ClusterCommitLog,
+  type ClusterConnection,
+  type ClusterLayout,
+  type ClusterObserver,
+  type ClusterOptions,
+  type ClusterShape,
+  CommandsRetention,
+  commandsFromStart,
+  connectCluster,
+  followCommits,
+  isNeededByBackup,
+  LogFloors,
+  LostTails,
+  logDenials,
+  Membership,
+  positionsAfterNewLog,
+  SentRetention,
+  Stalls,
+  StreamErasure,
+  StreamInbox,
+  sendThroughLog,
+  shardOf,
+  startWithPermissions,
+  surveyLog,
+  verifyPosition,
+  watchDisconnect,
+} from '../../../cluster/index.js'
+import {
+  CheckpointFiles,
+  commitForm,
+  type Holder,
+  JournalThread,
+  lockJournals,
+} from '../../../journal/index.js'
+import { clusterApi } from '../../api/nats/cluster-api.js'
+import { waitForServers } from '../../api/nats/connect-cluster.js'
+import { RemoteService } from '../../api/remote/remote-service.js'
+import type { About } from '../../api/verbs/live-api.js'
+import type { Hooks } from '../../core/engine/ports/hooks.js'
+import { PauseSwitch } from '../../core/engine/ports/pause-switch.js'
+import type { Deploy, VerifyOptions } from '../../core/engine/ports/shard-options.js'
+import { Bindings } from '../../core/engine/step/bindings.js'
+import { awaitHeldSchemas, type Records } from '../../core/engine/step/parse-command.js'
+import { assertRunsReplay } from '../../core/engine/verify/code-trial.js'
+import { assertVersioned } from '../../core/engine/verify/versions.js'
+import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
+import { EngineObserver } from '../../core/observe/engine-observer.js'
+import type { Tracing } from '../../core/observe/tracing.js'
+import { assertMode, readMemberFile } from '../../core/shard/directory-mode.js'
+import { mintLastingId } from '../../core/util/command-id.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { StorageHealth } from '../../core/util/storage-health.js'
+import type { OwnClient } from '../../features/batches/client.js'
+import { builtInDefinitions } from '../../features/built-in.js'
+import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
+import { AnnouncedCode } from './announced-code.js'
+import { shareRedactedFields } from './api/backup-notes.js'
+import { ClusterErasure } from './api/cluster-erasure.js'
+import { JournalTransfers } from './api/journal-transfer.js'
+import { openMemberEndpoints } from './api/member-endpoints.js'
+import { followClusterChanges } from './cluster-changes.js'
+import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
+import { clusterFindings } from './doctor/cluster-findings.js'
+import { HistoryKeeper } from './history/history-keeper.js'
+import { MemberMetrics } from './member-metrics.js'
+import { ColdStart } from './repair/cold-start.js'
+import { EmptyShards } from './repair/empty-shards.js'
+import { RecreatedLog, ShardRepair } from './repair/shard-repair.js'
+import { shardOwners } from './shard-owners.js'
+import { CheckpointKeeper } from './shards/checkpoint-keeper.js'
+import { BlobCollector, checkBlobs } from './shards/cluster-blobs.js'
+import { GroupHolds } from './shards/group-holds.js'
+import { checkCommand } from './shards/inbox.js'
+import type { ShardStreams } from './shards/member-shard.js'
+import { openShard, setAside } from './shards/shard-directory.js'
+import { refreshVersions, shareVersions } from './shared-versions.js'
+import { assertRecordsFit, fitLimitsToServers, watchStreams } from './stream-maintenance.js'
+import { watchUnservedReaders } from './unserved-readers.js'
+
+export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
+  /** This member's name, unique in the cluster and valid as a NATS subject token. Default: made from the host name at the first start, and kept in the data directory. */
+  readonly member?: string
+  /** Bytes that all blobs of the cluster may take; further ones are refused with `JournalFull`. It holds until a member starts with another; 0 removes it. */
+  readonly blobQuotaBytes?: number
+  /**
+   * Accepts, for this start, that data may be lost. If the log was recreated, each shard continues from its longest journal. If the log
+   * was truncated, the shard continues without the lost commits and longer journals are set aside. If the command stream was lost or
+   * recreated, it is read from the start; commands that were already applied are deduplicated as long as actors remember their ids.
+   */
+  readonly acceptLogLoss?: boolean
+  /**
+   * Accepts, for this start, that actors may be lost: a shard that is neither in the log nor on any running member starts empty, even if
+   * it had actors.
+   */
+  readonly acceptShardLoss?: boolean
+}
+
+export interface MemberParts extends Pick<ClusterMemberDeps, 'relay'> {
+  readonly actors: ConstructorParameters<typeof Bindings>[0]
+  readonly path: string
+  readonly cluster: ClusterSettings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly about: About
+  readonly holder: Omit<Holder, 'since'>
+  readonly versionsRequired: boolean
+  /** Whether a step fails if it changes its arguments in place. */
+  readonly isFrozen?: boolean
+  readonly metrics?: EngineMetrics
+  readonly tracing?: Tracing
+  readonly verify?: VerifyOptions
+  readonly queues?: QueueSettings
+  readonly hooks?: Hooks
+  readonly acceptBrokenRuns?: boolean
+  readonly onFailed?: (error: Error) => void
+  readonly initialPause?: Pause | undefined
+  /** Whether its code was tried on waiting runs when it took the directory over. */
+  readonly isTried?: boolean
+  mintId(): string
+}
+
+/**
+ * Creates a member and joins the cluster. The data directory is locked until the member has stopped.
+ * @throws SetupError; UnavailableError when the cluster cannot be reached.
+ */
+export async function createMember(given: MemberParts): Promise<ClusterMember> {
+  assertForMember(given.limits)
+  assertBlobQuota(given.cluster.blobQuotaBytes)
+  assertMode('member', given)
+  const lock = lockJournals(given.path, { ...given.holder, since: given.clock.now() })
+  // One thread writes the journals of all shards.
+  const sharedThread = new JournalThread()
+  const release = () => lock.release(true)
+  try {
+    return await compose({ ...given, sharedThread }, release)
+  } catch (error) {
+    release()
+    throw error
+  }
+}
+
+async function compose(
+  parts: MemberParts & { readonly sharedThread: JournalThread },
+  release: () => void,
+): Promise<ClusterMember> {
+  const { cluster, limits, logger, holder } = parts
+  // Activities of built-in actors are clients too, of the service that is made once the cluster is reached.
+  const own: OwnService = {}
+  const client = (): OwnClient => ({
+    ...required(own.client, 'no activity runs before the member has a client'),
+    bindings,
+  })
+  // During a deploy its handles meet actors of newer versions.
+  const bindings = new Bindings(parts.actors, {
+    ...parts,
+    builtIn: builtInDefinitions(client),
+    readsAnyVersion: true,
+  })
+  if (parts.versionsRequired) assertVersioned(bindings)
+  const id = cluster.member ?? readMemberFile(parts.path)?.defaultMember ?? memberId(holder, mintLastingId())
+  const connection = await connectCluster(cluster, id, limits)
+  const start = async () => {
+    const admitted = await admitDirectory({ ...parts, member: id, connection })
+    const { layout } = admitted
+    await waitForServers(parts, () =>
+      assertIdUnused({ id, directory: admitted.directory.id }, { ...parts, connection, layout }),
+    )
+    for (const warning of layout.warnings)
+      logger.warn({ warning }, 'the stream settings differ from those requested')
+    assertRecordsFit(limits, layout)
+    const fitted = { limits: fitLimitsToServers(limits, layout), givenLimits: limits }
+    const health = { storage: new StorageHealth(logger), stalls: new Stalls(parts.clock, limits.stalledMs) }
+    const connected = { ...parts, ...health, ...fitted, bindings, own, connection, ...admitted }
+    return await join(id, connected, release)
+  }
+  try {
+    const member = await startWithPermissions(connection, start, started => started.stop())
+    logDenials(connection, parts)
+    return member
+  } catch (error) {
+    await connection.close()
+    throw error
+  }
+}
+
+interface OwnService {
+  client?: Pick<OwnClient, 'service' | 'api' | 'format'>
+}
+
+type ConnectedParts = MemberParts &
+  AdmittedDirectory & {
+    readonly own: OwnService
+    readonly givenLimits: Limits
+    readonly storage: StorageHealth
+    readonly stalls: Stalls
+    readonly sharedThread: JournalThread
+    readonly bindings: Bindings
+    readonly connection: ClusterConnection
+  }
+
+async function join(id: string, parts: ConnectedParts, release: () => void): Promise<ClusterMember> {
+  const { clock, limits, logger, bindings, connection, layout, storage, stalls, onFailed } = parts
+  const membership = membershipOf(id, parts, error => member.fail(error))
+  await waitForServers(parts, () => membership.settings.restore(layout.durability.replicas))
+  const client = clientFor(id, parts)
+  const { histories, deploy } = await versioningOf(parts, client, membership)
+  await shareOptions(parts, client)
+  const checkCluster = () => clusterFindings({ ...parts, client }, parts)
+  const api = clusterApi(client, { ...parts, deploy, checkCluster })
+  const service = new RemoteService({ ...parts, transport: api })
+  parts.own.client = { service, api, format: () => membership.format }
+  const metrics = await metricsOf(parts)
+  const deps = { connection, layout, clock, limits, storage, stalls, onFailed }
+  const log = new ClusterCommitLog({ ...deps, ...logSettings(id, membership, parts, metrics?.cluster) })
+  const streams = (shard: number) => streamsOf(shard, { ...parts, log, client, deploy })
+  const checkpointing = checkpointingOf({ ...parts, membership, client, streams, member: () => member })
+  const recovery = await recoveryOf(id, parts, log)
+  const openJournal = journalOpener(parts, membership)
+  const member: ClusterMember = new ClusterMember({
+    ...checkpointing,
+    ...recovery,
+    ...deps,
+    bindings,
+    histories,
+    deploy,
+    logger,
+    mintId: () => parts.mintId(),
+    ...observed(parts),
+    metrics,
+    shards: layout.shards,
+    membership,
+    format: () => membership.format,
+    storeId: parts.storeId,
+    pause: new PauseSwitch(wanted => membership.storePause(wanted), logger),
+    client,
+    log,
+    groupHolds: new GroupHolds({ ...parts, client }),
+    retention: new CommandsRetention({ connection, layout, limits }),
+    isNeededByBackup: what => isNeededByBackup(what, parts),
+    service,
+    api,
+    about: parts.about,
+    verify: parts.verify,
+    queues: parts.queues,
+    hooks: parts.hooks,
+    relay: parts.relay,
+    verbsOf: shard => layout.names.owner(shard, '*'),
+    streamsOf: streams,
+    repair: repairOf({ ...parts, member: id, openJournal }, checkpointing.coldStart, recovery.emptyShards),
+    openJournal,
+    isHere: (shard, address) => shardOf(address, layout.shards) === shard,
+    watchDisconnect: ms => watchDisconnect(connection, clock, ms),
+    disconnect: () => connection.close(),
+    close: () => connection.close().finally(release),
+  })
+  member.addEndpoint(
+    await openMemberEndpoints({
+      ...parts,
+      ...checkpointing,
+      api,
+      views: { member, shards: layout.shards, storage, storeId: parts.storeId, redact: parts.about.redact },
+      member: id,
+      version: parts.about.perdure,
+      client,
+    }),
+  )
+  await member.join(parts.initialPause)
+  startUpkeep(member, { ...parts, ...checkpointing, client })
+  return member
+}
+
+async function shareOptions(parts: ConnectedParts, client: ClusterClient): Promise<void> {
+  await waitForServers(parts, () => shareRedactedFields(parts.notes, parts.about?.redact))
+  await waitForServers(parts, () => client.blobs.setQuota(parts.cluster.blobQuotaBytes))
+}
+
+function logSettings(
+  member: string,
+  membership: Membership,
+  { bindings }: ConnectedParts,
+  observer?: ClusterObserver,
+) {
+  return {
+    member,
+    observer,
+    form: commitForm,
+    format: () => membership.format,
+    members: () => membership.announcements().length,
+    isExported: (type: string) => bindings.isExported(type, membership.format),
+  }
+}
+
+function startUpkeep(
+  member: ClusterMember,
+  parts: ConnectedParts & Pick<ClusterMemberDeps, 'client' | 'blobCollector'>,
+): void {
+  const stops = [
+    watchStreams({ ...parts, membership: member.membership }),
+    followClusterChanges(parts, parts.client.blobs, error => member.fail(error)),
+    watchUnservedReaders(member, parts),
+    parts.blobCollector.start(),
+  ]
+  for (const retire of stops) member.addEndpoint({ retire, close: async () => {} })
+  member.addEndpoint(parts.directory.follow(member, parts))
+}
+
+function clientFor(member: string, parts: ConnectedParts): ClusterClient {
+  const { storage, connection, layout, clock, limits } = parts
+  // Unique for each start, so that replies to a previous process with the same member id are not taken for its own.
+  const id = `${member}-${parts.mintId()}`
+  return new ClusterClient({
+    connection,
+    layout,
+    id,
+    clock,
+    limits,
+    noSpace: () => storage.problemAt('cluster'),
+  })
+}
+
+/** Compares the member's definitions with the cluster's, and follows those of the other members. */
+async function versioningOf(parts: ConnectedParts, client: ClusterClient, membership: Membership) {
+  const tryCode = async () => {
+    if (parts.isTried !== true) await assertRunsReplay(shardOwners({ ...parts, client }), parts)
+  }
+  const histories = await shareVersions({ ...parts, client }, tryCode).catch((error: unknown) => {
+    client.close()
+    throw error
+  })
+  const deploy: Deploy = new AnnouncedCode({
+    ...parts,
+    membership,
+    validate: command => validate(command, undefined, { ...parts, client, deploy }),
+    onJoined: () => refreshVersions(histories, parts),
+  })
+  return { histories, deploy }
+}
+
+/** If the log was recreated, tells the other members what this member's directory holds. */
+async function recoveryOf(
+  member: string,
+  parts: ConnectedParts,
+  log: ClusterCommitLog,
+): Promise<Pick<ClusterMemberDeps, 'recreatedLog' | 'emptyShards'>> {
+  const { connection, layout, cluster, copies } = parts
+  const deps = { ...parts, member, log, lostTails: new LostTails(connection, layout.names) }
+  const recreatedLog = new RecreatedLog(deps)
+  const emptyShards = new EmptyShards({ ...deps, acceptShardLoss: cluster.acceptShardLoss === true })
+  if (layout.incarnation > 1)
+    await waitForServers(parts, async () => {
+      // In this order: whoever finds the report finds the journals announced.
+      await recreatedLog.announce(copies())
+      await emptyShards.report(parts.directory, copies())
+    })
+  return { recreatedLog, emptyShards }
+}
+
+function membershipOf(id: string, parts: ConnectedParts, onReplaced: (error: Error) => void): Membership {
+  const { cluster, clock, limits, logger, holder, bindings, connection, layout } = parts
+  return new Membership({
+    connection,
+    cluster,
+    names: layout.names,
+    shards: layout.shards,
+    replicas: layout.durability.replicas,
+    clock,
+    limits,
+    about: { id, ...holder, directory: parts.directory.id, ...versionsOf(bindings) },
+    localSettings: parts.directory,
+    onReplaced,
+    foundedMs: Date.parse(layout.journalCreated),
+    onWarning: message => logger.warn({ member: id }, message),
+  })
+}
+
+interface StreamParts extends MemberParts {
+  readonly stalls: Stalls
+  readonly bindings: Bindings
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly log: ClusterCommitLog
+  readonly client: ClusterClient
+  readonly deploy: Deploy
+}
+
+function validate(
+  command: Command,
+  until: string | undefined,
+  { bindings, client, logger, deploy }: Omit<StreamParts, 'log'>,
+) {
+  return checkBlobs(
+    command,
+    client.blobs,
+    checkCommand(command, until, bindings, logger, deploy.startVersionOf(command)),
+  )
+}
+
+function streamsOf(shard: number, parts: StreamParts): ShardStreams {
+  const { cluster, connection, layout, clock, limits, log, client, stalls } = parts
+  const deps = { stalls, connection, layout, clock, limits, form: commitForm }
+  const inbox = (kind: 'commands' | 'sends', failed: (error: unknown) => void, records: Records) =>
+    new StreamInbox({
+      kind,
+      shard,
+      connection,
+      layout,
+      clock,
+      limits,
+      stalls,
+      admit: (command, until) => {
+        const held = awaitHeldSchemas(command, parts.bindings, records)
+        return held === undefined
+          ? validate(command, until, parts)
+          : held.then(() => validate(command, until, parts))
+      },
+      reply: (subject, bytes) => client.requests.sendReply(subject, bytes),
+      failed,
+    })
+  return {
+    log: layout.names.journalStream,
+    incarnation: layout.incarnation,
+    positionsAfterNewLog: taken => positionsAfterNewLog(taken, { connection, layout, shard }),
+    positionsAfterLoss: async taken =>
+      cluster.acceptLogLoss === true ? commandsFromStart(taken, { connection, layout, shard }) : [],
+    follow: (after, take) => followCommits(deps, shard, after, take),
+    send: command => sendThroughLog(deps, shard, command),
+    emit: (address, event) => client.liveEvents.publish(address, event),
+    claim: (epoch, after, known) => log.claim(shard, epoch, after, known),
+    inboxes: (failed, records) => {
+      const sends = inbox('sends', failed, records)
+      const commands = inbox('commands', failed, records)
+      return {
+        streams: [sends, commands],
+        start: async taken => {
+          const positionIn = (inbox: 'sends' | 'commands') => taken.find(one => one.inbox === inbox)
+          await Promise.all([sends.start(positionIn('sends')), commands.start(positionIn('commands'))])
+        },
+        backlog: () => sends.backlog + commands.backlog,
+        delayed: reason => commands.delayed(reason),
+        stop: async () => {
+          await Promise.all([sends.stop(), commands.stop()])
+        },
+      }
+    },
+  }
+}
+
+function checkpointingOf(
+  parts: MemberParts & {
+    connection: ClusterConnection
+    layout: ClusterLayout
+    storage: StorageHealth
+    membership: Membership
+    client: ClusterClient
+    streams(shard: number): ShardStreams
+    member(): ClusterMember
+  } & Pick<AdmittedDirectory, 'notes'>,
+): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'historyKeeper' | 'eraseCopies' | 'blobCollector'> & {
+  readonly erasure: ClusterErasure
+  readonly transfers: JournalTransfers
+} {
+  const shards = () => parts.member().shards
+  const { connection, layout, clock, limits, logger, path, membership } = parts
+  const checkpoints = new CheckpointStore({ connection, layout, clock, limits })
+  const deps = {
+    path,
+    checkpoints,
+    files: new CheckpointFiles(),
+    limits,
+    logger,
+    incarnation: layout.incarnation,
+    verify: (shard: number, at: LogPosition) =>
+      verifyPosition({ connection, layout, clock, limits }, shard, at),
+  }
+  const floors = new LogFloors(connection, layout)
+  const keeper: CheckpointKeeper = new CheckpointKeeper({
+    ...deps,
+    isFetched: shard => historyKeeper.isFetched(shard),
+    floors,
+    sent: new SentRetention(connection, layout),
+    isNeededByBackup: what => isNeededByBackup(what, parts),
+    membership,
+    clock,
+  })
+  const transfers = new JournalTransfers({
+    ...parts,
+    journalOf: shard => parts.member().shard(shard)?.journal,
+  })
+  const historyKeeper = new HistoryKeeper({ ...parts, streamsOf: parts.streams, keeper, transfers })
+  const blobCollector = new BlobCollector({
+    ...parts,
+    shards,
+    isNeededByBackup: what => isNeededByBackup(what, parts),
+  })
+  const erasure = new ClusterErasure({
+    ...parts,
+    shards,
+    discardCopies: shard => historyKeeper.discardCopies(shard),
+    blobCollector,
+    floors: new LogFloors(connection.slow, layout),
+    keeper,
+    streams: new StreamErasure(connection, layout),
+    send: (shard, command) => sendThroughLog(parts, shard, command),
+  })
+  return {
+    coldStart: new ColdStart({ ...deps, stream: layout.names.journalStream }),
+    keeper,
+    historyKeeper,
+    transfers,
+    blobCollector,
+    erasure,
+    eraseCopies: (root, position, isComplete) => erasure.eraseCopies(root, position, isComplete),
+  }
+}
+
+/** While the cluster writes an earlier format, a member may still go back to the release of that format. */
+function journalOpener(parts: ConnectedParts, membership: Membership): (shard: number) => Journal {
+  const downgradeTo = () => DOWNGRADE_SCHEMAS[membership.format]
+  return shard => openShard(shard, { ...parts, downgradeTo })
+}
+
+function repairOf(
+  parts: MemberParts & {
+    sharedThread: JournalThread
+    connection: ClusterConnection
+    layout: ClusterLayout
+    member: string
+    openJournal(shard: number): Journal
+  },
+  coldStart: ColdStart,
+  emptyShards: EmptyShards,
+): ShardRepair {
+  const { connection, layout, clock, limits, logger, member, cluster } = parts
+  const deps = { connection, layout, clock, limits, form: commitForm }
+  return new ShardRepair({
+    member,
+    stream: layout.names.journalStream,
+    incarnation: layout.incarnation,
+    lostTails: new LostTails(connection, layout.names),
+    logger,
+    acceptLogLoss: cluster.acceptLogLoss === true,
+    wasStartedEmpty: shard => emptyShards.wasStartedEmpty(shard),
+    openJournal: parts.openJournal,
+    survey: (shard, own) => surveyLog(deps, shard, own),
+    beginWithCheckpoint: (shard, found, makeSpace) => coldStart.begin(shard, found, makeSpace),
+    setAside: (shard, position) => setAside(shard, position, parts),
+  })
+}
+
+/** The module is loaded only with metrics. */
+async function metricsOf({
+  metrics,
+  notes,
+  clock,
+  logger,
+}: ConnectedParts): Promise<MemberMetrics | undefined> {
+  if (metrics === undefined) return undefined
+  const { ClusterMetrics } = await import('../../core/observe/cluster-metrics.js')
+  return new MemberMetrics(metrics, new ClusterMetrics(), notes, clock, logger)
+}
+
+/** All shards share one observer. */
+function observed({ metrics, tracing, clock }: MemberParts): { observer?: EngineObserver } {
+  if (metrics === undefined && tracing === undefined) return {}
+  return { observer: new EngineObserver({ clock, metrics, tracing }) }
+}
+
+function versionsOf(bindings: Bindings) {
+  const current = bindings.types.map(type => bindings.current(type))
+  const withPrevious = current.filter(({ previous }) => previous.length > 0)
+  return {
+    versions: Object.fromEntries(current.map(({ type, version }) => [type, version])),
+    previous: Object.fromEntries(
+      withPrevious.map(({ type, previous }) => [type, previous.map(({ version }) => version)]),
+    ),
+  }
+}
+
+/** Valid as a token of a subject and as a key of a bucket. */
+function memberId({ host }: { readonly host: string }, unique: string): string {
+  const plain = (text: string) => text.replace(/[^A-Za-z0-9_-]+/g, '-')
+  return `${plain(host)}-${plain(unique).slice(-8)}`
+}

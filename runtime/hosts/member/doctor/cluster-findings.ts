@@ -1,0 +1,419 @@
+/**
+ * The checks of `perdure doctor` for a cluster: servers, durability, streams, clocks, members and journals. They change
+ * nothing.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Finding } from '../../../../actors/contract/system.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import {
+  type AccountUse,
+  accountUse,
+  ClusterNotes,
+  type ClusterOptions,
+  type ClusterTables,
+  connectCluster,
+  ignoresPauses,
+  readServer,
+  readStreams,
+  readTables,
+  readTail,
+  type ServerRow,
+  type StreamRow,
+} from '../../../../cluster/index.js'
+import { pauseFindings } from '../../../api/verbs/system/findings.js'
+import { lastBackupFailure } from '../api/backup-notes.js'
+import { copiesOf, type MemberCopies } from '../api/member-replies.js'
+import { blobFindings } from './blob-findings.js'
+import { type CheckedCluster, checkpointFindings, copyFindings } from './copy-findings.js'
+import { FILL_CRITICAL, FILL_WARNING, spaceFinding } from './space-finding.js'
+
+interface DoctorOptions {
+  /** For connections to the other servers. */
+  readonly cluster: ClusterOptions
+  /** URLs of the servers' monitoring ports. */
+  readonly monitor?: readonly string[] | undefined
+}
+
+export async function clusterFindings(
+  cluster: CheckedCluster,
+  options: DoctorOptions,
+): Promise<readonly Finding[]> {
+  const { connection, layout } = cluster
+  const [tables, streams, server, account] = await Promise.all([
+    readTables(connection, layout, () => cluster.clock.now()),
+    readStreams(connection, layout.names),
+    readServer(connection),
+    accountUse(connection, layout.durability.replicas),
+  ])
+  const memberCopies = await copiesOf(
+    cluster,
+    tables.members.map(one => one.id),
+  )
+  return [
+    ...(await serverFindings(server, options.cluster)),
+    ...(await durabilityFindings(cluster, streams, options.monitor ?? [])),
+    ...accountFindings(account),
+    ...streams.map(row => streamFinding(row, layout.durability.replicas)),
+    ...(await blobFindings(cluster, streams, memberCopies)),
+    ...clockFindings(tables),
+    ...memberFindings(tables, memberCopies),
+    ...operatorFindings(tables),
+    ...(await backupFindings(cluster)),
+    ...heldFindings(memberCopies),
+    ...(await journalFindings(cluster, tables, memberCopies)),
+    ...(await checkpointFindings(cluster, memberCopies, tables.members)),
+    ...(await copyFindings(cluster, memberCopies)),
+  ]
+}
+
+async function backupFindings({ connection, layout }: CheckedCluster): Promise<Finding[]> {
+  const failure = await lastBackupFailure(new ClusterNotes(connection, layout.names))
+  if (failure === undefined) return []
+  const found = `the last one failed at ${new Date(failure.at).toISOString()}: ${failure.reason}`
+  return [
+    { about: 'backup', verdict: STORED_NAME.warning, found, advice: 'remove that cause, and repeat it' },
+  ]
+}
+
+/** What an operator has switched on, and may forget. */
+function operatorFindings({ pause, format, members }: ClusterTables): Finding[] {
+  const findings = pauseFindings(pause)
+  for (const { id } of pause === undefined ? [] : members.filter(ignoresPauses))
+    findings.push({
+      about: `member ${id}`,
+      verdict: 'bad',
+      found: 'runs an earlier version of Perdure, which ignores the pause',
+      advice: 'stop or upgrade it',
+    })
+  if (format?.heldSince !== undefined)
+    findings.push({
+      about: 'format',
+      verdict: members.every(one => (one.format ?? 0) > format.written) ? STORED_NAME.warning : 'note',
+      found: `held at ${format.written} since ${new Date(format.heldSince).toISOString()}`,
+      advice:
+        "what needs a newer format waits for 'perdure format release', after which there is no way back",
+    })
+  return findings
+}
+
+/** One finding for each member and each type or version that it lacks. */
+function heldFindings(members: readonly MemberCopies[]): Finding[] {
+  return members.flatMap(({ member, copies }) => {
+    const byCode = new Map<string, { commands: number; until: number }>()
+    for (const { type, version, commands, until } of copies.flatMap(({ held = [] }) => held)) {
+      const code = version === undefined ? type : `${type}@${version}`
+      const known = byCode.get(code) ?? { commands: 0, until }
+      byCode.set(code, { commands: known.commands + commands, until: Math.min(known.until, until) })
+    }
+    return [...byCode].map(
+      ([code, { commands, until }]): Finding => ({
+        about: `held commands on ${member}`,
+        verdict: STORED_NAME.warning,
+        found: `${commands} wait for ${code}, the oldest until ${new Date(until).toISOString()}`,
+        advice: `deploy ${code} to that member before then, or drain it`,
+      }),
+    )
+  })
+}
+
+async function serverFindings(first: ServerRow, options: ClusterOptions): Promise<Finding[]> {
+  const others = await Promise.all(first.others.map(url => otherServer(url, options)))
+  const known = [first, ...others.filter(one => 'version' in one)]
+  const named = new Map(known.map(one => [one.name, one]))
+  const findings: Finding[] = [...named.values()].map(({ name, server, version, roundTripMs }) => ({
+    about: `server ${name}`,
+    verdict: 'good',
+    found: `${version} at ${server}, round trip ${roundTripMs} ms`,
+  }))
+  for (const one of others)
+    if ('error' in one)
+      findings.push({
+        about: `server at ${one.url}`,
+        verdict: STORED_NAME.warning,
+        found: one.error,
+        advice:
+          'this server of the NATS cluster is unreachable from here: check that the members can reach it',
+      })
+  const versions = new Set(known.map(one => one.version))
+  if (versions.size > 1)
+    findings.push({
+      about: 'server versions',
+      verdict: STORED_NAME.warning,
+      found: [...versions].join(', '),
+      advice: 'run the same version on all servers',
+    })
+  return findings
+}
+
+async function otherServer(
+  url: string,
+  options: ClusterOptions,
+): Promise<ServerRow | { readonly url: string; readonly error: string }> {
+  try {
+    const connection = await connectCluster({ ...options, servers: url }, 'perdure-doctor', limits)
+    try {
+      return await readServer(connection)
+    } finally {
+      await connection.close()
+    }
+  } catch (error) {
+    return { url, error: toErrorValue(error).message }
+  }
+}
+
+async function durabilityFindings(
+  { layout, clock }: CheckedCluster,
+  streams: readonly StreamRow[],
+  monitors: readonly string[],
+): Promise<Finding[]> {
+  const { replicas } = layout.durability
+  const asynchronous = streams.filter(one => one.isAsynchronous).map(one => one.stream)
+  return [
+    replicas >= 3
+      ? { about: 'copies of the log', verdict: 'good', found: String(replicas) }
+      : {
+          about: 'copies of the log',
+          verdict: STORED_NAME.warning,
+          found: String(replicas),
+          advice: 'to survive the loss of a server, run three and create the cluster with --replicas 3',
+        },
+    ...(asynchronous.length === 0
+      ? await syncFindings(monitors, clock)
+      : [
+          {
+            about: 'writes to the disk',
+            verdict: 'bad',
+            found: `acknowledged before they reach the disk: ${asynchronous.join(', ')}`,
+            advice: "set the stream's persist_mode to its default",
+          } as const,
+        ]),
+  ]
+}
+
+/** An account without a limit has no findings. */
+function accountFindings({ bytes, bytesMax, isFull }: AccountUse): Finding[] {
+  if (bytesMax === undefined) return []
+  const about = 'account'
+  const found = `its streams hold ${bytes.toLocaleString('en')} of ${bytesMax.toLocaleString('en')} bytes`
+  const advice =
+    'raise its max_file (max_storage), or delete unused streams; when it is full, commands are refused ' +
+    'until space is freed'
+  if (isFull) return [{ about, verdict: 'bad', found, advice }]
+  return [
+    bytes / bytesMax >= FILL_WARNING
+      ? { about, verdict: STORED_NAME.warning, found, advice }
+      : { about, verdict: 'good', found },
+  ]
+}
+
+function streamFinding(row: StreamRow, logReplicas: number): Finding {
+  const { stream, replicas, replicasCurrent, messages, bytes, bytesMax } = row
+  const fill = bytesMax === undefined ? undefined : bytes / bytesMax
+  const size = `${bytes.toLocaleString('en')} bytes${bytesMax === undefined ? '' : ` of ${bytesMax.toLocaleString('en')}`}`
+  const found = `${messages.toLocaleString('en')} messages, ${size}, ${replicasCurrent} of ${replicas} replicas current`
+  const about = `stream ${stream}`
+  if (replicasCurrent < replicas)
+    return { about, verdict: STORED_NAME.warning, found, advice: 'a server is down or catching up' }
+  // A full stream of published events drops the oldest ones; a full command stream refuses new ones.
+  if (fill !== undefined && fill >= FILL_WARNING && !stream.endsWith('_EVENTS')) {
+    const advice = 'when it is full, commands are refused: raise its max_bytes'
+    return { about, verdict: fill >= FILL_CRITICAL ? 'bad' : STORED_NAME.warning, found, advice }
+  }
+  if (replicas < logReplicas) {
+    const advice = `it has fewer replicas than the log: run 'nats stream edit ${stream} --replicas ${logReplicas}'`
+    return { about, verdict: STORED_NAME.warning, found, advice }
+  }
+  return { about, verdict: 'good', found }
+}
+
+function clockFindings({ members, aheadMs }: ClusterTables): Finding[] {
+  const clocks = [
+    { about: 'clock of this machine', ms: aheadMs },
+    ...members.map(one => ({ about: `clock of member ${one.id}`, ms: one.aheadMs })),
+  ]
+  return clocks.map(({ about, ms }) => {
+    const found = `${Math.abs(Math.round(ms))} ms ${ms < 0 ? 'behind' : 'ahead of'} the servers'`
+    if (Math.abs(ms) <= limits.clockSkewMsMax / 2) return { about, verdict: 'good', found }
+    const advice = `a member whose clock is off by more than ${limits.clockSkewMsMax} ms cannot own shards: synchronize the clock with NTP`
+    return {
+      about,
+      verdict: Math.abs(ms) > limits.clockSkewMsMax ? 'bad' : STORED_NAME.warning,
+      found,
+      advice,
+    }
+  })
+}
+
+function memberFindings(
+  { members, shards }: ClusterTables,
+  memberCopies: readonly MemberCopies[],
+): Finding[] {
+  const unowned = shards.filter(one => one.owner === undefined).map(one => one.shard)
+  const alone = shards.filter(one => one.standby === undefined).length
+  const silent = memberCopies.filter(one => one.requestError !== undefined)
+  const outdated = members.filter(one => one.isOutdated)
+  return [
+    members.length === 0
+      ? {
+          about: 'members',
+          verdict: 'bad',
+          found: 'none',
+          advice: "start one: 'perdure run <module> --nats …'",
+        }
+      : { about: 'members', verdict: 'good', found: members.map(one => one.id).join(', ') },
+    ...silent.map(
+      ({ member, requestError }): Finding => ({
+        about: `member ${member}`,
+        verdict: STORED_NAME.warning,
+        found: requestError ?? '',
+        advice:
+          'it was just killed or is unresponsive: other members take over its shards when its lease expires',
+      }),
+    ),
+    ...outdated.map(
+      ({ id }): Finding => ({
+        about: `member ${id}`,
+        verdict: STORED_NAME.warning,
+        found: 'cannot read the format that newer members write, so it gets no shards',
+        advice: 'upgrade it to the version of Perdure that the other members run',
+      }),
+    ),
+    ...memberCopies.flatMap(({ member, storageProblem }): Finding[] =>
+      storageProblem === undefined
+        ? []
+        : [
+            {
+              about: `commits of member ${member}`,
+              verdict: 'bad',
+              found: storageProblem,
+              advice:
+                'remove that cause (free disk space on that member, or see to NATS); commits resume automatically',
+            },
+          ],
+    ),
+    unowned.length === 0
+      ? { about: 'shards', verdict: 'good', found: `all ${shards.length} have an owner` }
+      : {
+          about: 'shards',
+          verdict: 'bad',
+          found: `no member owns ${unowned.join(', ')}`,
+          advice: `a member should take them over within ${limits.leaseMs + 500} ms; if none does, check the members' logs`,
+        },
+    ...(alone === 0 || members.length === 0
+      ? []
+      : [
+          {
+            about: 'standbys',
+            verdict: 'note',
+            found: `${alone} shards have none`,
+            advice: 'start a second member, which can take over immediately',
+          } as const,
+        ]),
+  ]
+}
+
+/** Compares the journals of the members with the log. */
+async function journalFindings(
+  { connection, layout }: CheckedCluster,
+  { shards }: ClusterTables,
+  memberCopies: readonly MemberCopies[],
+): Promise<Finding[]> {
+  const tails = await Promise.all(shards.map(({ shard }) => readTail({ connection, layout }, shard)))
+  const findings = memberCopies.flatMap(({ member, copies }) =>
+    copies.flatMap((copy): Finding[] => {
+      const about = `shard ${copy.shard} on ${member}`
+      if (copy.error !== undefined) return [{ about, verdict: 'bad', found: copy.error }]
+      const end = tails[copy.shard]?.sequence ?? 0
+      if ((copy.incarnation ?? 0) > layout.incarnation || (copy.sequence ?? 0) > end)
+        return [
+          {
+            about,
+            verdict: 'bad',
+            found: `its journal ends at log ${copy.incarnation}, message ${copy.sequence}; the log ends at ${end} of log ${layout.incarnation}`,
+            advice:
+              'the stream was truncated or restored from an older backup: keep this journal, it holds commits that the log lacks',
+          },
+        ]
+      return []
+    }),
+  )
+  if (findings.length > 0) return findings
+  const copies = memberCopies.reduce((sum, one) => sum + one.copies.length, 0)
+  return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none ahead of the log` }]
+}
+
+/** Milliseconds to wait for a page of a monitoring port. */
+const monitorMsMax = 3_000
+const ADVICE = "set 'sync_interval: always' in jetstream { } of every server"
+
+/** The page `/jsz`. `/varz` lacks these settings for good if it was first read before JetStream had started. */
+interface Jsz {
+  readonly config?: {
+    readonly sync_interval?: number
+    readonly sync_always?: boolean
+    readonly max_storage?: number
+  }
+  readonly storage?: number
+}
+
+/** Checks whether the servers sync before they acknowledge, and how full they are, which only their monitoring ports (`urls`) report. */
+async function syncFindings(urls: readonly string[], clock: Clock): Promise<readonly Finding[]> {
+  if (urls.length > 0) return (await Promise.all(urls.map(url => monitorFindings(url, clock)))).flat()
+  return [
+    {
+      about: 'writes to the disk',
+      verdict: 'note',
+      found:
+        'sync_interval is unknown (pass --monitor to check it); by default NATS acknowledges writes before they reach the disk',
+      advice: ADVICE,
+    },
+  ]
+}
+
+async function monitorFindings(url: string, clock: Clock): Promise<Finding[]> {
+  const timeout = new AbortController()
+  const { signal } = timeout
+  const cancel = clock.after(monitorMsMax, () =>
+    timeout.abort(new Error(`no response in ${monitorMsMax} ms`)),
+  )
+  try {
+    const read = (page: string) => monitorPage(url, page, signal)
+    const [varz, jsz] = (await Promise.all(['varz', 'jsz'].map(read))) as [{ server_name?: string }, Jsz]
+    const server = varz.server_name ?? url
+    return [syncFinding(server, jsz), ...storeFindings(server, jsz)]
+  } catch (error) {
+    const found = `its monitoring port cannot be read: ${toErrorValue(error).message}`
+    return [{ about: `writes to the disk of ${url}`, verdict: 'note', found }]
+  } finally {
+    cancel()
+  }
+}
+
+/** The path of `url` is the server's `http_base_path`, or else one of the pages in it. */
+async function monitorPage(url: string, page: string, signal: AbortSignal): Promise<unknown> {
+  const below = new URL(url)
+  below.pathname = below.pathname.replace(/\/?$/, `/${page}`)
+  let response = await fetch(below, { signal })
+  if (response.status === 404) response = await fetch(new URL(page, url), { signal })
+  if (!response.ok) throw new Error(`status ${response.status} for ${below.pathname}`)
+  return response.json()
+}
+
+function storeFindings(server: string, { config, storage = 0 }: Jsz): Finding[] {
+  const bytesMax = config?.max_storage ?? 0
+  const advice = 'when it is full, all commits stop: raise its max_file_store, or delete actors with blobs'
+  return bytesMax > 0 ? [spaceFinding(`space of ${server}`, storage, bytesMax, advice)] : []
+}
+
+function syncFinding(server: string, { config }: Jsz): Finding {
+  const about = `writes to the disk of ${server}`
+  const { sync_always: always, sync_interval: intervalNs } = config ?? {}
+  if (always === true) return { about, verdict: 'good', found: 'synced before they are acknowledged' }
+  if (intervalNs === undefined)
+    return { about, verdict: 'note', found: 'its monitoring port does not report sync_interval' }
+  const found = `synced every ${intervalNs / 1e9} s, after they are acknowledged`
+  return { about, verdict: STORED_NAME.warning, found, advice: ADVICE }
+}

@@ -1,0 +1,204 @@
+/**
+ * The checks of `perdure doctor` for the copies of shards: whether the journals on different members agree, and whether
+ * checkpoints are complete and recent.
+ */
+
+import { encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Finding } from '../../../../actors/contract/system.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { type CheckpointRow, type MemberRow, readCheckpoints } from '../../../../cluster/index.js'
+import type { ClusterAccess } from '../../../api/nats/connect-cluster.js'
+import { type MemberCopies, requestMember } from '../api/member-replies.js'
+import type { CopyDigest, DigestRequest } from '../shards/copy-digest.js'
+import { historiesOf, historyFindings } from './history-findings.js'
+
+export type CheckedCluster = Omit<ClusterAccess, 'close'> & { readonly clock: Clock }
+
+/** Number of entries in each shard that are compared. */
+const COMPARED_MAX = 256
+
+interface Copy {
+  readonly member: string
+  readonly position: number
+}
+
+export async function copyFindings(
+  cluster: CheckedCluster,
+  memberCopies: readonly MemberCopies[],
+): Promise<readonly Finding[]> {
+  const findings: Finding[] = []
+  let compared = 0
+  for (let shard = 0; shard < cluster.layout.shards; shard++) {
+    const copies = memberCopies.flatMap(({ member, copies }) =>
+      copies
+        .filter(copy => copy.shard === shard && copy.role !== 'broken' && copy.position > 0)
+        .map(({ position }): Copy => ({ member, position })),
+    )
+    if (copies.length < 2) continue
+    compared++
+    findings.push(...(await ofShard(cluster, shard, copies)))
+  }
+  if (compared === 0)
+    return [{ about: 'digests', verdict: 'note', found: 'no shard has two copies to compare' }]
+  if (findings.length > 0) return findings
+  const found = `${compared} shards: all copies agree on their last ${COMPARED_MAX} common entries`
+  return [{ about: 'digests', verdict: 'good', found }]
+}
+
+async function ofShard(cluster: CheckedCluster, shard: number, copies: readonly Copy[]): Promise<Finding[]> {
+  const to = Math.min(...copies.map(copy => copy.position))
+  const about = `digests of shard ${shard}`
+  let request = { shard, after: Math.max(0, to - COMPARED_MAX), to }
+  let digests = await digestsOf(cluster, copies, request)
+  // A copy that was restored from a checkpoint has no earlier entries.
+  if (typeof digests !== 'string' && new Set(digests.map(one => one.first)).size > 1) {
+    request = { ...request, after: Math.max(...digests.map(one => one.first)) - 1 }
+    digests = await digestsOf(cluster, copies, request)
+  }
+  if (typeof digests === 'string') return [{ about, verdict: 'note', found: digests }]
+  const [first, ...others] = digests
+  const different = others.filter(other => differs(first!, other))
+  if (different.length === 0) return []
+  const members = [first!, ...different].map(one => one.member).join(' and ')
+  return [
+    {
+      about,
+      verdict: 'bad',
+      found: `${members} differ in entries ${request.after + 1} to ${to}, or in the records of their actors`,
+      advice:
+        "run 'perdure verify' on each member's directory of the shard. Stop the member with the wrong copy and move that directory away: it is rebuilt from the log",
+    },
+  ]
+}
+
+type MemberDigest = CopyDigest & { readonly member: string }
+
+/** A digest of each copy, or the reason why one is missing. */
+async function digestsOf(
+  cluster: CheckedCluster,
+  copies: readonly Copy[],
+  request: DigestRequest,
+): Promise<readonly MemberDigest[] | string> {
+  const digests: MemberDigest[] = []
+  for (const { member } of copies) {
+    const reply = await digestOf(cluster, member, request)
+    if (typeof reply === 'string') return `${member}: ${reply}`
+    digests.push({ ...reply, member })
+  }
+  return digests
+}
+
+/** Only records that both copies have are compared: another one has changed since. */
+function differs(one: CopyDigest, other: CopyDigest): boolean {
+  // Copies take removed entries out of their commits at different times.
+  if (one.entries === other.entries && one.digest !== other.digest) return true
+  return Object.entries(one.records).some(
+    ([address, digest]) => other.records[address] !== undefined && other.records[address] !== digest,
+  )
+}
+
+async function digestOf(
+  cluster: CheckedCluster,
+  member: string,
+  request: DigestRequest,
+): Promise<CopyDigest | string> {
+  try {
+    const reply = await requestMember(cluster, member, 'digest', { body: encode(request) })
+    if (reply.ok && 'digest' in reply) return reply.digest
+    return reply.ok ? 'its reply is malformed' : reply.message
+  } catch (error) {
+    return toErrorValue(error).message
+  }
+}
+
+/** A checkpoint is reported as late when this many times its interval has passed. */
+const OVERDUE = 2 * limits.checkpointOverdueFactor
+
+/**
+ * Checks the checkpoints of shards, how much of the log is kept because of them, and the copies of the histories before them.
+ */
+export async function checkpointFindings(
+  cluster: CheckedCluster,
+  memberCopies: readonly MemberCopies[],
+  members: readonly MemberRow[],
+): Promise<Finding[]> {
+  const rows = await readCheckpoints({ ...cluster, limits })
+  const now = cluster.clock.now()
+  return [
+    freshnessFinding(rows, memberCopies, now),
+    floorFinding(rows, now),
+    ...historyFindings(
+      await historiesOf(cluster, rows, memberCopies),
+      members.filter(one => !one.draining).length,
+    ),
+  ]
+}
+
+function freshnessFinding(
+  rows: readonly CheckpointRow[],
+  memberCopies: readonly MemberCopies[],
+  now: number,
+): Finding {
+  const about = STORED_NAME.checkpoints
+  const incomplete = rows.filter(one => !one.areComplete).map(one => one.shard)
+  if (incomplete.length > 0)
+    return {
+      about,
+      verdict: 'bad',
+      found: `checkpoint chunks are missing from the stream: shards ${incomplete.join(', ')}`,
+      advice:
+        'members create new checkpoints as commits arrive; until then the logs of these shards are not purged',
+    }
+  const overdue = rows
+    .filter(row => isOverdue(row, positionOf(row.shard, memberCopies)))
+    .map(one => one.shard)
+  if (overdue.length > 0)
+    return {
+      about,
+      verdict: STORED_NAME.warning,
+      found: `checkpoints are overdue for shards ${overdue.join(', ')}`,
+      advice: "check the members' logs for the cause; the commit log grows until checkpoints succeed",
+    }
+  const newest = rows.flatMap(({ checkpoints }) => checkpoints[0] ?? [])
+  if (newest.length === 0) return { about, verdict: 'good', found: 'no checkpoint is due yet' }
+  const oldest = Math.min(...newest.map(one => one.at))
+  const bytes = rows.reduce(
+    (sum, { checkpoints }) => sum + checkpoints.reduce((all, one) => all + one.bytes, 0),
+    0,
+  )
+  const found = `${newest.length} of ${rows.length} shards have a checkpoint, ${bytes.toLocaleString('en')} bytes in total; the least recent shard was checkpointed ${ago(now - oldest)}`
+  return { about, verdict: 'good', found }
+}
+
+function isOverdue({ checkpoints }: CheckpointRow, position: number): boolean {
+  const [newest] = checkpoints
+  const due = Math.max(limits.checkpointEntriesMin, limits.checkpointEntriesPerActor * (newest?.actors ?? 0))
+  return position - (newest?.position ?? 0) > OVERDUE * due
+}
+
+function positionOf(shard: number, memberCopies: readonly MemberCopies[]): number {
+  const copies = memberCopies.flatMap(one => one.copies).filter(one => one.shard === shard)
+  return Math.max(0, ...copies.map(one => one.position))
+}
+
+function floorFinding(rows: readonly CheckpointRow[], now: number): Finding {
+  const about = 'floor of the log'
+  const floors = rows.flatMap(({ floor }) => floor ?? [])
+  if (floors.length === 0) return { about, verdict: 'good', found: 'none: the log has every commit' }
+  const oldest = Math.min(...floors.map(one => one.at))
+  const found = `${floors.length} of ${rows.length} shard logs are purged up to a checkpoint; the least recent was purged ${ago(now - oldest)}`
+  return { about, verdict: 'good', found }
+}
+
+const UNITS = [
+  ['days', 24 * 3600_000],
+  ['hours', 3600_000],
+  ['minutes', 60_000],
+] as const
+
+function ago(ms: number): string {
+  const [name, length] = UNITS.find(([, length]) => ms >= 2 * length) ?? ['seconds', 1000]
+  return `${Math.max(0, Math.round(ms / length))} ${name} ago`
+}

@@ -1,0 +1,109 @@
+/** Whether running members have the histories of all shards, and the losses that an operator has accepted. */
+
+import type { Finding } from '../../../../actors/contract/system.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { type CheckpointRow, ClusterNotes } from '../../../../cluster/index.js'
+import type { ClusterAccess } from '../../../api/nats/connect-cluster.js'
+import type { MemberCopies } from '../api/member-replies.js'
+import type { LocalShard } from '../api/member-views.js'
+
+type Cluster = Pick<ClusterAccess, 'connection' | 'layout'>
+
+/** By shard, the position from which its history counts as whole. So a further loss is reported again. */
+type Accepted = Readonly<Record<number, number>>
+const ACCEPTED_KEY = 'accepted-histories'
+
+interface ShardHistory {
+  readonly shard: number
+  readonly copies: readonly LocalShard[]
+  /** How many of them are whole. */
+  readonly whole: number
+  /** Where the longest begins; undefined if none has reached the log. */
+  readonly from: number | undefined
+}
+
+/** Leaves out the shards whose whole history is in the log, from which a new copy is read. */
+export async function historiesOf(
+  { connection, layout }: Cluster,
+  rows: readonly CheckpointRow[],
+  memberCopies: readonly MemberCopies[],
+): Promise<ShardHistory[]> {
+  const accepted = await new ClusterNotes(connection, layout.names).get<Accepted>(ACCEPTED_KEY)
+  const all = memberCopies.flatMap(one => one.copies).filter(one => one.role !== 'broken')
+  return rows.flatMap(({ shard, floor }) => {
+    const copies = all.filter(one => one.shard === shard)
+    if (floor === undefined && copies.every(one => one.historyFrom === undefined)) return []
+    const starts = copies
+      .filter(one => one.position >= (floor?.position ?? 0))
+      .map(one => one.historyFrom ?? 1)
+    const whole = starts.filter(from => from <= (accepted?.[shard] ?? 1)).length
+    return { shard, copies, whole, from: starts.length === 0 ? undefined : Math.min(...starts) }
+  })
+}
+
+/**
+ * Accepts what is lost now, and returns where those histories begin.
+ * @throws UnavailableError while it is not known what is lost
+ */
+export async function acceptHistoryLoss(
+  cluster: Cluster,
+  rows: readonly CheckpointRow[],
+  memberCopies: readonly MemberCopies[],
+): Promise<{ readonly shard: number; readonly from: number }[]> {
+  const refusal = (why: string) => new UnavailableError(`no loss was accepted, since ${why}: try again later`)
+  const silent = memberCopies.find(one => one.requestError !== undefined)
+  if (silent !== undefined) throw refusal(`member ${silent.member} does not say which histories it has`)
+  const lost = (await historiesOf(cluster, rows, memberCopies))
+    .filter(({ whole }) => whole === 0)
+    .map(({ shard, from, copies }) => {
+      if (from === undefined) throw refusal(`no running member has shard ${shard}`)
+      if (copies.some(one => one.isFetching)) throw refusal(`the history of shard ${shard} is being fetched`)
+      return { shard, from }
+    })
+  if (lost.length > 0)
+    await new ClusterNotes(cluster.connection, cluster.layout.names).update<Accepted>(
+      ACCEPTED_KEY,
+      known => ({
+        ...known,
+        ...Object.fromEntries(lost.map(({ shard, from }) => [shard, from])),
+      }),
+    )
+  return lost
+}
+
+/** @param members how many may hold shards. */
+export function historyFindings(shards: readonly ShardHistory[], members: number): Finding[] {
+  const about = 'history'
+  const findings: Finding[] = []
+  const lost = shards.filter(({ whole }) => whole === 0)
+  if (lost.length > 0)
+    findings.push({
+      about,
+      verdict: 'bad',
+      found: `no running member has the whole history of shards ${lost.map(beginning).join(', ')}`,
+      advice:
+        "start a former member on its directory, and the others fetch the history from it. Otherwise the earlier entries exist only in backups and in journals that were set aside, and 'perdure accept-history-loss' ends this finding",
+    })
+  const single = members > 1 ? shards.filter(({ whole }) => whole === 1) : []
+  if (single.length > 0)
+    findings.push({
+      about,
+      verdict: 'bad',
+      found: `only one member has the whole history of shards ${single.map(({ shard }) => shard).join(', ')}`,
+      advice: single.every(({ copies }) => copies.some(one => one.isFetching))
+        ? 'a second member is fetching it: remove no member until that is done'
+        : "remove no member. A second one fetches it unless either runs an earlier release of Perdure; check the members' logs",
+    })
+  const accepted = shards.filter(({ whole, from = 1 }) => whole > 0 && from > 1)
+  if (accepted.length > 0)
+    findings.push({
+      about,
+      verdict: 'note',
+      found: `the loss of earlier entries was accepted for shards ${accepted.map(beginning).join(', ')}`,
+    })
+  return findings
+}
+
+function beginning({ shard, from }: ShardHistory): string {
+  return from === undefined ? `${shard}` : `${shard} (begins at position ${from})`
+}

@@ -1,0 +1,112 @@
+/**
+ * Prepares a journal with a longer history beside the one that a shard uses, and puts it in its place. The journal comes from another
+ * member, or from the log if that is complete. It then follows the log like any copy, so it also applies the erasures and the retention
+ * that were committed meanwhile.
+ *
+ * Invariant: the shard's own journal is replaced only by one that has all of its history and that the log continues.
+ */
+
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { onAbort } from '../../../../actors/util/listeners.js'
+import {
+  journalFiles,
+  manifestFile,
+  SCHEMA_WITHOUT_IDS,
+  syncDirectory,
+  syncFile,
+} from '../../../../journal/index.js'
+import { openDataDirectory } from '../../../core/shard/data-directory.js'
+import { type FetchDeps, fetchJournal } from '../api/journal-transfer.js'
+import type { ShardStreams } from '../shards/member-shard.js'
+import { assertNext } from '../shards/replicated-log.js'
+import { type ShardDirectoryDeps, shardDirectory } from '../shards/shard-directory.js'
+
+export interface FetchedJournalsDeps extends ShardDirectoryDeps, Pick<FetchDeps, 'client' | 'layout'> {
+  streamsOf(shard: number): Pick<ShardStreams, 'log' | 'follow'>
+}
+
+export class FetchedJournals {
+  readonly #deps: FetchedJournalsDeps
+  readonly #work: { readonly path: string }
+
+  constructor(deps: FetchedJournalsDeps) {
+    this.#deps = deps
+    this.#work = { path: join(deps.path, 'fetching') }
+    // A killed process may have left some.
+    this.discardAll()
+  }
+
+  /**
+   * @param member the one to fetch from; undefined: the log.
+   * @param own what the shard's journal has now.
+   * @throws UnavailableError; LogMismatchError when the log does not continue the journal; the signal's reason.
+   */
+  async prepare(
+    shard: number,
+    member: string | undefined,
+    own: Pick<Journal, 'position' | 'historyFrom'>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const path = shardDirectory(shard, this.#work)
+    mkdirSync(path, { recursive: true, mode: 0o700 })
+    if (member !== undefined) await fetchJournal(member, shard, path, { ...this.#deps, signal })
+    rmSync(manifestFile(path), { force: true })
+    signal.throwIfAborted()
+    const { position, historyFrom } = await this.#catchUp(shard, path, signal)
+    if (position < own.position || historyFrom >= own.historyFrom)
+      throw new UnavailableError(
+        `expected a journal of shard ${shard} from before position ${own.historyFrom} to at least ${own.position}, found one from ${historyFrom} to ${position}`,
+      )
+    const { journal, highWater } = journalFiles(path)
+    for (const file of [journal, highWater]) syncFile(file)
+    syncDirectory(journal)
+  }
+
+  /** Nothing may have the shard's journal open. A process that is killed between the renames starts the shard from a checkpoint. */
+  install(shard: number): void {
+    const own = shardDirectory(shard, this.#deps)
+    const fetched = shardDirectory(shard, this.#work)
+    if (existsSync(own)) renameSync(own, `${fetched}.replaced`)
+    renameSync(fetched, own)
+    syncDirectory(own)
+  }
+
+  /** Deletes what `prepare` and `install` have left. */
+  discard(shard: number): void {
+    const fetched = shardDirectory(shard, this.#work)
+    for (const path of [fetched, `${fetched}.replaced`]) rmSync(path, { recursive: true, force: true })
+  }
+
+  discardAll(): void {
+    rmSync(this.#work.path, { recursive: true, force: true })
+  }
+
+  async #catchUp(shard: number, path: string, signal: AbortSignal) {
+    const streams = this.#deps.streamsOf(shard)
+    const log = { stream: streams.log, shard }
+    // Whether its migration is final is decided when it has become the shard's journal.
+    const downgradeTo = () => SCHEMA_WITHOUT_IDS
+    const journal = openDataDirectory({ ...this.#deps, path, durability: 'normal', downgradeTo })
+    const follower = streams.follow(journal.logPosition, async ({ commit, at }) => {
+      if (commit === undefined) return
+      assertNext(commit, journal, log)
+      await journal.append(
+        commit.whole(address => journal.stateOf(address), log),
+        at,
+      )
+    })
+    const stopListening = onAbort(signal, () => void follower.stop())
+    try {
+      await Promise.race([follower.caughtUp(), follower.ended])
+      signal.throwIfAborted()
+      return { position: journal.position, historyFrom: journal.historyFrom }
+    } finally {
+      stopListening()
+      await follower.stop()
+      journal.close()
+    }
+  }
+}

@@ -1,0 +1,451 @@
+/**
+ * Keeps the history of each shard on its owner and its standby. A checkpoint has no history, so a member that started a shard from one
+ * fetches a longer journal (fetched-journals.ts). The keeper compares this member's copies with those of the others, in rounds.
+ *
+ * Invariants: a member follows a shard that is no longer assigned to it until the assigned members have its history, since a journal
+ * that falls behind the log cannot be continued; nothing waits for a history that no member can send.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { sleep } from '../../../../actors/ports/timers.js'
+import { onAbort } from '../../../../actors/util/listeners.js'
+import type { ClusterClient, ClusterLayout, Membership } from '../../../../cluster/index.js'
+import { shardsIn } from '../../../core/shard/directory-mode.js'
+import type { JournalTransfers } from '../api/journal-transfer.js'
+import { copiesOf, type MemberCopies } from '../api/member-replies.js'
+import type { Drained, LocalShard } from '../api/member-views.js'
+import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
+import type { MemberShard } from '../shards/member-shard.js'
+import { openToRead } from '../shards/shard-directory.js'
+import { FetchedJournals, type FetchedJournalsDeps } from './fetched-journals.js'
+
+const FETCHES_AT_ONCE = 2
+/** After this many failures in a row, only consumer groups wait for a shard's history. It is still tried. */
+const FAILURES_MAX = 5
+const RETRY_MS_MAX = 5 * 60_000
+
+export interface HistoryKeeperDeps extends FetchedJournalsDeps {
+  readonly layout: ClusterLayout
+  readonly client: ClusterClient
+  readonly membership: Membership
+  readonly keeper: Pick<CheckpointKeeper, 'inTurn'>
+  readonly transfers: Pick<JournalTransfers, 'endAll'>
+}
+
+interface KeptMember {
+  /** The shards that are open. */
+  shards(): readonly MemberShard[]
+  /** Closes the shard and calls `install` before it is opened again. Does nothing if the shard was closed meanwhile. */
+  reopen(shard: MemberShard, install: () => Promise<void>): Promise<void>
+  /** Called after each round. */
+  onChange(): void
+}
+
+/** What is known about an open shard. */
+interface CopyState {
+  /** Since when no longer history can be had, on the monotonic clock. */
+  noSourceSince: number | undefined
+  wasLogTried: boolean
+  failures: number
+  /** On the monotonic clock. */
+  retryAt: number
+  /** The owner's position when this copy was first compared with it. */
+  ownerPosition?: number
+  /** While it is not assigned to this member. */
+  handOver?: HandOver
+}
+
+/** The first and the last position of a journal's history. */
+interface Extent {
+  readonly historyFrom: number
+  readonly position: number
+}
+
+interface HandOver {
+  /** Another copy counts once it has reached this position: a new one looks complete while it is empty. */
+  readonly position: number
+  /** All assigned members have the history. */
+  readonly isDone: boolean
+  /** No other member has it, except those that are leaving too. */
+  readonly isLast: boolean
+  /** An assigned member that lacks it is able to get it; and is at work on it. */
+  readonly isExpected: boolean
+  readonly isFetched: boolean
+}
+
+export class HistoryKeeper {
+  readonly #deps: HistoryKeeperDeps
+  readonly #journals: FetchedJournals
+  readonly #states = new WeakMap<MemberShard, CopyState>()
+  readonly #fetches = new Map<number, { readonly aborting: AbortController; readonly done: Promise<void> }>()
+  /** `historyFrom` of the journals in the directory that are not open, once read. */
+  readonly #closed = new Map<number, number>()
+  /** Those of them that must be opened, because no running copy has their history. */
+  readonly #needed = new Set<number>()
+  #member: KeptMember | undefined
+  #situation = ''
+  #round: Promise<void> | undefined
+  #isRoundDue = false
+  #pauseMs = 0
+  #cancel = () => {}
+  #missing: readonly number[] | undefined
+
+  constructor(deps: HistoryKeeperDeps) {
+    this.#deps = deps
+    this.#journals = new FetchedJournals(deps)
+  }
+
+  start(member: KeptMember): void {
+    this.#member = member
+  }
+
+  async stop(): Promise<void> {
+    this.#member = undefined
+    this.#cancel()
+    await Promise.all([...this.#fetches.keys()].map(shard => this.#abort(shard)))
+    this.#journals.discardAll()
+  }
+
+  /** Starts a round if the members or the open shards have changed. */
+  review(): void {
+    const members = this.#deps.membership.members().map(one => [one.id, one.since, one.draining, one.skewed])
+    const situation = String(members)
+    const shards = this.#member?.shards() ?? []
+    if (situation === this.#situation && shards.every(shard => this.#states.has(shard))) return
+    for (const shard of shards) {
+      const state = this.#stateOf(shard)
+      if (situation !== this.#situation) state.handOver = undefined
+    }
+    this.#situation = situation
+    this.#lookSoon()
+  }
+
+  /**
+   * Why the member is not ready. Only its start waits: when a member dies, all others fetch histories at the same time, and must go on
+   * serving.
+   */
+  get unready(): string | undefined {
+    if (this.#missing === undefined) return 'the histories have not been compared with other members yet'
+    if (this.#missing.length === 0) return undefined
+    return `shards whose history has not reached this member yet: ${this.#missing.join(', ')}`
+  }
+
+  /** Whether the shard lacks history that may still come, also from a member that is only starting. */
+  expectsHistory(shard: MemberShard): boolean {
+    const { clock, limits } = this.#deps
+    const since = this.#states.get(shard)?.noSourceSince
+    return lacksHistory(shard) && (since === undefined || clock.elapsed() - since < limits.historyAwayMsMax)
+  }
+
+  /** Whether it may come from a running member, and its transfer does not keep failing. */
+  isFetching(shard: MemberShard): boolean {
+    const { noSourceSince, failures = 0 } = this.#states.get(shard) ?? {}
+    return lacksHistory(shard) && noSourceSince === undefined && failures < FAILURES_MAX
+  }
+
+  /** Whether `isFetching` holds for the shard on any member that it is assigned to. */
+  async isFetched(shard: number): Promise<boolean> {
+    const { membership } = this.#deps
+    if (
+      this.#member
+        ?.shards()
+        .some(one => one.number === shard && this.#isAssigned(shard) && this.isFetching(one))
+    )
+      return true
+    const others = membership.assignedTo(shard).filter(member => member !== membership.id)
+    return copiesIn(await copiesOf(this.#deps, others), shard).some(copy => copy.isFetching)
+  }
+
+  /** Whether a shard that is not assigned to this member must be followed all the same. */
+  retains(number: number, shard: MemberShard | undefined): boolean {
+    if (shard === undefined) return this.#needed.has(number)
+    return (shard.journal?.position ?? 0) > 0 && this.#states.get(shard)?.handOver?.isDone !== true
+  }
+
+  /** For a member that is draining: waits until no other member is expected to take a history from it. */
+  async handOver(timeoutMs: number): Promise<Required<Omit<Drained, 'drained'>>> {
+    const { clock, limits } = this.#deps
+    const deadline = clock.elapsed() + timeoutMs
+    for (;;) {
+      await this.#look()
+      const left = (this.#member?.shards() ?? []).flatMap(shard => {
+        const handOver = this.#states.get(shard)?.handOver
+        return this.retains(shard.number, shard) ? { shard: shard.number, isExpected: true, ...handOver } : []
+      })
+      if (clock.elapsed() >= deadline || !left.some(one => one.isExpected))
+        return {
+          histories: left.filter(one => one.isExpected || one.isLast).map(one => one.shard),
+          lastCopies: left.filter(one => one.isLast).map(one => one.shard),
+          fetched: left.filter(one => one.isFetched).map(one => one.shard),
+        }
+      await sleep(clock, limits.clusterRetryMs)
+    }
+  }
+
+  /** For a member that stops: waits for as long as a history that only it has is being fetched, and reports those that remain. */
+  async sendLastCopies(): Promise<void> {
+    const { limits, logger, membership, path } = this.#deps
+    let left = await this.handOver(0)
+    while (left.lastCopies.some(shard => left.fetched.includes(shard)))
+      left = await this.handOver(limits.shardRetryMs)
+    const shards = left.lastCopies.filter(shard => membership.assignedTo(shard).length > 0)
+    if (shards.length > 0)
+      logger.warn(
+        { shards, path },
+        'the member stops with histories that no other member has: keep its directory, and start it again soon',
+      )
+  }
+
+  /** Deletes the copies of a shard that are on their way to or from this member. */
+  async discardCopies(shard: number): Promise<void> {
+    await Promise.all([this.#abort(shard), this.#deps.transfers.endAll(shard)])
+  }
+
+  #abort(shard: number): Promise<void> | undefined {
+    const fetch = this.#fetches.get(shard)
+    fetch?.aborting.abort()
+    return fetch?.done
+  }
+
+  #stateOf(shard: MemberShard): CopyState {
+    const state = this.#states.get(shard) ?? {
+      noSourceSince: undefined,
+      wasLogTried: false,
+      failures: 0,
+      retryAt: 0,
+    }
+    this.#states.set(shard, state)
+    return state
+  }
+
+  #lookSoon(): void {
+    this.#pauseMs = this.#deps.limits.clusterRetryMs
+    if (this.#round === undefined) void this.#look()
+    else this.#isRoundDue = true
+  }
+
+  /** Runs a round and schedules the next, after a pause that grows while nothing changes. Never rejects. */
+  #look(): Promise<void> {
+    const { clock, limits, logger } = this.#deps
+    this.#cancel()
+    this.#round ??= this.#compare()
+      .catch((error: unknown) => {
+        logger.warn({ error: toErrorValue(error) }, 'could not compare histories; it will be tried again')
+        return true
+      })
+      .then(isWaiting => {
+        this.#round = undefined
+        if (this.#member === undefined) return
+        const pauseMs = this.#isRoundDue ? limits.clusterRetryMs : this.#pauseMs
+        this.#isRoundDue = false
+        this.#pauseMs = Math.min(2 * pauseMs, isWaiting ? limits.shardRetryMs : limits.checkpointCheckMs)
+        this.#cancel = clock.after(pauseMs, () => void this.#look())
+        this.#member.onChange()
+      })
+    return this.#round
+  }
+
+  /** Returns whether something waits for other members. */
+  async #compare(): Promise<boolean> {
+    const { membership, path } = this.#deps
+    if (this.#member === undefined) return false
+    const situation = this.#situation
+    const isSettled = (number: number) =>
+      this.#isAssigned(number) &&
+      this.#member?.shards().find(one => one.number === number)?.journal?.historyFrom === 1
+    if (this.unready === undefined && shardsIn(path).every(isSettled)) return false
+    const others = membership.members().flatMap(({ id }) => (id === membership.id ? [] : id))
+    const replies = await copiesOf(this.#deps, others)
+    if (this.#member === undefined || situation !== this.#situation) return true
+    // Owned shards first: their histories are the ones that are read.
+    const shards = this.#member.shards().toSorted((a, b) => Number(b.isOwned) - Number(a.isOwned))
+    for (const shard of shards) {
+      const { journal } = shard
+      if (journal === undefined) continue
+      const state = this.#stateOf(shard)
+      const isAssigned = this.#isAssigned(shard.number)
+      state.handOver = isAssigned ? undefined : this.#handOverOf(shard, journal, replies)
+      if (!isAssigned) this.#fetches.get(shard.number)?.aborting.abort()
+      else if (journal.historyFrom > 1) this.#complete(shard, journal, replies)
+    }
+    this.#findNeeded(shards, replies)
+    if (this.unready !== undefined) this.#missing = this.#findMissing(shards, replies)
+    const isWaiting = (shard: MemberShard) =>
+      this.#isAssigned(shard.number) ? this.isFetching(shard) : this.#stateOf(shard).handOver?.isExpected
+    return this.unready !== undefined || shards.some(isWaiting)
+  }
+
+  #isAssigned(shard: number): boolean {
+    const { membership } = this.#deps
+    return membership.assignedTo(shard).includes(membership.id)
+  }
+
+  #handOverOf(
+    shard: MemberShard,
+    { historyFrom, position: now }: Extent,
+    replies: readonly MemberCopies[],
+  ): HandOver {
+    const position = this.#stateOf(shard).handOver?.position ?? now
+    const holders = copiesIn(replies, shard.number)
+      .filter(copy => copy.historyFrom <= historyFrom && copy.position >= position)
+      .map(copy => copy.member)
+    const { membership } = this.#deps
+    const assigned = membership.assignedTo(shard.number)
+    const lacking = replies
+      .filter(({ member }) => assigned.includes(member) && !holders.includes(member))
+      .map(reply => ({ ...reply, copy: reply.copies.find(copy => copy.shard === shard.number) }))
+    const isLast = !membership.members().some(({ id, draining }) => !draining && holders.includes(id))
+    return {
+      position,
+      isDone: assigned.length > 0 && assigned.every(member => holders.includes(member)),
+      isLast,
+      isExpected: lacking.some(({ requestError, fetchesHistories, storageProblem, copy }) => {
+        if (requestError !== undefined) return isLast
+        if (storageProblem !== undefined || copy?.role === 'broken') return false
+        // A member of an earlier release can still get the history from the log.
+        return fetchesHistories === true || (copy !== undefined && (copy.historyFrom ?? 1) <= historyFrom)
+      }),
+      isFetched: lacking.some(({ copy }) => copy?.isFetching === true),
+    }
+  }
+
+  /** Starts to fetch a longer history, if there is one. */
+  #complete(shard: MemberShard, { historyFrom, position }: Extent, replies: readonly MemberCopies[]): void {
+    const { clock, layout } = this.#deps
+    const { number } = shard
+    const state = this.#stateOf(shard)
+    if (this.#fetches.has(number)) return
+    const longer = copiesIn(replies, number).filter(
+      copy => copy.canSend && copy.historyFrom < historyFrom && copy.incarnation === layout.incarnation,
+    )
+    // The longest history first, and standbys before owners. After a failure the next one is tried.
+    longer.sort(
+      (a, b) => a.historyFrom - b.historyFrom || Number(a.role === 'owner') - Number(b.role === 'owner'),
+    )
+    const source = longer[state.failures % longer.length]?.member
+    if (source === undefined && state.wasLogTried) {
+      const isUnknown = replies.some(({ requestError }) => requestError !== undefined)
+      if (!isUnknown || ++state.failures >= FAILURES_MAX) state.noSourceSince ??= clock.elapsed()
+      if (state.noSourceSince !== undefined) state.failures = 0
+      return
+    }
+    state.noSourceSince = undefined
+    if (this.#fetches.size >= FETCHES_AT_ONCE || clock.elapsed() < state.retryAt) return
+    const aborting = new AbortController()
+    const done = this.#fetch(shard, { historyFrom, position }, source, aborting.signal).finally(() => {
+      this.#fetches.delete(number)
+      if (this.#member !== undefined) this.#lookSoon()
+    })
+    this.#fetches.set(number, { aborting, done })
+  }
+
+  /** Never rejects. @param member undefined: from the log. */
+  async #fetch(
+    shard: MemberShard,
+    own: Extent,
+    member: string | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { clock, limits, logger } = this.#deps
+    const { number } = shard
+    const state = this.#stateOf(shard)
+    try {
+      try {
+        await this.#journals.prepare(number, member, own, signal)
+        await this.#install(shard, signal)
+      } finally {
+        this.#journals.discard(number)
+      }
+    } catch (error) {
+      if (signal.aborted) return
+      // Usually its beginning has been purged.
+      state.wasLogTried ||= member === undefined
+      if (member === undefined) return
+      state.retryAt = clock.elapsed() + Math.min(limits.shardRetryMs * 2 ** state.failures++, RETRY_MS_MAX)
+      logger.warn(
+        { shard: number, from: member, error: toErrorValue(error) },
+        'the history of a shard could not be fetched; it will be tried again',
+      )
+    }
+  }
+
+  /** Waits for the checkpoint in progress, which may be reading the journal. */
+  #install(shard: MemberShard, signal: AbortSignal): Promise<void> {
+    const { keeper, transfers } = this.#deps
+    const installed = keeper.inTurn(async () => {
+      signal.throwIfAborted()
+      await this.#member?.reopen(shard, async () => {
+        await transfers.endAll(shard.number)
+        signal.throwIfAborted()
+        this.#journals.install(shard.number)
+      })
+    })
+    return new Promise((resolve, reject) => {
+      installed.then(resolve, reject).finally(onAbort(signal, () => reject(signal.reason)))
+    })
+  }
+
+  #findNeeded(shards: readonly MemberShard[], replies: readonly MemberCopies[]): void {
+    const open = new Set(shards.map(({ number }) => number))
+    this.#needed.clear()
+    for (const number of shardsIn(this.#deps.path)) {
+      if (open.has(number) || this.#isAssigned(number)) {
+        this.#closed.delete(number)
+        continue
+      }
+      const running = copiesIn(replies, number).filter(copy => copy.position > 0)
+      const longest = Math.min(...running.map(copy => copy.historyFrom))
+      if (running.length > 0 && longest > 1 && this.#historyOfClosed(number) < longest)
+        this.#needed.add(number)
+    }
+  }
+
+  #historyOfClosed(shard: number): number {
+    if (!this.#closed.has(shard)) {
+      // So that a damaged journal is reported only once.
+      this.#closed.set(shard, Number.POSITIVE_INFINITY)
+      const journal = openToRead(shard, this.#deps)
+      if (journal.position > 0) this.#closed.set(shard, journal.historyFrom)
+      journal.close()
+    }
+    return this.#closed.get(shard)!
+  }
+
+  /** The assigned shards that are not open, have not caught up with their owners, or are being fetched. */
+  #findMissing(shards: readonly MemberShard[], replies: readonly MemberCopies[]): number[] {
+    const { own, standby } = this.#deps.membership.wanted()
+    const isMissing = (number: number) => {
+      const shard = shards.find(one => one.number === number)
+      if (shard?.journal === undefined) return true
+      const state = this.#stateOf(shard)
+      const owner = copiesIn(replies, number).find(copy => copy.role === 'owner')
+      state.ownerPosition ??= owner?.position
+      const isBehind = shard.journal.position < Math.min(state.ownerPosition ?? 0, owner?.position ?? 0)
+      return isBehind || this.isFetching(shard)
+    }
+    return [...own, ...standby].filter(isMissing).sort((a, b) => a - b)
+  }
+}
+
+type RunningCopy = LocalShard & {
+  readonly member: string
+  readonly historyFrom: number
+  readonly canSend: boolean
+}
+
+function lacksHistory({ journal }: MemberShard): boolean {
+  return (journal?.historyFrom ?? 1) > 1
+}
+
+function copiesIn(replies: readonly MemberCopies[], shard: number): RunningCopy[] {
+  return replies.flatMap(({ member, copies, fetchesHistories }) =>
+    copies
+      .filter(copy => copy.shard === shard && copy.role !== 'broken')
+      .map(copy => ({
+        ...copy,
+        member,
+        historyFrom: copy.historyFrom ?? 1,
+        canSend: fetchesHistories === true,
+      })),
+  )
+}

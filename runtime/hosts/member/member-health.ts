@@ -1,0 +1,71 @@
+/**
+ * A member's health, for `/healthz` and `/readyz`, and its counters of shard moves and reconnects.
+ */
+import type { ClusterConnection, Membership } from '../../../cluster/index.js'
+import type { Health } from '../../api/http/handler.js'
+import type { StorageHealth } from '../../core/util/storage-health.js'
+import type { MemberShard } from './shards/member-shard.js'
+
+export interface WatchedMember {
+  readonly membership: Membership
+  readonly shards: readonly MemberShard[]
+  /** By number: shards that cannot be started here. */
+  readonly broken: ReadonlyMap<number, unknown>
+  readonly historyKeeper: { readonly unready: string | undefined }
+  readonly isConnected: boolean
+  readonly isStopping: boolean
+  readonly connectionProblem: string | undefined
+  /** Why it has stopped by itself. */
+  readonly failure: Error | undefined
+}
+
+/**
+ * Ready means: connected, the lease holds, commits can be stored, all shards that the member should own are running, and it has got
+ * the histories that it lacked at its start.
+ */
+export function memberHealth(member: WatchedMember, storage: StorageHealth): Health {
+  const { membership, shards, broken, isConnected, isStopping } = member
+  const failure = member.failure?.message
+  if (failure !== undefined) return { unhealthy: failure, unready: failure }
+  if (isStopping) return { unready: 'the member is stopping' }
+  if (!isConnected) return { unready: member.connectionProblem ?? 'the member has no connection to NATS' }
+  // Checked first, since it may be the reason why the lease is not renewed.
+  if (storage.problem !== undefined) return { unready: storage.problem }
+  const validity = membership.validity()
+  if (!validity.valid) return { unready: validity.reason }
+  const owned = new Set(shards.filter(shard => shard.isOwned).map(shard => shard.number))
+  const stopped = [...broken.keys()]
+  if (stopped.length > 0)
+    return { unready: `shards that failed to start on this member: ${stopped.join(', ')}` }
+  const missing = [...membership.wanted().own].filter(shard => !owned.has(shard))
+  if (missing.length > 0)
+    return { unready: `shards assigned to this member that are not running yet: ${missing.join(', ')}` }
+  const { unready } = member.historyKeeper
+  return unready === undefined ? {} : { unready }
+}
+
+/** Counts how often shards came to this member and left it, for metrics. */
+export class MemberCounts {
+  /** Taken over from an owner that died. */
+  takenFromDead = 0
+  /** Taken from an owner that released them, or that had none. */
+  takenInOrder = 0
+  /** Released to another member. */
+  given = 0
+  /** Lost to another member, after a failure, or with the lease. */
+  lost = 0
+  /** How often the connection to the servers was restored. */
+  reconnects = 0
+
+  /** Counts until the returned function is called. */
+  follow(connection: Pick<ClusterConnection, 'onChange'>): () => void {
+    return connection.onChange(state => {
+      if (state === 'connected') this.reconnects++
+    })
+  }
+
+  taken(wasKilled: boolean): void {
+    if (wasKilled) this.takenFromDead++
+    else this.takenInOrder++
+  }
+}

@@ -1,0 +1,162 @@
+/** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { ClusterCommitLog, ClusterNotes } from '../../../cluster/index.js'
+import type { ClusterMetrics, MemberState } from '../../core/observe/cluster-metrics.js'
+import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
+import type { Load } from '../../core/observe/load.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../core/util/repeated-failures.js'
+import type { StorageHealth } from '../../core/util/storage-health.js'
+import { lastClusterBackupAt } from './api/backup-notes.js'
+import type { MemberCounts, WatchedMember } from './member-health.js'
+import type { MemberShard } from './shards/member-shard.js'
+
+type MeasuredMember = Omit<WatchedMember, 'isStopping'> & { readonly counts: MemberCounts }
+
+interface MeasuredDeps {
+  readonly log: Pick<ClusterCommitLog, 'last'>
+  readonly storage: StorageHealth
+}
+
+export class MemberMetrics {
+  readonly engine: EngineMetrics
+  readonly cluster: ClusterMetrics
+  readonly #load = new MemberLoad()
+  readonly #notes: ClusterNotes
+  readonly #clock: Clock
+  readonly #failures: RepeatedFailures
+  #backupAt: number | undefined
+
+  constructor(
+    engine: EngineMetrics,
+    cluster: ClusterMetrics,
+    notes: ClusterNotes,
+    clock: Clock,
+    logger: HostLogger,
+  ) {
+    this.#failures = new RepeatedFailures(logger)
+    this.#notes = notes
+    this.#clock = clock
+    this.engine = engine
+    this.cluster = cluster
+  }
+
+  async text(member: MeasuredMember, deps: MeasuredDeps): Promise<string> {
+    const [state, backupAt] = await Promise.all([
+      stateOf(member, deps.log),
+      member.isConnected
+        ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#notes))
+        : undefined,
+    ])
+    this.#backupAt = backupAt ?? this.#backupAt
+    this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
+    this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
+    this.engine.paused.set(Number(member.membership.pause !== undefined))
+    const load = this.#load.of(loadsOf(member))
+    return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`
+  }
+}
+
+function loadsOf({ shards }: MeasuredMember): Map<string, Load> {
+  const loads = new Map<string, Load>()
+  for (const { number, epoch, service, shard } of shards)
+    if (service !== undefined && shard?.host.isOver === false) loads.set(`${number} ${epoch}`, service.load())
+  return loads
+}
+
+async function stateOf(member: MeasuredMember, log: Pick<ClusterCommitLog, 'last'>): Promise<MemberState> {
+  const { membership, shards, broken, counts, isConnected } = member
+  const owned = shards.filter(shard => shard.isOwned)
+  const standbys = shards.filter(shard => !shard.isOwned)
+  const { ageMs: leaseAgeMs, losses: leaseLosses, missed: heartbeatsMissed } = membership.leaseStats
+  const { takenFromDead, takenInOrder, given, lost, reconnects } = counts
+  return {
+    shards: { owner: owned.length, standby: standbys.length, broken: broken.size },
+    members: membership.members().length,
+    epochs: new Map(owned.map(shard => [shard.number, shard.epoch ?? 0])),
+    lags: isConnected ? await lagsOf(standbys, log) : new Map(),
+    backlog: owned.reduce((sum, shard) => sum + shard.backlog, 0),
+    isConnected,
+    isLeaseValid: membership.isValid(),
+    leaseAgeMs,
+    totals: { takenFromDead, takenInOrder, given, lost, reconnects, leaseLosses, heartbeatsMissed },
+  }
+}
+
+/** Shards about which the servers do not answer in time are left out. */
+async function lagsOf(
+  standbys: readonly MemberShard[],
+  log: Pick<ClusterCommitLog, 'last'>,
+): Promise<Map<number, number>> {
+  const lags = await Promise.all(
+    standbys.map(async shard => {
+      const last = await log.last(shard.number).catch(() => undefined)
+      const lag = last && Math.max(0, last.sequence - (shard.readTo?.sequence ?? 0))
+      return lag === undefined ? [] : [[shard.number, lag] as const]
+    }),
+  )
+  return new Map(lags.flat())
+}
+
+type Counted = 'inboxRefused' | 'cacheHits' | 'cacheMisses'
+
+const COUNTED: readonly Counted[] = ['inboxRefused', 'cacheHits', 'cacheMisses']
+
+/**
+ * The load of all shards that a member owns, added up for metrics. Counters keep what shards had counted that belong to another member
+ * now, so they never go back.
+ */
+export class MemberLoad {
+  /** Last values of each owned shard, by shard and epoch. */
+  readonly #latest = new Map<string, Readonly<Record<Counted, number>>>()
+  readonly #gone: Record<Counted, number> = { inboxRefused: 0, cacheHits: 0, cacheMisses: 0 }
+
+  /** @param loads of the shards owned now, by shard and epoch. */
+  of(loads: ReadonlyMap<string, Load>): Load {
+    for (const [name, last] of this.#latest) {
+      if (loads.has(name)) continue
+      for (const counted of COUNTED) this.#gone[counted] += last[counted]
+      this.#latest.delete(name)
+    }
+    let all: Load = { ...NOTHING, ...this.#gone }
+    for (const [name, load] of loads) {
+      this.#latest.set(name, load)
+      all = sumLoads(all, load)
+    }
+    return all
+  }
+}
+
+const NOTHING: Load = {
+  inboxCommands: 0,
+  inboxRefused: 0,
+  internalCommands: 0,
+  pendingCommands: 0,
+  heldCommands: 0,
+  deadLetters: 0,
+  activitiesRunning: 0,
+  activitiesWaiting: 0,
+  cacheActors: 0,
+  cacheHits: 0,
+  cacheMisses: 0,
+  journalPosition: 0,
+  journalBytes: 0,
+  unmaterialized: { segments: 0, bytes: 0, since: undefined },
+  unmaterializedMs: 0,
+}
+
+function sumLoads(one: Load, other: Load): Load {
+  const { unmaterialized, unmaterializedMs, ...rest } = one
+  const sums = Object.fromEntries(
+    (Object.keys(rest) as (keyof typeof rest)[]).map(name => [name, one[name] + other[name]]),
+  ) as unknown as typeof rest
+  return {
+    ...sums,
+    unmaterialized: {
+      segments: unmaterialized.segments + other.unmaterialized.segments,
+      bytes: unmaterialized.bytes + other.unmaterialized.bytes,
+      since: undefined,
+    },
+    unmaterializedMs: Math.max(unmaterializedMs, other.unmaterializedMs),
+  }
+}

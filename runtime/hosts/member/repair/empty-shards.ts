@@ -1,0 +1,133 @@
+/**
+ * Decides whether a shard may start empty, when neither the log nor the journal here has anything of it. That is so in a new cluster.
+ * After the log was recreated it takes proof that the shard had no actors: the directories of all members that ran last are back, and
+ * none has a journal with entries, or has lost one. Without proof the shard has no owner, for however long, unless an operator accepts
+ * its loss.
+ */
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import {
+  type ClusterCommitLog,
+  type ClusterConnection,
+  type ClusterLayout,
+  type ClusterNotes,
+  type LostTails,
+  streamInfo,
+} from '../../../../cluster/index.js'
+import { type Roster, shardsIn } from '../../../core/shard/directory-mode.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { type ShardCopy, shardsSetAside } from '../shards/shard-directory.js'
+import type { MemberDirectory } from './member-directory.js'
+
+interface EmptyShardsDeps {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly log: Pick<ClusterCommitLog, 'last'>
+  readonly notes: ClusterNotes
+  readonly lostTails: LostTails
+  readonly logger: HostLogger
+  readonly acceptShardLoss: boolean
+}
+
+/** What the members have reported since the log was recreated. */
+interface Recovery {
+  readonly incarnation: number
+  /** Ids of the directories that are back. */
+  readonly directories: readonly string[]
+  /** The newest roster in any of them. */
+  readonly roster?: Roster
+  /** Shards of which one of them had a journal that is now missing, damaged or set aside. */
+  readonly unreadable: readonly number[]
+}
+
+const RECOVERY = 'recovery'
+const emptyKey = (shard: number) => `empty.${shard}`
+
+export class EmptyShards {
+  readonly #deps: EmptyShardsDeps
+
+  constructor(deps: EmptyShardsDeps) {
+    this.#deps = deps
+  }
+
+  /** Reports that the directory is back. Only its first report counts: afterwards it has new, empty journals. */
+  async report({ id, file, path }: MemberDirectory, copies: readonly ShardCopy[]): Promise<void> {
+    const { incarnation } = this.#deps.layout
+    const readable = new Set(copies.map(({ shard }) => shard))
+    const missing = [...file.copies, ...shardsIn(path)].filter(shard => !readable.has(shard))
+    await this.#deps.notes.update<Recovery>(RECOVERY, note => {
+      const known = note?.incarnation === incarnation ? note : undefined
+      if (known?.directories.includes(id)) return undefined
+      return {
+        incarnation,
+        directories: [...(known?.directories ?? []), id],
+        roster: (file.roster?.at ?? 0) > (known?.roster?.at ?? 0) ? file.roster : known?.roster,
+        unreadable: [...new Set([...(known?.unreadable ?? []), ...missing, ...shardsSetAside(path)])],
+      }
+    })
+  }
+
+  /**
+   * To be called before a member with an empty journal claims the shard.
+   * @param wasOwned whether the shard table names a previous owner.
+   * @throws UnavailableError when the shard would start empty, and may have had actors.
+   */
+  async assertNothingLost(shard: number, wasOwned: boolean): Promise<void> {
+    const { layout, log, lostTails, notes, logger, acceptShardLoss } = this.#deps
+    const { incarnation } = layout
+    const [last, { messages, last_seq: written }] = await Promise.all([
+      log.last(shard),
+      this.#logState(shard),
+    ])
+    if (last !== undefined || (incarnation === 1 && !wasOwned)) return
+    // Without a purge, the previous owner has ended before its first write.
+    const doubt =
+      wasOwned && messages < written
+        ? `it had an owner before, and stream ${layout.names.journalStream} was purged of all its messages`
+        : await this.#doubtAfterLoss(shard)
+    // Read after the reports, which follow the announcements of journals.
+    const longest = await lostTails.get(shard)
+    if (longest !== undefined)
+      throw new UnavailableError(
+        `shard ${shard} cannot start empty: the journal of member '${longest.member}' holds its entries up to ${longest.position}`,
+      )
+    if (doubt !== undefined && !acceptShardLoss)
+      throw new UnavailableError(
+        `shard ${shard} cannot start empty: ${doubt}. Start the members that may have a journal of it; if none is left, start ` +
+          'with --accept-shard-loss (cluster.acceptShardLoss) to continue without its actors',
+      )
+    if (doubt !== undefined)
+      logger.error({ shard, reason: doubt }, 'a shard starts empty, and may have had actors')
+    if (incarnation > 1) await notes.update(emptyKey(shard), () => ({ incarnation }))
+  }
+
+  async wasStartedEmpty(shard: number): Promise<boolean> {
+    const note = await this.#deps.notes.get<{ readonly incarnation: number }>(emptyKey(shard))
+    return note?.incarnation === this.#deps.layout.incarnation
+  }
+
+  /** @throws UnavailableError when the log was lost while this member ran: the new one says nothing about the shard. */
+  async #logState(shard: number): Promise<{ readonly messages: number; readonly last_seq: number }> {
+    const { connection, layout } = this.#deps
+    const info = await streamInfo(connection, layout.names.journalStream)
+    if (info !== 'gone' && info.created === layout.journalCreated) return info.state
+    throw new UnavailableError(
+      `shard ${shard} cannot start empty: stream ${layout.names.journalStream} was deleted or recreated since this member started. ` +
+        'Restart the member',
+    )
+  }
+
+  async #doubtAfterLoss(shard: number): Promise<string | undefined> {
+    const { layout, notes } = this.#deps
+    if (layout.incarnation === 1) return undefined
+    const recovery = await notes.get<Recovery>(RECOVERY)
+    if (recovery?.incarnation !== layout.incarnation || recovery.roster === undefined)
+      return 'the log was recreated, and no started member knows which members the cluster had'
+    const absent = Object.entries(recovery.roster.members).filter(
+      ([id]) => !recovery.directories.includes(id),
+    )
+    if (absent.length > 0)
+      return `the log was recreated, and these members are not back with their directories: ${absent.map(([, name]) => name).join(', ')}`
+    if (!recovery.unreadable.includes(shard)) return undefined
+    return "the log was recreated, and a member's journal of the shard is missing, damaged or set aside"
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Keeps the file `cluster.json` of a member's directory up to date: the cluster that it belongs to, and the members that hold the other
+ * shards. After the log was lost, that tells whether all copies of a shard are back (empty-shards.ts).
+ *
+ * Invariant: a member leaves the roster only when every shard is owned by a member that stays in it.
+ */
+import { renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import {
+  agreeOnIdentity,
+  type ClusterLayout,
+  type ClusterNotes,
+  identityFromLog,
+  type Membership,
+} from '../../../../cluster/index.js'
+import { syncDirectory } from '../../../../journal/index.js'
+import { MEMBER_FILE, type MemberFile, type Roster, shardsIn } from '../../../core/shard/directory-mode.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../../core/util/repeated-failures.js'
+import type { Endpoint } from '../../embedded/embedded-runtime.js'
+
+interface FollowedMember {
+  readonly membership: Membership
+  readonly owned: readonly number[]
+}
+
+interface FollowDeps {
+  readonly layout: ClusterLayout
+  readonly notes: ClusterNotes
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+export class MemberDirectory {
+  readonly path: string
+  #file: MemberFile
+  #cluster: string | undefined
+  /** Whether this process has seen every shard with an owner. */
+  #wereAllOwned = false
+
+  /** @param stored what the file holds now. @throws SetupError `DirectoryUnwritable` */
+  constructor(path: string, file: MemberFile, stored: MemberFile | undefined) {
+    this.path = path
+    this.#file = file
+    this.#cluster = file.cluster
+    if (JSON.stringify(file) !== JSON.stringify(stored)) this.#write(file)
+  }
+
+  get id(): string {
+    return this.#file.directory
+  }
+
+  get file(): MemberFile {
+    return this.#file
+  }
+
+  get settings(): MemberFile['settings'] {
+    return this.#file.settings
+  }
+
+  /** @throws SetupError `DirectoryUnwritable` */
+  saveSettings(settings: MemberFile['settings']): void {
+    this.#write({ ...this.#file, settings })
+  }
+
+  /** Records changes of the cluster until the member has stopped. */
+  follow(member: FollowedMember, deps: FollowDeps): Endpoint {
+    const { clock, limits, logger } = deps
+    const failures = new RepeatedFailures(logger)
+    let isFailing = false
+    const record = (roster: Roster | undefined) => {
+      try {
+        this.#record(roster)
+        isFailing = false
+      } catch (error) {
+        if (!isFailing) logger.warn({ error: toErrorValue(error) }, `${MEMBER_FILE} was not updated`)
+        isFailing = true
+      }
+    }
+    const update = () => record(this.#roster(member, clock.now()))
+    // A shard becomes owned here some time after the change of the table.
+    const tick = () => {
+      update()
+      if (this.#cluster === undefined)
+        void failures.watch("read the cluster's identity", this.#learnIdentity(deps))
+      cancel = clock.after(limits.leaseMs, tick)
+    }
+    let cancel = () => {}
+    const stopListening = member.membership.onChange(() => {
+      const roster = this.#roster(member, clock.now())
+      if (roster !== this.#file.roster) record(roster)
+    })
+    tick()
+    return {
+      retire: () => {
+        cancel()
+        update()
+      },
+      close: async () => {
+        stopListening()
+        record(this.#file.roster)
+      },
+    }
+  }
+
+  /** A recreated log to which no directory has brought an identity gets a new one once all its shards run. */
+  async #learnIdentity({ notes, layout }: FollowDeps): Promise<void> {
+    this.#cluster = await agreeOnIdentity(notes, this.#wereAllOwned ? identityFromLog(layout) : undefined)
+  }
+
+  /** The same object while nothing has changed. */
+  #roster({ membership, owned }: FollowedMember, now: number): Roster | undefined {
+    const { roster, shards } = this.#file
+    const live = membership.directories()
+    const isKnown = (members: Roster['members']) => sameKeys(members, roster?.members ?? {})
+    if (this.#wereAllOwned && isKnown(live)) return roster
+    const here = new Set(owned)
+    const isOwned = (_: unknown, shard: number) =>
+      here.has(shard) || (membership.owner(shard)?.member ?? membership.id) !== membership.id
+    if (membership.isValid() && Array.from({ length: shards }).every(isOwned)) {
+      this.#wereAllOwned = true
+      return { at: now, members: live }
+    }
+    if (roster === undefined) return undefined
+    // The time stays: members that this one never saw may have owned shards since.
+    const members = { ...roster.members, ...live }
+    return isKnown(members) ? roster : { at: roster.at, members }
+  }
+
+  #record(roster: Roster | undefined): void {
+    const file = this.#file
+    const copies = [...new Set([...file.copies, ...shardsIn(this.path)])]
+    if (roster !== file.roster || copies.length > file.copies.length || this.#cluster !== file.cluster)
+      this.#write({ ...file, cluster: this.#cluster, copies, roster })
+  }
+
+  #write(file: MemberFile): void {
+    const target = join(this.path, MEMBER_FILE)
+    try {
+      writeFileSync(`${target}.new`, `${JSON.stringify(file)}\n`, { flush: true })
+      renameSync(`${target}.new`, target)
+      syncDirectory(target)
+    } catch (error) {
+      const message = `${target} cannot be written: ${toErrorValue(error).message}`
+      throw new SetupError('DirectoryUnwritable', message, { file: target }, error)
+    }
+    this.#file = file
+  }
+}
+
+function sameKeys(one: object, other: object): boolean {
+  const keys = Object.keys(one)
+  return keys.length === Object.keys(other).length && keys.every(key => Object.hasOwn(other, key))
+}

@@ -1,0 +1,335 @@
+/**
+ * Recovers the shards of a member from failures: a journal that does not match the log (`ShardRepair`), a log that was lost
+ * and recreated (`RecreatedLog`), and the choice between repairing, retrying and stopping (`ShardFailures`).
+ *
+ * Invariants: nothing is deleted; the longer of two histories is never given up without an operator's consent, and no journal ever for a
+ * shard that began again from nothing; whatever is given up is logged with its positions.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { LogMismatchError, UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import {
+  type ClusterCommitLog,
+  type ClusterLayout,
+  isLongerJournal,
+  type JournalLength,
+  type LogSurvey,
+  type LostTail,
+  type LostTails,
+} from '../../../../cluster/index.js'
+import { checkpointField } from '../../../core/observe/legacy.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import type { ShardCopy } from '../shards/shard-directory.js'
+
+export interface ShardRepairDeps {
+  readonly member: string
+  /** Stream and incarnation of the log. */
+  readonly stream: string
+  readonly incarnation: number
+  readonly lostTails: Pick<LostTails, 'get' | 'note' | 'forget'>
+  readonly logger: HostLogger
+  /** Whether an operator has accepted that data is lost which the log no longer has, even if a journal has it. */
+  readonly acceptLogLoss: boolean
+  /** Whether the shard was started empty in this incarnation of the log, after a loss. */
+  wasStartedEmpty(shard: number): Promise<boolean>
+  openJournal(shard: number): Journal
+  /** @throws LogMismatchError when the log has been replaced. */
+  survey(shard: number, own: ReturnType<Journal['commits']>): Promise<LogSurvey>
+  /**
+   * Makes the shard's journal from a checkpoint.
+   * @param log what was found in the log, for the error message.
+   * @param makeSpace called when the new journal is complete, to move away the old one.
+   * @throws LogMismatchError when no checkpoint is usable.
+   */
+  beginWithCheckpoint(
+    shard: number,
+    log: string,
+    makeSpace: () => void,
+  ): Promise<{ readonly position: number }>
+  setAside(shard: number, position: number): string
+}
+
+const WHAT_TO_DO =
+  'restore the servers from a backup that holds it, or start with cluster.acceptLogLoss to continue without it'
+const OF_LOST_COMMANDS =
+  'restore the servers from a backup that holds it; or start with cluster.acceptLogLoss to read the current stream from its beginning'
+const OF_AN_EMPTY_LOG =
+  'restore the servers from a backup that holds it; or delete the streams and start with cluster.acceptLogLoss to continue from the journals; or move the directory of the shard away'
+
+const OF_ANOTHER_HISTORY =
+  'the journal was left unchanged. To continue from the journals, stop all members, delete the streams, remove the newer copies of the shard and start with cluster.acceptLogLoss; to continue from the log, move the directory of the shard away'
+
+/** What is known about a shard and the journal here before it is taken over. */
+export interface LogCheck extends JournalLength {
+  /** Whether the log has no commit of the shard. */
+  readonly isEmpty: boolean
+  readonly tail: LostTail | undefined
+}
+
+/**
+ * Repairs a shard whose journal does not match the log. If the log has everything, the journal is set aside and rebuilt from
+ * the log, or from a checkpoint if the start of the log was purged. If the journal may hold what the log has lost, it is
+ * kept and the shard is stopped.
+ */
+export class ShardRepair {
+  readonly #deps: ShardRepairDeps
+  /** For each shard, the commit whose difference did not match the state in the journal here, which was replaced for it. */
+  readonly #repaired = new Map<number, string>()
+
+  constructor(deps: ShardRepairDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Resolves when the shard can be tried again, from an empty or new journal. Its journal must be closed.
+   * @throws LogMismatchError when it cannot.
+   */
+  async repair(shard: number, mismatch: LogMismatchError): Promise<void> {
+    const { address, position } = mismatch.details
+    const failedCommit = mismatch.kind === 'another state' ? `${address} ${position}` : undefined
+    // The replaced journal has failed at the same commit: replacing it again would not help.
+    if (failedCommit !== undefined && this.#repaired.get(shard) === failedCommit) throw mismatch
+    await this.#rebuild(shard, mismatch)
+    if (failedCommit !== undefined) this.#repaired.set(shard, failedCommit)
+  }
+
+  async #rebuild(shard: number, mismatch: LogMismatchError): Promise<void> {
+    const { stream, logger, acceptLogLoss, lostTails } = this.#deps
+    if (mismatch.details.stream !== stream) throw withAdvice(mismatch, shard)
+    const { position, isOfEarlierLog, survey } = await this.#inspect(shard)
+    const { first, last, agreed } = survey
+    // With `another state` the log was found to hold the journal's last commit.
+    const sharesNothing = first === 1 && agreed === 0 && mismatch.kind !== 'another state'
+    if (position > 0 && (sharesNothing || (isOfEarlierLog && (await this.#deps.wasStartedEmpty(shard)))))
+      throw new LogMismatchError(
+        'another stream',
+        { stream, shard },
+        `a log that continues the journal here, which ends at position ${position}`,
+        `a shard that was started empty (${mismatch.message}); ${OF_ANOTHER_HISTORY}`,
+      )
+    // An empty log is not this shard's log, so nothing is given up for it.
+    const hasEntries = first !== undefined && last >= first
+    const mayGiveUp = acceptLogLoss && hasEntries
+    const isLonger = last < position || (mismatch.kind === 'gone backwards' && agreed === position)
+    if (isLonger && !mayGiveUp) {
+      await lostTails.note(shard, { member: this.#deps.member, position, logPosition: last })
+      throw new LogMismatchError(
+        'gone backwards',
+        { stream, shard },
+        `all of the journal here, up to position ${position}`,
+        `entries up to ${last} (${mismatch.message}); the journal was left unchanged: ${hasEntries ? WHAT_TO_DO : OF_AN_EMPTY_LOG}`,
+      )
+    }
+    if (first !== undefined && first !== 1)
+      return this.#restoreFromCheckpoint(shard, position, survey, mismatch)
+    if (position === 0) throw mismatch
+    const aside = this.#deps.setAside(shard, position)
+    const fields = { shard, aside, position, agreed, logPosition: last, given: position - agreed }
+    logger.error(
+      { ...fields, reason: mismatch.message },
+      'a journal does not match the log and was set aside; the shard is read again from the log',
+    )
+  }
+
+  /** The part that the shard's log is known to have lost. */
+  lostTail(shard: number): Promise<LostTail | undefined> {
+    return this.#deps.lostTails.get(shard)
+  }
+
+  /** For a log that does not begin with the shard, which cannot restore it from an empty journal. */
+  async #restoreFromCheckpoint(
+    shard: number,
+    position: number,
+    { first, last }: LogSurvey,
+    mismatch: LogMismatchError,
+  ): Promise<void> {
+    let aside: string | undefined
+    const log = `entries ${first} to ${last}, while the journal here ends at ${position}`
+    const checkpoint = await this.#deps.beginWithCheckpoint(shard, log, () => {
+      if (position > 0) aside = this.#deps.setAside(shard, position)
+    })
+    const fields = { shard, aside, position, logFirst: first, ...checkpointField(checkpoint.position) }
+    this.#deps.logger.error(
+      { ...fields, reason: mismatch.message },
+      'the entries that the journal lacks were purged from the log; the shard was restored from a checkpoint',
+    )
+  }
+
+  /** @throws UnavailableError while another member has what the log has lost of the shard, and this one does not. */
+  async assertComplete(shard: number, { position, end, isEmpty, tail }: LogCheck): Promise<void> {
+    const { lostTails, acceptLogLoss, logger } = this.#deps
+    if (tail === undefined) return
+    const mayGiveUp = acceptLogLoss && !isEmpty
+    const isShorter = isLongerJournal(tail, { position, end })
+    if (isShorter && !mayGiveUp)
+      throw new UnavailableError(
+        `shard ${shard}: the log has lost its entries ${tail.logPosition + 1} to ${tail.position}, which the journal of member '${tail.member}' holds: ${WHAT_TO_DO}`,
+      )
+    if (isShorter)
+      logger.error(
+        { shard, position, lost: tail },
+        'a shard continues without the entries that its log has lost',
+      )
+    // While the log is empty, only the note keeps a shorter journal from continuing the shard.
+    if (!isEmpty) await lostTails.forget(shard)
+  }
+
+  /** The longest journal has written to the new log. If its note cannot be deleted now, the next takeover does that. */
+  continued(shard: number): void {
+    this.#deps.lostTails.forget(shard).catch((error: unknown) => {
+      this.#deps.logger.warn(
+        { shard, reason: String(error) },
+        'the note of the longest journal was not deleted; the next takeover tries again',
+      )
+    })
+  }
+
+  async #inspect(
+    shard: number,
+  ): Promise<{ readonly position: number; readonly isOfEarlierLog: boolean; readonly survey: LogSurvey }> {
+    const journal = this.#deps.openJournal(shard)
+    try {
+      const { position, logPosition } = journal
+      const isOfEarlierLog = logPosition !== undefined && logPosition.incarnation < this.#deps.incarnation
+      return { position, isOfEarlierLog, survey: await this.#deps.survey(shard, journal.commits(0)) }
+    } finally {
+      journal.close()
+    }
+  }
+}
+
+/** For the command stream; journal and log are complete. */
+function withAdvice({ kind, details }: LogMismatchError, shard: number): LogMismatchError {
+  const { stream, expected, found } = details as Readonly<Record<string, string>>
+  return new LogMismatchError(
+    kind,
+    { stream: stream ?? '', shard },
+    expected ?? '',
+    `${found}; ${OF_LOST_COMMANDS}`,
+  )
+}
+
+interface RecreatedLogDeps {
+  readonly member: string
+  readonly layout: Pick<ClusterLayout, 'incarnation' | 'journalAgeMs'>
+  readonly log: Pick<ClusterCommitLog, 'last'>
+  readonly lostTails: LostTails
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/**
+ * After a log was lost and recreated, each shard continues from the longest journal on any member. So no shard is owned until all
+ * members had time to join; then the member with the longest journal takes it over, whether it should own the shard or not. A shorter
+ * journal cannot be distinguished from a complete one, so no other member may own the shard before that one has written to the new log.
+ */
+export class RecreatedLog {
+  readonly #deps: RecreatedLogDeps
+  /** Time on the monotonic clock from which shards may be owned, in ms. */
+  readonly #ownedFrom: number
+  /** The journals here that are from a previous log and may be the longest, by shard. */
+  readonly #candidates = new Map<number, JournalLength>()
+
+  constructor(deps: RecreatedLogDeps) {
+    const { layout, clock, limits } = deps
+    this.#deps = deps
+    this.#ownedFrom =
+      layout.incarnation === 1 ? 0 : clock.elapsed() - layout.journalAgeMs + limits.logRemadeWaitMs
+  }
+
+  /** Whether members with longer journals may still join. */
+  get isWaiting(): boolean {
+    return this.#deps.clock.elapsed() < this.#ownedFrom
+  }
+
+  /** Calls `listener` once shards may be owned. Returns a function that cancels it. */
+  onReady(listener: () => void): () => void {
+    const { clock } = this.#deps
+    return clock.after(Math.max(0, this.#ownedFrom - clock.elapsed()), listener)
+  }
+
+  /** Notifies the other members about every journal from a previous log, also of shards that are not assigned to this member. */
+  async announce(copies: readonly ShardCopy[]): Promise<void> {
+    const { member, layout, log, lostTails } = this.#deps
+    await Promise.all(
+      copies.map(async ({ shard, position, logPosition }) => {
+        if (position === 0 || logPosition === undefined || logPosition.incarnation >= layout.incarnation)
+          return
+        const length = { position, end: logPosition }
+        this.#candidates.set(shard, length)
+        if ((await log.last(shard)) === undefined)
+          await lostTails.note(shard, { member, ...length, logPosition: 0 })
+      }),
+    )
+  }
+
+  /** Whether a shard without an owner may have to continue from the journal here. */
+  mayContinue(shard: number): boolean {
+    return !this.isWaiting && this.#candidates.has(shard)
+  }
+
+  /** Whether the shard still waits for the longest journal, and the one here is as long. */
+  async hasLongest(shard: number): Promise<boolean> {
+    const longest = await this.#deps.lostTails.get(shard)
+    if (longest !== undefined && !isLongerJournal(longest, this.#candidates.get(shard) ?? { position: 0 }))
+      return true
+    this.#candidates.delete(shard)
+    return false
+  }
+}
+
+interface FailuresDeps {
+  readonly repair: ShardRepair
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+/**
+ * Decides what to do when a shard fails on this member. If its journal does not match the log, the journal is repaired,
+ * or the shard is stopped here permanently. After other failures it is tried again later.
+ */
+export class ShardFailures {
+  readonly #deps: FailuresDeps
+  readonly #drop: (shard: number) => Promise<void>
+  readonly #broken = new Map<number, unknown>()
+  readonly #known = new WeakSet<LogMismatchError>()
+
+  /** @param drop stops the shard and closes its journal. */
+  constructor(deps: FailuresDeps, drop: (shard: number) => Promise<void>) {
+    this.#deps = deps
+    this.#drop = drop
+  }
+
+  /** Shards that cannot run here, and why. */
+  get broken(): ReadonlyMap<number, unknown> {
+    return this.#broken
+  }
+
+  /** Resolves with the time after which to try the shard again, in ms. */
+  async pauseAfter(shard: number, error: unknown): Promise<number> {
+    const { logger, limits } = this.#deps
+    try {
+      if (!(error instanceof LogMismatchError)) throw error
+      await this.#repair(shard, error)
+    } catch (reason) {
+      const fields = { shard, error: toErrorValue(reason) }
+      if (reason instanceof LogMismatchError) {
+        // Trying again would not help.
+        this.#broken.set(shard, reason)
+        logger.error(fields, 'a shard is stopped on this member: its journal and the streams do not match')
+      } else logger.warn(fields, 'a shard failed on this member and will be tried again')
+    }
+    return limits.shardRetryMs
+  }
+
+  /** One error may be reported twice: by the host, and by a caller that waited for the shard. */
+  async #repair(shard: number, mismatch: LogMismatchError): Promise<void> {
+    if (this.#known.has(mismatch)) return
+    this.#known.add(mismatch)
+    await this.#drop(shard)
+    await this.#deps.repair.repair(shard, mismatch)
+  }
+}

@@ -1,0 +1,24 @@
+/** The owners of a cluster's shards, for a member that has not joined yet. */
+
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { ClusterClient, ClusterLayout } from '../../../cluster/index.js'
+import { ShardRequests } from '../../api/nats/shard-requests.js'
+import type { RunOwner } from '../../core/engine/verify/code-trial.js'
+import { forwardingApi } from '../../core/views/forwarding-api.js'
+
+interface OwnersDeps {
+  readonly client: ClusterClient
+  readonly layout: ClusterLayout
+  readonly limits: Limits
+}
+
+/** A request fails at once if its shard has no owner: this member may be the one that the shard waits for. */
+export function shardOwners({ client, layout, limits }: OwnersDeps): readonly RunOwner[] {
+  const ask = (shard: number, verb: string, body: Uint8Array) =>
+    client.requests.ask(layout.names.owner(shard, verb), `the owner of shard ${shard}`, body, limits.leaseMs)
+      .reply
+  const requests = new ShardRequests(client, limits, { ask })
+  return Array.from({ length: layout.shards }, (_, shard) =>
+    forwardingApi((verb, input) => requests.of(shard, verb, input)),
+  )
+}

@@ -1,0 +1,279 @@
+/**
+ * Makes checkpoints of shards on this member, and purges from the log what the checkpoints make unnecessary.
+ *
+ * The standby of a shard makes its checkpoints, in a thread of its own. The owner does it when there is no other member, or when a checkpoint is
+ * long overdue. When the log was recreated and has none, no other member could start the shard: any member whose journal has reached the
+ * new log makes one at once, since the member that should own the shard may be waiting for it.
+ * Then the owner raises the floor of the log to the oldest checkpoint kept. Conditions: there are as many complete checkpoints as are
+ * kept, and a member other than the owner has made one of them, if there is another; so the purged history is in two journals.
+ */
+
+import { rmSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { InboxPosition } from '../../../../actors/model/commit.js'
+import { CURRENT_FORMAT, schemaFormats } from '../../../../actors/model/formats.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { CheckpointMetadata } from '../../../../actors/ports/checkpoint.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal, LogPosition } from '../../../../actors/ports/journal.js'
+import { repeat } from '../../../../actors/ports/timers.js'
+import { CHECKPOINTS_KEPT } from '../../../../cluster/checkpoints/checkpoint-store.js'
+import type {
+  CheckpointStore,
+  LogFloors,
+  Membership,
+  SentRetention,
+  StoredCheckpoint,
+} from '../../../../cluster/index.js'
+import { type CheckpointFiles, schemaVersion } from '../../../../journal/index.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { shardDirectory } from './shard-directory.js'
+
+/** A checkpoint is also due when the journal has doubled and has grown by this many bytes. */
+const GROWTH_BYTES_MIN = 64 * 1024 * 1024
+
+export interface CheckpointKeeperDeps {
+  /** The member's data directory. */
+  readonly path: string
+  readonly checkpoints: CheckpointStore
+  readonly files: CheckpointFiles
+  readonly floors: LogFloors
+  readonly sent: SentRetention
+  readonly membership: Pick<Membership, 'id' | 'members' | 'owner' | 'format'>
+  /** Incarnation of the log. */
+  readonly incarnation: number
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  isNeededByBackup(what: 'commits' | 'messages'): Promise<boolean>
+  /** Whether a member is fetching the shard's journal, which the log must then continue. */
+  isFetched(shard: number): Promise<boolean>
+  /** @throws LogMismatchError when the log does not hold that commit. */
+  verify(shard: number, at: LogPosition): Promise<unknown>
+}
+
+/** A shard on this member. */
+export interface KeptShard {
+  readonly number: number
+  readonly isOwned: boolean
+  readonly journal: Journal | undefined
+}
+
+export class CheckpointKeeper {
+  readonly #deps: CheckpointKeeperDeps
+  readonly #stopped = new AbortController()
+  /** Size of each journal when its newest checkpoint was first seen. */
+  readonly #bytes = new Map<number, { readonly checkpoint: string | undefined; readonly bytes: number }>()
+  /** Sequence up to which this member has purged each shard's log. */
+  readonly #floors = new Map<number, number>()
+  /** Shards that were seen to have a checkpoint in this incarnation of the log. */
+  readonly #checkpointed = new Set<number>()
+  #shards: () => Iterable<KeptShard> = () => []
+  #cancel = () => {}
+  #cancelFirst = () => {}
+  #lastTurn: Promise<unknown> = Promise.resolve()
+
+  constructor(deps: CheckpointKeeperDeps) {
+    this.#deps = deps
+  }
+
+  start(shards: () => Iterable<KeptShard>): void {
+    this.#shards = shards
+    this.#cancel = repeat(this.#deps.clock, this.#deps.limits.checkpointCheckMs, () => this.#checkAll())
+    if (this.#deps.incarnation > 1) this.#scheduleFirst(this.#deps.limits.shardRetryMs)
+  }
+
+  /** Resolves when no checkpoint is being made and no journal is read for one. Requests to the servers are not awaited. */
+  async stop(): Promise<void> {
+    this.#stopped.abort(new Error('the member is stopping'))
+    this.#cancel()
+    this.#cancelFirst()
+    await this.#deps.files.close()
+  }
+
+  /** Runs `work` once no checkpoint is in progress here. */
+  inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.#lastTurn.then(work)
+    this.#lastTurn = result.catch(() => {})
+    return result
+  }
+
+  /** Makes a checkpoint whether or not one is due. Undefined when another member has stored one meanwhile. */
+  makeNow(shard: KeptShard): Promise<CheckpointMetadata | undefined> {
+    return this.inTurn(async () => {
+      const [newest] = await this.#deps.checkpoints.kept(shard.number)
+      this.#stopped.signal.throwIfAborted()
+      shard.journal?.flush()
+      return this.#make(shard.number, newest?.sequence ?? 0)
+    })
+  }
+
+  /** Checks a shard now, without waiting for the next round. */
+  keepSoon(shard: KeptShard): void {
+    void this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
+  }
+
+  /** Other members wait for a shard's first checkpoint in a recreated log, so it is tried until it exists, with growing pauses. */
+  #scheduleFirst(pauseMs: number): void {
+    if (this.#stopped.signal.aborted) return
+    const { clock, limits, incarnation } = this.#deps
+    this.#cancelFirst = clock.after(pauseMs, async () => {
+      let nextMs = limits.shardRetryMs
+      for (const shard of [...this.#shards()].filter(one => !this.#checkpointed.has(one.number)))
+        await this.#loggingFailure(shard.number, async () => {
+          if (shard.journal?.logPosition?.incarnation !== incarnation) return
+          nextMs = Math.min(2 * pauseMs, limits.checkpointCheckMs)
+          await this.inTurn(() => this.#keep(shard))
+        })
+      this.#scheduleFirst(nextMs)
+    })
+  }
+
+  /** Handles one shard after the other. Never rejects. */
+  async #checkAll(): Promise<void> {
+    for (const shard of [...this.#shards()]) {
+      if (this.#stopped.signal.aborted) return
+      await this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
+    }
+    this.#deps.files.stopIfIdle()
+    if (!this.#stopped.signal.aborted) await this.#loggingFailure(undefined, () => this.#purgeSent())
+  }
+
+  async #loggingFailure(shard: number | undefined, work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      if (this.#stopped.signal.aborted) return
+      const what =
+        shard === undefined
+          ? 'could not purge delivered messages from the log'
+          : 'could not create a checkpoint or purge the log'
+      this.#deps.logger.warn({ shard, error: toErrorValue(error) }, `${what}; it will be tried again`)
+    }
+  }
+
+  async #keep(shard: KeptShard): Promise<void> {
+    const { journal, number } = shard
+    this.#stopped.signal.throwIfAborted()
+    if (journal?.logPosition?.incarnation !== this.#deps.incarnation) return
+    // Read before the first await, since the journal may be closed later.
+    const reached = { position: journal.position, bytes: journal.bytes() }
+    const { checkpoints, incarnation } = this.#deps
+    const kept = await checkpoints.kept(number)
+    const good = await this.#usable(number, kept)
+    const times = this.#timesDue(number, reached, good[0])
+    if (good.length > 0) this.#checkpointed.add(number)
+    const isFirstAfterLoss = incarnation > 1 && good.length === 0
+    const isDue = (isFirstAfterLoss || times >= this.#overdueFactor(shard)) && this.#isReadableByAll()
+    if (isDue) {
+      shard.journal?.flush()
+      await this.#make(number, kept[0]?.sequence ?? 0)
+    }
+    if (shard.isOwned)
+      await this.#raise(number, isDue ? await this.#usable(number, await checkpoints.kept(number)) : good)
+  }
+
+  /** The complete checkpoints of the current incarnation of the log. */
+  async #usable(number: number, kept: readonly StoredCheckpoint[]): Promise<readonly StoredCheckpoint[]> {
+    const { checkpoints, incarnation } = this.#deps
+    return await checkpoints.complete(
+      number,
+      kept.filter(one => one.log.incarnation === incarnation),
+    )
+  }
+
+  /** How overdue a checkpoint is: 1 means that it is due now. */
+  #timesDue(
+    number: number,
+    { position, bytes }: { readonly position: number; readonly bytes: number },
+    newest: StoredCheckpoint | undefined,
+  ): number {
+    const { checkpointEntriesMin, checkpointEntriesPerActor } = this.#deps.limits
+    const before = this.#bytes.get(number)
+    if (before === undefined || before.checkpoint !== newest?.id)
+      this.#bytes.set(number, { checkpoint: newest?.id, bytes })
+    const grown = bytes - (this.#bytes.get(number)?.bytes ?? 0)
+    const entries = position - (newest?.position ?? 0)
+    return Math.max(
+      entries / Math.max(checkpointEntriesMin, checkpointEntriesPerActor * (newest?.actors ?? 0)),
+      grown / Math.max(GROWTH_BYTES_MIN, newest?.journalBytes ?? 0),
+    )
+  }
+
+  #overdueFactor({ isOwned, number }: KeptShard): number {
+    const { membership, limits } = this.#deps
+    // While the shard has no owner, this member may have to take it over, which is more urgent.
+    if (!isOwned) return membership.owner(number) === undefined ? Number.POSITIVE_INFINITY : 1
+    return this.#isAlone() ? 1 : limits.checkpointOverdueFactor
+  }
+
+  /** Whether all members can read a checkpoint that is made now. */
+  #isReadableByAll(): boolean {
+    return (schemaFormats[schemaVersion] ?? CURRENT_FORMAT) <= this.#deps.membership.format
+  }
+
+  #isAlone(): boolean {
+    const { membership } = this.#deps
+    return membership.members().every(one => one.id === membership.id || one.draining)
+  }
+
+  /** @param before sequence of the newest manifest. */
+  async #make(number: number, before: number): Promise<CheckpointMetadata | undefined> {
+    const { checkpoints, membership, path } = this.#deps
+    const { signal } = this.#stopped
+    const packed = join(path, `shard-${number}.${STORED_NAME.checkpoint}`)
+    try {
+      const metadata = await this.#deps.files.pack(shardDirectory(number, { path }), packed)
+      await this.#deps.verify(number, metadata.log)
+      const file = await open(packed, 'r')
+      try {
+        const isStored = await checkpoints.store(
+          number,
+          { metadata, member: membership.id, before },
+          async (offset, bytes) => {
+            signal.throwIfAborted()
+            const chunk = Buffer.allocUnsafe(bytes)
+            const { bytesRead } = await file.read(chunk, 0, bytes, offset)
+            if (bytesRead !== bytes) throw new Error(`${packed} ends at ${offset + bytesRead}`)
+            return chunk
+          },
+        )
+        return isStored ? metadata : undefined
+      } finally {
+        await file.close()
+      }
+    } finally {
+      for (const file of [packed, `${packed}.db`]) rmSync(file, { force: true })
+    }
+  }
+
+  async #raise(number: number, kept: readonly StoredCheckpoint[]): Promise<void> {
+    const { floors, membership, clock } = this.#deps
+    const oldest = kept[CHECKPOINTS_KEPT - 1]
+    if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
+    if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
+    if ((await this.#deps.isNeededByBackup('commits')) || (await this.#deps.isFetched(number))) return
+    for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)
+    const { log, position } = oldest
+    if (await floors.raise(number, { log, position, at: clock.now(), member: membership.id }))
+      this.#floors.set(number, log.sequence)
+  }
+
+  async #purgeSent(): Promise<void> {
+    const { sent, limits } = this.#deps
+    const positions = new Map<number, InboxPosition>()
+    let hasFirst = false
+    for (const { isOwned, journal, number } of this.#shards()) {
+      if (!isOwned) continue
+      hasFirst ||= number === 0
+      const position = journal?.taken().find(one => one.inbox === 'sends')
+      if (position !== undefined && position.sequence > 0) positions.set(number, position)
+    }
+    if (!(await this.#deps.isNeededByBackup('messages'))) await sent.purgeSent(positions, limits.logPurgeSpan)
+    // The events of all shards are purged by the owner of the first shard.
+    if (hasFirst) await sent.purgeEvents(limits.logPurgeSpan)
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * Collects the blobs of a cluster. All shards share one object store, and each knows only which blobs its own actors refer to. The owner of a shard
+ * collects those of the actors and dead letters that it removes; the owner of the first shard sweeps the whole store from time to time.
+ *
+ * 1. The collector reads the revisions of the objects.
+ * 2. `mark`: each shard drops the blobs that it refers to or has pinned, and watches the others.
+ * 3. `confirm`: each shard commits what is in its inboxes, and drops the blobs that a commit has named since `mark`. So a blob that was on its
+ *    way from one shard to another is found.
+ * 4. What is left is deleted, unless its revision has changed: a shard touches the blobs of each command from outside when it admits it.
+ */
+
+import { blobHashesIn, storedHashOf } from '../../../../actors/codec/blob.js'
+import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  BlobNotFoundError,
+  BlobsUnsupportedError,
+  PerdureError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../../actors/model/formats.js'
+import { BlobPins, type BlobStore } from '../../../../actors/ports/blobs.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { CommitLog, Journal } from '../../../../actors/ports/journal.js'
+import { repeat, sleep } from '../../../../actors/ports/timers.js'
+import { required } from '../../../../actors/util/invariant.js'
+import {
+  BLOBS_VERB,
+  type BlobBucket,
+  type BlobObject,
+  type ClusterClient,
+} from '../../../../cluster/index.js'
+import { errorIn } from '../../../api/control/wire-reply.js'
+import { assertSize, blobsIn } from '../../../core/engine/inbox/blobs.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+
+const BLOBS_AT_ONCE = 1_000
+const POLL_MS = 10
+
+export type BlobRequest =
+  | { readonly step: 'create' }
+  | { readonly step: 'mark'; readonly id: string; readonly hashes: readonly string[] }
+  | { readonly step: 'confirm'; readonly id: string }
+
+export interface BlobCollectorDeps {
+  readonly client: ClusterClient
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  shards(): readonly { readonly number: number; readonly isOwned: boolean }[]
+  mintId(): string
+  isNeededByBackup(what: 'blobs'): Promise<boolean>
+}
+
+export class BlobCollector {
+  readonly deps: BlobCollectorDeps
+  /** Blobs whose actors or dead letters were removed, each with whether it is erased. They stay here after a failure. */
+  readonly #released = new Map<string, boolean>()
+  #running: Promise<void> = Promise.resolve()
+  #isStopped = false
+
+  constructor(deps: BlobCollectorDeps) {
+    this.deps = deps
+  }
+
+  release(hashes: readonly string[], isErasure: boolean): void {
+    for (const hash of hashes) this.#add(hash, isErasure)
+    this.flush().catch((error: unknown) => this.#warn(error))
+  }
+
+  /** Resolves once the released blobs are deleted, or found to be referenced by others. @throws UnavailableError */
+  flush(): Promise<void> {
+    const next = () => this.#collectReleased()
+    this.#running = this.#running.then(next, next)
+    return this.#running
+  }
+
+  /** Sweeps from time to time, until the returned function is called. */
+  start(): () => void {
+    const { clock, limits, shards } = this.deps
+    const sweep = async () => {
+      await this.flush()
+      if (shards().some(({ number, isOwned }) => number === 0 && isOwned)) await this.#sweep()
+    }
+    const stop = repeat(clock, limits.blobSweepMs, () => sweep().catch((error: unknown) => this.#warn(error)))
+    return () => {
+      this.#isStopped = true
+      stop()
+    }
+  }
+
+  #add(hash: string, isErased: boolean): void {
+    this.#released.set(hash, isErased || this.#released.get(hash) === true)
+  }
+
+  async #collectReleased(): Promise<void> {
+    const { blobs } = this.deps.client
+    const all = [...this.#released]
+    this.#released.clear()
+    try {
+      while (all.length > 0) {
+        const some = new Map(all.slice(-BLOBS_AT_ONCE))
+        const objects = await Promise.all([...some.keys()].map(hash => blobs.findAny(hash)))
+        await this.#collect(
+          objects.filter(object => object !== undefined),
+          some,
+        )
+        all.length -= some.size
+      }
+    } finally {
+      for (const [hash, isErased] of all) this.#add(hash, isErased)
+    }
+  }
+
+  async #sweep(): Promise<void> {
+    const { client, clock, limits } = this.deps
+    const objects: BlobObject[] = []
+    for await (const object of client.blobs.untouchedSince(clock.now() - limits.blobUnusedMs)) {
+      if (this.#isStopped) return
+      if (objects.push(object) >= BLOBS_AT_ONCE) await this.#collect(objects.splice(0))
+    }
+    await this.#collect(objects)
+  }
+
+  async #collect(objects: readonly BlobObject[], erased?: ReadonlyMap<string, boolean>): Promise<void> {
+    if (objects.length === 0) return
+    const id = this.deps.mintId()
+    const hashes = objects.map(({ info }) => info.name)
+    const marked = await this.#askAll({ step: 'mark', id, hashes })
+    if (!hashes.some(marked)) return
+    const confirmed = await this.#askAll({ step: 'confirm', id })
+    // What a backup needs is left to a later sweep. An erasure does not wait.
+    const isNeeded = await this.deps.isNeededByBackup('blobs')
+    for (const object of objects.filter(({ info }) => confirmed(info.name))) {
+      const isErased = erased?.get(object.info.name) === true
+      if (isErased || !isNeeded) await this.deps.client.blobs.delete(object, isErased)
+    }
+  }
+
+  /** Returns a test of whether every shard has listed a hash. */
+  async #askAll(request: BlobRequest): Promise<(hash: string) => boolean> {
+    const { client, limits } = this.deps
+    const how = { timeoutMs: 2 * limits.remoteReplyMsMax, isRead: true }
+    const lists = await Promise.all(
+      Array.from({ length: client.shards }, async (_, shard) => {
+        const response = decodeReceived(await client.owners.ask(shard, BLOBS_VERB, encode(request), how))
+        const { ok, result } = response as { ok: boolean; result: string[] }
+        if (!ok) throw errorIn(response)
+        return new Set(result)
+      }),
+    )
+    return hash => lists.every(list => list.has(hash))
+  }
+
+  #warn(error: unknown): void {
+    if (!this.#isStopped)
+      this.deps.logger.warn(
+        { error: toErrorValue(error) },
+        'unused blobs were not deleted: this is retried later',
+      )
+  }
+}
+
+export interface ShardBlobsDeps {
+  readonly collector: BlobCollector
+  readonly journal: Pick<Journal, 'blobs' | 'taken' | 'deadLetter'>
+  /** The newest format that all members read. */
+  readonly format: (() => number) | undefined
+  readonly shard: number
+}
+
+/** The blobs of a shard while it is owned here. */
+export class ShardBlobs implements BlobStore {
+  readonly #deps: ShardBlobsDeps
+  readonly #pins = new BlobPins()
+  /** By collection: the blobs that nothing here has named since `mark`. */
+  readonly #watched = new Map<string, { readonly hashes: Set<string>; readonly until: number }>()
+
+  constructor(deps: ShardBlobsDeps) {
+    this.#deps = deps
+  }
+
+  get #bucket(): BlobBucket {
+    return this.#deps.collector.deps.client.blobs
+  }
+
+  size(hash: string): Promise<number | undefined> {
+    return this.#bucket.touch(hash)
+  }
+
+  read(hash: string): AsyncIterable<Uint8Array> {
+    return this.#bucket.read(hash)
+  }
+
+  write(hash: string, content: Blob): Promise<void> {
+    return this.#bucket.write(hash, content)
+  }
+
+  pin(hash: string): () => void {
+    return this.#pins.add(hash)
+  }
+
+  collected(): Promise<void> {
+    return this.#deps.collector.flush()
+  }
+
+  /** The shard's log, with each commit observed. */
+  observing(log: CommitLog): CommitLog {
+    return { append: commit => this.#append(commit, log) }
+  }
+
+  #append(commit: Commit, log: CommitLog): Promise<void> {
+    const { roots = [], isErasure = false } = commit.removals ?? {}
+    const { journal } = this.#deps
+    const released = roots.length === 0 ? [] : journal.blobs.referencedBy(...roots)
+    for (const { id } of commit.settledLetters) released.push(...blobHashesIn(encode(journal.deadLetter(id))))
+    return log.append(commit).then(() => {
+      this.#unwatch(commit)
+      if (released.length > 0) this.#deps.collector.release(released, isErasure)
+    })
+  }
+
+  #unwatch({ entries, deadLetters, pending, sent }: Commit): void {
+    if (this.#watched.size === 0) return
+    const named = blobHashesIn(encode([entries, deadLetters, pending, sent]))
+    const now = this.#deps.collector.deps.clock.elapsed()
+    for (const [id, { hashes, until }] of this.#watched) {
+      for (const hash of named) hashes.delete(hash)
+      if (now > until) this.#watched.delete(id)
+    }
+  }
+
+  /** Returns the hashes that may be deleted as far as this shard knows. @throws UnavailableError */
+  async handle(request: BlobRequest): Promise<readonly string[]> {
+    if (request.step === 'create') return this.#create()
+    const { clock, limits } = this.#deps.collector.deps
+    const { id } = request
+    if (request.step === 'mark') {
+      const hashes = this.#deps.journal.blobs
+        .unreferenced(request.hashes)
+        .filter(hash => !this.#pins.has(hash))
+      this.#watched.set(id, { hashes: new Set(hashes), until: clock.elapsed() + 4 * limits.remoteReplyMsMax })
+      return hashes
+    }
+    await this.#drainInboxes()
+    const hashes = this.#watched.get(id)?.hashes
+    this.#watched.delete(id)
+    if (hashes === undefined)
+      throw new UnavailableError('a shard moved to another member during the collection of blobs')
+    return [...hashes].filter(hash => !this.#pins.has(hash))
+  }
+
+  async #create(): Promise<[]> {
+    if ((this.#deps.format?.() ?? CURRENT_FORMAT) < FORMAT_OF.blobs) throw new BlobsUnsupportedError()
+    await this.#bucket.create()
+    return []
+  }
+
+  async #drainInboxes(): Promise<void> {
+    const { clock, limits } = this.#deps.collector.deps
+    const deadline = clock.elapsed() + limits.remoteReplyMsMax
+    for (const [inbox, end] of Object.entries(await this.#bucket.inboxEnds(this.#deps.shard))) {
+      for (;;) {
+        const { sequence = 0, index } = this.#deps.journal.taken().find(one => one.inbox === inbox) ?? {}
+        if (sequence > end || (sequence === end && index === undefined)) break
+        if (clock.elapsed() > deadline)
+          throw new UnavailableError(
+            `a shard did not commit its waiting commands within ${limits.remoteReplyMsMax} ms`,
+          )
+        await sleep(clock, POLL_MS)
+      }
+    }
+  }
+}
+
+type Verdict = PerdureError | undefined | Promise<PerdureError | undefined>
+
+/** Checks and touches the blobs of a command from outside. @param verdict that of its other checks */
+export function checkBlobs(command: Command, bucket: BlobBucket, verdict: Verdict): Verdict {
+  const blobs = blobsIn(command)
+  if (blobs.length === 0) return verdict
+  const touched = new Map<string, Promise<number | undefined>>()
+  const check = async (blob: Blob) => {
+    const hash = required(storedHashOf(blob), 'the blobs of a decoded command are stored')
+    if (!touched.has(hash)) touched.set(hash, bucket.touch(hash))
+    const size = await touched.get(hash)
+    if (size === undefined) throw new BlobNotFoundError(hash)
+    assertSize(command.target, blob, size)
+  }
+  return Promise.all([verdict, ...blobs.map(check)]).then(
+    ([refusal]) => refusal,
+    (error: unknown) =>
+      error instanceof PerdureError ? error : new UnavailableError(toErrorValue(error).message),
+  )
+}

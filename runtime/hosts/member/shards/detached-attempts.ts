@@ -1,0 +1,125 @@
+/**
+ * Attempts that were still running when their shard moved from this member to another. They end here, and their results are
+ * sent to the new owner.
+ *
+ * At the move the operation `away` writes into each actor's record that the attempt runs on this member, in this session of it.
+ * When the session is over for everyone, the new owner submits the operation `gone`: the attempt counts as lost and is made again,
+ * or ends as `OutcomeUnknown` if it runs `once`. `gone` takes the same way as results and so arrives after all of them. An
+ * owner that had no time to write `away` leaves that to its successor. A member that stops aborts these attempts first, and
+ * submits the operation `gone` itself for those without a result: they are due again as the same attempt.
+ *
+ * Invariant: while the member's session lasts, a result is sent again until it is stored.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Command, MemberSession } from '../../../../actors/model/command.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { sleep, within } from '../../../../actors/ports/timers.js'
+import type { ActivityRunner } from '../../../core/engine/dispatch/activity-runner.js'
+import { NO_GRACE } from '../../../core/engine/dispatch/grace.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+
+export interface DetachedAttemptsDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  /** Whether that session of this member has not ended, as far as is known here. */
+  lasts(session: string): boolean
+}
+
+/** The attempts that one shard host left running. */
+interface DetachedRunner {
+  readonly runner: ActivityRunner
+  /** The session that the actors' records name. */
+  readonly at: MemberSession
+  readonly submit: (command: Command) => void
+  readonly ended: Promise<void>
+}
+
+export class DetachedAttempts {
+  readonly #deps: DetachedAttemptsDeps
+  readonly #runners = new Set<DetachedRunner>()
+  readonly #sending = new Set<Promise<void>>()
+  #isStopping = false
+  #isOver = false
+
+  constructor(deps: DetachedAttemptsDeps) {
+    this.#deps = deps
+  }
+
+  /** @param submit sends a command to the new owner of the shard. */
+  take(runner: ActivityRunner, at: MemberSession, submit: (command: Command) => void): void {
+    const running: DetachedRunner = { runner, at, submit, ended: runner.drain() }
+    this.#runners.add(running)
+    void running.ended.then(() => {
+      // After an interrupt, `end` still has to give back attempts without a result.
+      if (!this.#isStopping) this.#runners.delete(running)
+    })
+  }
+
+  /** How many attempts are running. */
+  get running(): number {
+    return [...this.#runners].reduce((sum, { runner }) => sum + runner.running, 0)
+  }
+
+  /** Writes a command for the new owner into the log, and repeats that until it is stored. */
+  send(session: string, command: Command, store: (command: Command) => Promise<void>): void {
+    const sending = this.#send(session, command, store).finally(() => this.#sending.delete(sending))
+    this.#sending.add(sending)
+  }
+
+  async #send(session: string, command: Command, store: (command: Command) => Promise<void>): Promise<void> {
+    const { clock, limits, logger } = this.#deps
+    while (!this.#isOver) {
+      try {
+        return await store(command)
+      } catch (error) {
+        if (!this.#deps.lasts(session))
+          return logger.warn(
+            { actor: command.target, error: toErrorValue(error) },
+            'an activity result was dropped: other members declared this member dead and recorded its attempts as lost',
+          )
+        await sleep(clock, limits.clusterRetryMs)
+      }
+    }
+  }
+
+  /** Aborts the signals of attempts because the member is stopping. Returns whether the grace period spared any. */
+  interrupt(grace = NO_GRACE): boolean {
+    this.#isStopping = true
+    return [...this.#runners].map(({ runner }) => runner.interrupt('the member stops', grace)).includes(true)
+  }
+
+  /**
+   * Waits for their results during the grace period and up to `withinMs` after it, then
+   * gives back the attempts without one: the new owners repeat them as the same attempts.
+   * Nothing runs when this resolves.
+   */
+  async end(withinMs: number, grace = NO_GRACE): Promise<void> {
+    const { clock, limits } = this.#deps
+    const allEnded = async () => void (await Promise.all([...this.#runners].map(({ ended }) => ended)))
+    if (grace.ms > 0 && this.interrupt(grace)) await within(clock, grace.ms, allEnded)
+    this.interrupt()
+    await within(clock, withinMs, allEnded)
+    for (const { runner } of this.#runners) runner.abandon()
+    await within(clock, limits.clusterAckMs, async () => {
+      // First the results, so that no attempt is repeated whose result is on its way.
+      await this.#sent()
+      for (const { runner, at, submit } of this.#runners) runner.returning(at).forEach(submit)
+      await this.#sent()
+    })
+    this.close()
+  }
+
+  /** Sends nothing more. */
+  close(): void {
+    this.#isOver = true
+    for (const { runner } of this.#runners) runner.abort('the member stops')
+    this.#runners.clear()
+  }
+
+  async #sent(): Promise<void> {
+    while (this.#sending.size > 0) await Promise.all(this.#sending)
+  }
+}

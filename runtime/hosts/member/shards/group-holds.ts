@@ -1,0 +1,110 @@
+/**
+ * Tells the retention of a member's shards what consumer groups still need. A group's actor may be in any shard, so all are asked, in
+ * rounds that the member's shards share.
+ *
+ * Invariant: an answer allows only the removal of entries that existed before its round began, since a group may be created at any time.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { OlderOwnerError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { shardIn } from '../../../../actors/ports/event-log.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import type { ClusterClient } from '../../../../cluster/index.js'
+import { ClusterEvents } from '../../../api/nats/cluster-events.js'
+import type { FirstUnread } from '../../../core/engine/ports/shard-options.js'
+import { positionAt } from '../../../core/shard/journal-events.js'
+import type { HostLogger } from '../../../core/util/default-logger.js'
+import { firstNeeded, type GroupProgress } from '../../../features/consumer-groups/unread-events.js'
+import { heldSince } from './legacy.js'
+
+const ROUND_MS = 1_000
+/** A single round may fail because a shard moves or the member stops. */
+const FAILURES_TO_WARN = 2
+
+interface GroupHoldsDeps {
+  readonly client: ClusterClient
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+interface Hold extends GroupProgress {
+  /** It also needs the entries from this time on. */
+  readonly since: number | undefined
+}
+
+export class GroupHolds {
+  readonly #deps: GroupHoldsDeps
+  /** The round that has not begun yet. */
+  #next: Promise<readonly Hold[] | undefined> | undefined
+  #nextAt = 0
+  #failures = 0
+
+  constructor(deps: GroupHoldsDeps) {
+    this.#deps = deps
+  }
+
+  /** Never rejects: while a shard does not respond, everything is kept. */
+  async firstUnread(shard: number, journal: Journal): Promise<FirstUnread> {
+    const end = journal.position + 1
+    this.#next ??= this.#round()
+    const holds = await this.#next
+    if (holds === undefined) return () => 0
+    const positions = new Map<string, number>()
+    return type => {
+      const position =
+        positions.get(type) ??
+        holds
+          .filter(({ source }) => source.type === type)
+          .flatMap(hold => [
+            firstNeeded(journal, hold, shard),
+            hold.since === undefined ? end : firstSince(journal, hold.since),
+          ])
+          .reduce((a, b) => Math.min(a, b), end)
+      positions.set(type, position)
+      return position
+    }
+  }
+
+  async #round(): Promise<readonly Hold[] | undefined> {
+    const { client, clock, limits, logger } = this.#deps
+    await new Promise<void>(resolve =>
+      (clock.inBackground ?? clock.after).call(clock, Math.max(0, this.#nextAt - clock.elapsed()), resolve),
+    )
+    this.#next = undefined
+    this.#nextAt = clock.elapsed() + Math.min(ROUND_MS, limits.retentionSweepMs)
+    try {
+      const asked = new ClusterEvents(client, limits).groups()
+      // While such a member runs, all groups read the stream.
+      const groups = await Promise.all(
+        asked.map(one => one.catch(error => (error instanceof OlderOwnerError ? [] : Promise.reject(error)))),
+      )
+      this.#failures = 0
+      return await Promise.all(
+        groups.flat().map(async group => ({ ...group, since: await this.#since(group) })),
+      )
+    } catch (error) {
+      if (++this.#failures === FAILURES_TO_WARN)
+        logger.warn(
+          { error: toErrorValue(error) },
+          'retention waits until all shards report their consumer groups',
+        )
+      return undefined
+    }
+  }
+
+  async #since({ source, offsets, incarnation }: GroupProgress): Promise<number | undefined> {
+    const { client } = this.#deps
+    const inStream = offsets.find(offset => shardIn(offset) === undefined)
+    if (inStream !== undefined) return heldSince(source, inStream, this.#deps)
+    return incarnation === client.incarnation ? undefined : client.logCreatedAt
+  }
+}
+
+/** The times of missing and of restored commits are not known. */
+function firstSince(journal: Journal, time: number): number {
+  const position = positionAt(journal, time)
+  return position <= Math.max(journal.historyFrom, journal.rebuiltUpTo ?? 0) ? 0 : position
+}

@@ -1,0 +1,121 @@
+/**
+ * The inbox of an owned shard, and the validation of commands from the stream. Operations submitted on this member come
+ * first, then commands from other shards, then commands from outside. Order is guaranteed only within each source.
+ */
+
+import { InvalidEventError, PerdureError } from '../../../../actors/errors/errors.js'
+import { parentOf, typeOf } from '../../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../../actors/model/command.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { WarningLogger } from '../../../../actors/options/option-names.js'
+import type { Delivery, Inbox } from '../../../../actors/ports/inbox.js'
+import { isReservedType } from '../../../../machines/index.js'
+import type { MemoryInbox } from '../../../core/engine/inbox/command-sources.js'
+import type { Bindings } from '../../../core/engine/step/bindings.js'
+import { assertKnownState } from '../../../core/engine/step/until.js'
+import type { OpenInbox } from '../../../core/shard/shard-service.js'
+
+export class MemberInbox implements Inbox, OpenInbox {
+  readonly #operations: MemoryInbox
+  readonly #sources: readonly Inbox[]
+
+  constructor(operations: MemoryInbox, streams: readonly Inbox[]) {
+    this.#operations = operations
+    this.#sources = [operations, ...streams]
+  }
+
+  offer(delivery: Delivery): void {
+    this.#operations.offer(delivery)
+  }
+
+  shift(): Delivery | undefined {
+    for (const source of this.#sources) {
+      const next = source.shift()
+      if (next !== undefined) return next
+    }
+    return undefined
+  }
+
+  get size(): number {
+    let size = 0
+    for (const source of this.#sources) size += source.size
+    return size
+  }
+
+  get refused(): number {
+    return this.#operations.refused
+  }
+
+  onArrival(listener: () => void): void {
+    for (const source of this.#sources) source.onArrival(listener)
+  }
+}
+
+type Verdict = PerdureError | undefined
+
+/**
+ * Validates a command as a handle does (runtime/api/client/), since any client may have published it. Returns undefined when it is valid.
+ * Synchronous if the schemas are.
+ * @param until the state that the sender waits for
+ * @param version whose schemas apply; default: the newest
+ */
+export function checkCommand(
+  command: Command,
+  until: string | undefined,
+  bindings: Bindings,
+  logger?: WarningLogger,
+  version?: string,
+): Verdict | Promise<Verdict> {
+  try {
+    const of = bindings.definitionOf(typeOf(command.target), version)
+    // The states of a child are known only to its parent's machine.
+    if (until !== undefined && parentOf(command.target) === undefined)
+      assertKnownState(command.target, until, of)
+    if (command.kind === 'start') return verdictOf(command, 'an input', of.checkInput(command.input, logger))
+    return command.kind === 'message' ? checkMessage(command, of, logger) : undefined
+  } catch (error) {
+    if (error instanceof PerdureError) return error
+    throw error
+  }
+}
+
+function checkMessage(
+  command: Extract<Command, { kind: 'message' }>,
+  of: Behavior,
+  logger: WarningLogger | undefined,
+): Verdict | Promise<Verdict> {
+  const { event, start, target } = command
+  if (isReservedType(event.type))
+    return new InvalidEventError(
+      target,
+      "an event type of the machine's own",
+      `'${event.type}', which is reserved`,
+    )
+  const onEvent = checkEvent(command, event, of, logger)
+  if (start === undefined) return onEvent
+  const onStart = verdictOf(command, 'an input', of.checkInput(start.input, logger))
+  if (onEvent instanceof Promise || onStart instanceof Promise)
+    return Promise.all([onEvent, onStart]).then(([event, input]) => event ?? input)
+  return onEvent ?? onStart
+}
+
+/** Events to children are checked by the child's own machine. */
+function checkEvent(
+  command: Command,
+  event: ActorEvent,
+  of: Behavior,
+  logger: WarningLogger | undefined,
+): Verdict | Promise<Verdict> {
+  if (parentOf(command.target) !== undefined) return undefined
+  return verdictOf(command, `'${event.type}'`, of.checkEvent(event, logger))
+}
+
+function verdictOf(
+  { target }: Command,
+  what: string,
+  found: Promise<string | undefined> | string | undefined,
+): Verdict | Promise<Verdict> {
+  const verdict = (wrong: string | undefined) =>
+    wrong === undefined ? undefined : new InvalidEventError(target, `${what} that matches its schema`, wrong)
+  return found instanceof Promise ? found.then(verdict) : verdict(found)
+}

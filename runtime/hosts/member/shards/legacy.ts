@@ -1,0 +1,38 @@
+/** Relates consumer groups that read the stream `EVENTS` to the journals, by time (runtime/features/consumer-groups/legacy.ts). */
+
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { ClusterClient } from '../../../../cluster/index.js'
+import { isWanted } from '../../../features/consumer-groups/group-actor.js'
+import type { GroupSource } from '../../../features/consumer-groups/group-state.js'
+
+const HOUR_MS = 3_600_000
+/** Such a group may be long forgotten, so it holds back retention only for as long as the stream keeps events by default. */
+const HOLD_MS = 7 * 24 * HOUR_MS
+
+interface Deps {
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/** The earliest time from which the journals have all events, and a group that last read the stream at `readAt` has seen none. */
+export function cutTime(readAt: number, formatSince: number | undefined, { clock, limits }: Deps): number {
+  const held = clock.now() - HOLD_MS + HOUR_MS
+  return Math.max(readAt + 2 * limits.clockSkewMsMax, formatSince ?? Number.POSITIVE_INFINITY, held)
+}
+
+/** The time from which entries are kept for a group that has acknowledged the stream up to an offset. */
+export async function heldSince(
+  source: GroupSource,
+  offset: string,
+  { client, clock, limits }: Deps & { readonly client: ClusterClient },
+): Promise<number> {
+  const now = clock.now()
+  // Without the stream, it may need anything.
+  const page = await client.eventPage(source.type, offset).catch(() => undefined)
+  if (page === undefined || page.gap) return now - HOLD_MS
+  const next = page.events.find(({ event }) => isWanted(source, event.type))
+  const at = next?.at ?? (page.isLast ? now : (page.events.at(-1)?.at ?? 0))
+  // The stream is only roughly in the order of time.
+  return Math.max(now - HOLD_MS, at - 2 * limits.clockSkewMsMax - limits.leaseMs)
+}

@@ -1,0 +1,486 @@
+/**
+ * One shard on one member. As a standby it appends the commits of the owner to its own journal; as the owner it runs a shard host that
+ * steps commands. Which of the two it should be is decided in cluster-member.ts.
+ *
+ * Invariants: only one of follower and host appends to the journal; a host starts only after a claim in the log that follows everything
+ * the journal holds; a standby runs no user code.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Command, MemberSession } from '../../../../actors/model/command.js'
+import type { Commit, InboxPosition, LoggedCommit } from '../../../../actors/model/commit.js'
+import type { Inbox } from '../../../../actors/ports/inbox.js'
+import type { Journal, LogPosition } from '../../../../actors/ports/journal.js'
+import { within } from '../../../../actors/ports/timers.js'
+import { required } from '../../../../actors/util/invariant.js'
+import type { LastRelease } from '../../../../cluster/index.js'
+import { Followers } from '../../../core/engine/dispatch/followers.js'
+import type { Grace } from '../../../core/engine/dispatch/grace.js'
+import { MemoryInbox } from '../../../core/engine/inbox/command-sources.js'
+import { ShardHost, type ShardHostOptions } from '../../../core/engine/shard-host.js'
+import type { Bindings } from '../../../core/engine/step/bindings.js'
+import type { Records } from '../../../core/engine/step/parse-command.js'
+import {
+  admitDefinitions,
+  copyHistories,
+  type SharedHistories,
+} from '../../../core/engine/verify/versions.js'
+import { type Shard, ShardService } from '../../../core/shard/shard-service.js'
+import { shardFeatures } from '../../../features/built-in.js'
+import { type BlobCollector, ShardBlobs } from './cluster-blobs.js'
+import type { DetachedAttempts } from './detached-attempts.js'
+import type { GroupHolds } from './group-holds.js'
+import { MemberInbox } from './inbox.js'
+import {
+  appendToReplica,
+  assertContinues,
+  assertNext,
+  type CopyDeps,
+  namingEnd,
+  ReplicatedLog,
+  type SharedLog,
+} from './replicated-log.js'
+
+/** Attempts to claim a shard after the former owner's last commit. */
+export const CLAIM_ATTEMPTS_MAX = 10
+
+/** What is read from a shard's log: a commit, or the claim of a new owner. */
+interface Read {
+  readonly at: LogPosition
+  readonly epoch: number
+  readonly commit?: LoggedCommit
+}
+
+/** The end of a shard's log when it was looked up. */
+export interface LogEnd extends LogPosition {
+  readonly epoch: number
+  readonly member: string
+  readonly commitId: string
+  readonly chunks: number
+}
+
+/** Reads the commits of other members. */
+export interface Follower {
+  /** Resolves once everything in the log at the call, or up to a sequence, is applied. @throws the error that ended the reading */
+  caughtUp(to?: number): Promise<void>
+  readonly ended: Promise<void>
+  /** Resolves once nothing more will be applied. */
+  stop(): Promise<void>
+}
+
+/** The two streams that a shard's commands come from. */
+export interface ShardInboxes {
+  readonly streams: readonly Inbox[]
+  /** Messages that are still to be taken, as far as is known. */
+  backlog(): number
+  /** Notifies senders that there is no space for commits, until it is called without a reason. */
+  delayed(reason: string | undefined): void
+  /** @throws when a stream does not hold the position up to which it was read. */
+  start(after: readonly InboxPosition[]): Promise<void>
+  stop(): Promise<void>
+}
+
+/** The cluster's log and streams, for one shard. */
+export interface ShardStreams {
+  /** Name of the log's stream, and its incarnation. */
+  readonly log: string
+  readonly incarnation: number
+  follow(after: LogPosition | undefined, take: (read: Read) => Promise<void>): Follower
+  /** Undefined when the log continues after that position, or another member was faster. */
+  claim(
+    epoch: number,
+    after: LogPosition | undefined,
+    known: LogEnd | undefined,
+  ): Promise<(SharedLog & { release(): void }) | undefined>
+  /** Positions from which to read the inboxes in a new incarnation of the log. */
+  positionsAfterNewLog(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
+  /** Sends a command to the shard through its second inbox: the result of a detached attempt, or that none will come. */
+  send(command: Command): Promise<void>
+  /** Sends an event of a running activity to its listeners in all processes. */
+  readonly emit?: Followers['notifyLive']
+  /** Other positions for streams that were lost, if an operator has accepted the loss; else nothing. */
+  positionsAfterLoss(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
+  /** @param failed called once when reading cannot continue. */
+  inboxes(failed: (error: unknown) => void, records: Records): ShardInboxes
+}
+
+type HostParts = Pick<
+  ShardHostOptions,
+  | 'bindings'
+  | 'clock'
+  | 'limits'
+  | 'format'
+  | 'storeId'
+  | 'logger'
+  | 'poisonLock'
+  | 'suspectsLock'
+  | 'commitScheduler'
+  | 'isHere'
+  | 'onAttempt'
+  | 'observer'
+  | 'verify'
+  | 'hosts'
+  | 'hooks'
+  | 'relay'
+  | 'queues'
+  | 'queueNetwork'
+  | 'deploy'
+  | 'pause'
+>
+
+export interface MemberShardDeps extends HostParts, CopyDeps {
+  readonly streams: ShardStreams
+  readonly blobCollector: BlobCollector
+  readonly groupHolds: Pick<GroupHolds, 'firstUnread'>
+  readonly histories?: SharedHistories
+  openJournal(): Journal
+  mintId(): string
+  /** Whether this member owns the shard now, in that epoch. */
+  owns(epoch: number): boolean
+  /** The session in which attempts run that are started now; undefined while this member's lease does not hold. */
+  memberSession(): MemberSession | undefined
+  isGone(at: MemberSession): boolean
+  readonly detachedAttempts: DetachedAttempts
+  /** Called when the shard is lost or has failed here, and nothing of it runs any more. */
+  onLost(error: unknown): void
+}
+
+interface Owned {
+  readonly shard: Shard & { readonly blobs: ShardBlobs }
+  /** The member's definitions, prepared for this shard's journal. */
+  readonly bindings: Bindings
+  readonly inboxes: ShardInboxes
+  readonly log: SharedLog & { release(): void }
+  readonly copied: ReplicatedLog
+  readonly epoch: number
+  /** The member's session in which it is owned. */
+  readonly at: MemberSession | undefined
+  readonly stopListening: () => void
+}
+
+type Claimed = Pick<Owned, 'log' | 'inboxes' | 'bindings'>
+
+export class MemberShard {
+  readonly number: number
+  readonly #deps: MemberShardDeps
+  #journal: Journal | undefined
+  #follower: Follower | undefined
+  /** The last commit or claim that was read from the log. */
+  #readTo: LogPosition | undefined
+  #epochRead = 0
+  #owned: Owned | undefined
+  #service: ShardService | undefined
+  #isMemberStopping = false
+  /** Whether this member has asked the current owner for the shard. */
+  isReady = false
+
+  constructor(number: number, deps: MemberShardDeps) {
+    this.number = number
+    this.#deps = deps
+  }
+
+  /** For requests about its actors, while it is owned here. */
+  get service(): ShardService | undefined {
+    return this.#service
+  }
+
+  get shard(): Owned['shard'] | undefined {
+    return this.#owned?.shard
+  }
+
+  /** The epoch in which it is owned here; undefined while it is not. */
+  get epoch(): number | undefined {
+    return this.#owned?.epoch
+  }
+
+  get isOwned(): boolean {
+    return this.#owned !== undefined
+  }
+
+  /** The last commit or claim of the log that was applied here. */
+  get readTo(): LogPosition | undefined {
+    return this.#readTo
+  }
+
+  /** For an owner: messages in its inboxes that are still to be taken. */
+  get backlog(): number {
+    return this.#owned?.inboxes.backlog() ?? 0
+  }
+
+  get journal(): Journal | undefined {
+    return this.#journal
+  }
+
+  /** Opens the journal and starts to apply the commits of other members. */
+  stand(): void {
+    if (this.#follower !== undefined || this.#owned !== undefined) return
+    this.#journal ??= this.#deps.openJournal()
+    const journal = this.#journal
+    // So that the command line can replay this copy.
+    if (this.#deps.histories !== undefined) copyHistories(journal, this.#deps.histories)
+    // After the log was recreated there is nothing to read from before: the journal continues in the new one.
+    if (!this.isOfEarlierLog) this.#readTo ??= journal.logPosition
+    const isAbandoned = (): boolean => this.#isMemberStopping || this.#follower !== follower
+    const deps = { ...this.#deps, isAbandoned }
+    const follower: Follower = this.#deps.streams.follow(this.#readTo, async ({ commit, at, epoch }) => {
+      this.#epochRead = Math.max(this.#epochRead, epoch)
+      if (commit !== undefined) {
+        const log = { stream: this.#deps.streams.log, shard: this.number }
+        assertNext(commit, journal, log)
+        if (this.isOfEarlierLog) assertContinues(commit, journal, log)
+        const whole = commit.whole(address => journal.stateOf(address), log)
+        await appendToReplica(this.number, journal, { commit: whole, at }, deps)
+      }
+      this.#readTo = at
+    })
+    this.#follower = follower
+    follower.ended.catch((error: unknown) => {
+      if (!isAbandoned()) this.#lose(error)
+    })
+  }
+
+  /** For a member that stops: from now on a full disk ends the following of the log, and what waits for it. */
+  stopWaitingForSpace(): void {
+    this.#isMemberStopping = true
+  }
+
+  /** The highest epoch read since it is a standby; 0 for none. */
+  get epochRead(): number {
+    return this.#epochRead
+  }
+
+  /** Whether the journal was last written in an earlier incarnation of the log. */
+  get isOfEarlierLog(): boolean {
+    const at = this.#journal?.logPosition
+    return at !== undefined && at.incarnation < this.#deps.streams.incarnation
+  }
+
+  /** Resolves once the journal holds everything that was committed before the call, or up to a sequence of the log. */
+  async caughtUp(to?: number): Promise<void> {
+    this.stand()
+    await this.#follower?.caughtUp(to)
+  }
+
+  /** As `caughtUp` for a standby. It does not start to follow, so it may be called in any role, also during a takeover. */
+  async followedToEnd(): Promise<void> {
+    await this.#follower?.caughtUp()
+  }
+
+  /**
+   * Takes the shard over in an epoch that the member has claimed in the table. Returns false when another member was faster.
+   * @param end of the log, up to which the journal has caught up.
+   */
+  async own(epoch: number, left: LastRelease, end: LogEnd | undefined): Promise<boolean> {
+    if (this.#owned !== undefined) return true
+    this.isReady = false
+    const claimed = await this.#claim(epoch, end)
+    if (claimed === undefined) return false
+    this.#begin(
+      required(this.#journal, 'a shard that is claimed has an open journal'),
+      { ...claimed, epoch, at: this.#deps.memberSession() },
+      left,
+    )
+    return true
+  }
+
+  /** Commits new read positions for the inboxes, because the previous ones no longer hold. Nothing else is in this commit. */
+  async #continueIn(log: SharedLog, journal: Journal, taken: readonly InboxPosition[]): Promise<void> {
+    const { streams, clock, logger } = this.#deps
+    const commit: Commit = {
+      first: journal.position + 1,
+      at: clock.now(),
+      entries: [],
+      records: [],
+      pending: journal.pending(),
+      published: [],
+      deadLetters: [],
+      settledLetters: [],
+      taken: this.isOfEarlierLog ? namingEnd(taken, journal) : taken,
+    }
+    const deps = { ...this.#deps, isAbandoned: () => this.#isMemberStopping }
+    await new ReplicatedLog(this.number, log, journal, deps).append(commit)
+    const { position } = journal
+    const fields = { shard: this.number, position, incarnation: streams.incarnation, taken }
+    logger.error(
+      fields,
+      'a shard continues from the journal on this member, with streams that were lost or recreated',
+    )
+  }
+
+  async #claim(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
+    for (let tries = 0; tries < CLAIM_ATTEMPTS_MAX; tries++) {
+      if (tries > 0) await this.caughtUp()
+      const follower = this.#follower
+      this.#follower = undefined
+      await follower?.stop()
+      const claimed = await this.#claimOnce(epoch, tries === 0 ? end : undefined)
+      if (claimed !== undefined) return claimed
+    }
+    this.stand()
+    return undefined
+  }
+
+  /** Claims the shard in the log and opens its inboxes at the same time. If the positions of the inboxes must change, that is committed first. */
+  async #claimOnce(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
+    const { streams, logger, histories } = this.#deps
+    const bindings = this.#deps.bindings.copy()
+    const journal = required(this.#journal, 'a shard that is claimed has an open journal')
+    const inboxes = streams.inboxes(error => this.#lose(error), {
+      read: address => (this.#owned?.shard.host ?? this.#journal)?.read(address),
+    })
+    const taken = journal.taken()
+    const recreated = await (this.isOfEarlierLog
+      ? streams.positionsAfterNewLog(taken)
+      : streams.positionsAfterLoss(taken))
+    const reading = recreated.length > 0 ? undefined : inboxes.start(taken)
+    reading?.catch(() => {})
+    let log: Owned['log'] | undefined
+    try {
+      log = await streams.claim(epoch, this.#readTo, end)
+      if (log !== undefined) {
+        admitDefinitions(bindings, journal, logger, histories)
+        if (recreated.length > 0) await this.#continueIn(log, journal, recreated)
+        await (reading ?? inboxes.start(journal.taken()))
+        return { log, inboxes, bindings }
+      }
+    } catch (error) {
+      await inboxes.stop()
+      log?.release()
+      throw error
+    }
+    await inboxes.stop()
+    return undefined
+  }
+
+  #begin(
+    journal: Journal,
+    { log, inboxes, bindings, epoch, at }: Omit<Owned, 'shard' | 'copied' | 'stopListening'>,
+    { wasKilled, isInOrder }: LastRelease,
+  ): void {
+    const { clock, limits, logger, streams, detachedAttempts, format } = this.#deps
+    const send = (from: MemberSession) => (command: Command) =>
+      detachedAttempts.send(from.life, command, late => streams.send(late))
+    const followers = new Followers(
+      error => logger.warn({ error: toErrorValue(error) }, 'a listener threw'),
+      streams.emit,
+    )
+    const inbox = new MemberInbox(new MemoryInbox(limits), inboxes.streams)
+    const copied = new ReplicatedLog(this.number, log, journal, this.#deps)
+    const blobs = new ShardBlobs({ shard: this.number, collector: this.#deps.blobCollector, journal, format })
+    const host = new ShardHost({
+      ...this.#memberOptions(),
+      features: {
+        ...shardFeatures,
+        firstUnread: () => this.#deps.groupHolds.firstUnread(this.number, journal),
+      },
+      journal,
+      log: blobs.observing(copied),
+      blobs,
+      inbox,
+      bindings,
+      clock,
+      limits,
+      logger,
+      followers,
+      wasKilled,
+      format,
+      wasStoppedCleanly: isInOrder,
+      member: at?.member,
+      isGone: where => this.#deps.isGone(where),
+      ...(at === undefined ? {} : { onLate: send(at), onGone: send(at) }),
+      isStillOwned: () => this.#deps.owns(epoch),
+      hosts: () => this.#deps.hosts?.() ?? 1,
+      onFailed: error => {
+        followers.end(new UnavailableError('another member owns the shard now'))
+        this.#lose(error)
+      },
+    })
+    const shard = { host, inbox, journal, blobs }
+    const stopListening = this.#deps.storage.onShard(this.number, reason => {
+      if (reason !== undefined) host.delayed(reason)
+      inboxes.delayed(reason)
+    })
+    this.#owned = { shard, inboxes, bindings, log, copied, epoch, at, stopListening }
+    this.#service = new ShardService({
+      bindings,
+      clock,
+      limits,
+      logger: this.#deps.logger,
+      mintId: () => this.#deps.mintId(),
+      shard: () => shard,
+      tracing: undefined,
+    })
+    host.start()
+  }
+
+  /** The options of a host that are the same in every epoch. */
+  #memberOptions(): Partial<ConstructorParameters<typeof ShardHost>[0]> {
+    const { storeId, poisonLock, suspectsLock, commitScheduler, isHere, onAttempt, observer } = this.#deps
+    const { verify, hooks, relay, queues, queueNetwork, deploy, pause } = this.#deps
+    const shared = { storeId, poisonLock, suspectsLock, commitScheduler, deploy, pause }
+    return { ...shared, isHere, onAttempt, observer, verify, hooks, relay, queues, queueNetwork }
+  }
+
+  /** Notifies running attempts that the member is stopping. */
+  interrupt(grace?: Grace): void {
+    this.#owned?.shard.host.runner.interrupt('the member stops', grace)
+  }
+
+  /** Checks again for attempts that were left running on a member that is gone. */
+  review(): void {
+    this.#owned?.shard.host.review()
+  }
+
+  /**
+   * Commits what was taken, releases the shard, and becomes a standby. Returns whether the log records that all running attempts
+   * continue on this member; otherwise none of them runs any more.
+   */
+  async release(withinMs: number): Promise<boolean> {
+    const owned = this.#owned
+    if (owned === undefined) return false
+    // No more commands are taken: the next owner continues reading from what was committed.
+    await owned.inboxes.stop()
+    const { host } = owned.shard
+    const { at } = owned
+    const isInOrder = at !== undefined && (await host.leave(withinMs, at))
+    if (isInOrder) this.#deps.detachedAttempts.take(host.runner, at, command => host.submit(command))
+    await host.stop(0)
+    if (this.#owned !== owned) return false
+    owned.stopListening()
+    this.#owned = undefined
+    this.#service = undefined
+    owned.log.release()
+    // Commits may still be on their way from the log into the journal; the follower must not read them again.
+    if (!(await within(this.#deps.clock, withinMs, () => owned.copied.settled()))) await this.close()
+    // The follower starts from the journal's own position, and reads the claims since then.
+    this.#readTo = undefined
+    this.stand()
+    return isInOrder
+  }
+
+  /** Stops the shard at once, in whatever role. The journal stays as it is. */
+  async close(): Promise<void> {
+    const owned = this.#owned
+    owned?.stopListening()
+    for (const location of ['journal', 'cluster'] as const) this.#deps.storage.works(location, this.number)
+    this.#owned = undefined
+    this.#service = undefined
+    owned?.shard.host.kill()
+    owned?.log.release()
+    await owned?.inboxes.stop()
+    const follower = this.#follower
+    this.#follower = undefined
+    await follower?.stop()
+    this.#journal?.close()
+    this.#journal = undefined
+    this.#readTo = undefined
+  }
+
+  #lose(error: unknown): void {
+    void this.close().then(
+      () => this.#deps.onLost(error),
+      closing => this.#deps.onLost(closing),
+    )
+  }
+}

@@ -1,0 +1,226 @@
+/**
+ * The histories of a cluster's versions (runtime/core/engine/verify/version-history.ts), which all members share in the bucket of shards.
+ * A member compares its definitions with them before it joins, so one with an empty disk is refused like any other. Each shard
+ * copies them into its journal, and checks its own actors again when it is claimed.
+ */
+
+import { decodeReceived, encode } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
+import type { Description, Stats } from '../../../actors/contract/views.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { ClusterClient, ClusterLayout, ClusterNotes } from '../../../cluster/index.js'
+import { waitForServers } from '../../api/nats/connect-cluster.js'
+import { DESCRIBE } from '../../api/nats/shard-requests.js'
+import type { Bindings } from '../../core/engine/step/bindings.js'
+import {
+  assertActorsContinue,
+  packOutline,
+  readHistory,
+  structureChanged,
+  unpackOutline,
+  type VersionHistory,
+  versionStateOf,
+  withDefinition,
+} from '../../core/engine/verify/version-history.js'
+import { historyIn } from '../../core/engine/verify/versions.js'
+import { shardsIn } from '../../core/shard/directory-mode.js'
+import { openToRead, type ShardDirectoryDeps } from './shards/shard-directory.js'
+
+interface SharedVersionsDeps extends ShardDirectoryDeps {
+  readonly bindings: Bindings
+  readonly notes: ClusterNotes
+  readonly layout: ClusterLayout
+  readonly client: ClusterClient
+}
+
+/** What the owner of a shard reports. */
+interface RunningShard {
+  readonly types: Description['types']
+  readonly actors: Stats['actors']
+}
+
+/**
+ * Adds the member's definitions to the shared histories.
+ * @param tryCode a further check, once their structures are accepted
+ * @throws SetupError `InvalidDefinition`; UnavailableError
+ */
+export async function shareVersions(
+  deps: SharedVersionsDeps,
+  tryCode: () => Promise<void>,
+): Promise<Map<Behavior, VersionHistory>> {
+  const { bindings } = deps
+  const own = new OwnJournals(deps)
+  let running: Promise<RunningShard[]> | undefined
+  const runningShards = () => {
+    running ??= askOwners(deps)
+    return running
+  }
+  const histories = new Map<Behavior, VersionHistory>()
+  const check = async (one: Behavior) => {
+    const shared = await readShared(one, deps)
+    const known = shared.length > 0 ? shared : firstHistory(one, own.all, await runningShards())
+    const history = withDefinition(known, one)
+    if (history !== known && known.length > 0) {
+      for (const journal of own.all) assertActorsContinue(historyIn(journal, one, history), one, journal)
+      if (known.at(-1)!.generation !== history.at(-1)!.generation)
+        assertUnused(one, known, await runningShards())
+    }
+    histories.set(one, history)
+    return { one, history, sharedLength: shared.length }
+  }
+  let trial: Promise<void> | undefined
+  try {
+    // Nothing is shared unless all definitions are accepted. If another member has added to a history meanwhile, it is checked again.
+    for (let left = bindings.defined; left.length > 0; ) {
+      const checked = await waitForServers(deps, () => Promise.all(left.map(check)))
+      trial ??= tryCode()
+      await trial
+      const areWritten = await waitForServers(deps, () =>
+        Promise.all(checked.map(one => writeShared(one, deps))),
+      )
+      left = left.filter((_, index) => !areWritten[index])
+    }
+  } finally {
+    own.close()
+  }
+  for (const [one, history] of histories) bindings.setState(one, versionStateOf(history))
+  return histories
+}
+
+/** For a restored cluster, whose members have empty directories: shares the histories of the versions that a journal has actors of. */
+export async function shareRestoredVersions(journal: Journal, notes: ClusterNotes): Promise<void> {
+  for (const one of journal.counts()) {
+    const history = readHistory(journal, one)
+    // The first member completes a fingerprint of an earlier release.
+    if (history[0]?.outline !== undefined) await writeShared({ one, history, sharedLength: 0 }, { notes })
+  }
+}
+
+type Version = Pick<Behavior, 'type' | 'version'>
+
+function keyOf({ type, version }: Version, index: number): string {
+  return `outline.${digest([type, version])}.${index}`
+}
+
+/** Reads what other members have added to the histories. */
+export async function refreshVersions(
+  histories: Map<Behavior, VersionHistory>,
+  deps: Pick<SharedVersionsDeps, 'notes'>,
+): Promise<void> {
+  await Promise.all(
+    [...histories].map(async ([one, known]) => {
+      const history = await readShared(one, deps, known)
+      if (history.length > histories.get(one)!.length) histories.set(one, history)
+    }),
+  )
+}
+
+async function readShared(
+  one: Behavior,
+  { notes }: Pick<SharedVersionsDeps, 'notes'>,
+  known: VersionHistory = [],
+): Promise<VersionHistory> {
+  const history = [...known]
+  for (;;) {
+    const packed: string | undefined = await notes.get<string>(keyOf(one, history.length))
+    if (packed === undefined) return history
+    history.push(unpackOutline(packed))
+  }
+}
+
+/** Returns false if another member has written another outline first. */
+async function writeShared(
+  { one, history, sharedLength }: { one: Version; history: VersionHistory; sharedLength: number },
+  { notes }: Pick<SharedVersionsDeps, 'notes'>,
+): Promise<boolean> {
+  for (const [index, outline] of [...history.entries()].slice(sharedLength)) {
+    const packed = packOutline(outline)
+    const stored = await notes.update<string>(keyOf(one, index), known =>
+      known === undefined ? packed : undefined,
+    )
+    if (stored !== packed) return false
+  }
+  return true
+}
+
+/** For a version that the bucket does not know: it is new, or was run by an earlier release, or the bucket was lost. */
+function firstHistory(
+  one: Behavior,
+  journals: readonly Journal[],
+  running: readonly RunningShard[],
+): VersionHistory {
+  const [longest = []] = journals
+    .map(journal => readHistory(journal, one))
+    .sort((a, b) => b.length - a.length)
+  if (longest.length > 0) return longest
+  const fingerprint = running
+    .map(({ types }) => types.find(({ type }) => type === one.type)?.fingerprints[one.version])
+    .find(found => found !== undefined)
+  return fingerprint === undefined ? [] : [{ fingerprint }]
+}
+
+function assertUnused(one: Behavior, known: VersionHistory, running: readonly RunningShard[]): void {
+  const isSame = ({ type, version }: { type: string; version?: string }) =>
+    type === one.type && version === one.version
+  const count = running
+    .flatMap(({ actors }) => actors)
+    .reduce((sum, actors) => (isSame(actors) && actors.status === 'active' ? sum + actors.count : sum), 0)
+  if (count > 0)
+    throw structureChanged(
+      one,
+      known.at(-1)!,
+      `${count} active ${count === 1 ? 'actor' : 'actors'} of the cluster started on`,
+    )
+  if (running.some(({ types }) => types.some(isSame)))
+    throw structureChanged(one, known.at(-1)!, 'running members start new actors on')
+}
+
+/** Does not wait for shards that have no owner. Their journals are checked when they are claimed. */
+async function askOwners({ client, layout, limits }: SharedVersionsDeps): Promise<RunningShard[]> {
+  const ask = async <Result>(shard: number, verb: 'describe' | 'stats') => {
+    const subject = layout.names.owner(shard, verb)
+    const body = encode(verb === 'describe' ? DESCRIBE : {})
+    const { reply } = client.requests.ask(subject, `the owner of shard ${shard}`, body, limits.leaseMs)
+    return reply.then(
+      bytes => (decodeReceived(bytes) as { readonly result?: Result }).result,
+      () => undefined,
+    )
+  }
+  const shards = Array.from({ length: layout.shards }, async (_, shard) => {
+    const [description, stats] = await Promise.all([
+      ask<Description>(shard, 'describe'),
+      ask<Stats>(shard, 'stats'),
+    ])
+    return { types: description?.types ?? [], actors: stats?.actors ?? [] }
+  })
+  return Promise.all(shards)
+}
+
+/** The journals in the member's directory, opened for reading when they are first needed. */
+class OwnJournals {
+  readonly #deps: ShardDirectoryDeps
+  #opened: Journal[] | undefined
+
+  constructor(deps: ShardDirectoryDeps) {
+    this.#deps = deps
+  }
+
+  get all(): readonly Journal[] {
+    this.#opened ??= shardsIn(this.#deps.path).flatMap(shard => {
+      try {
+        return openToRead(shard, this.#deps)
+      } catch (error) {
+        // Reported or repaired when the shard is opened.
+        if (error instanceof SetupError) return []
+        throw error
+      }
+    })
+    return this.#opened
+  }
+
+  close(): void {
+    for (const journal of this.#opened ?? []) journal.close()
+  }
+}

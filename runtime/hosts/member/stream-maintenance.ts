@@ -1,0 +1,157 @@
+/**
+ * A member's upkeep of the cluster's streams: it monitors that they exist and have space, purges committed commands, and
+ * fits its commit limits to the servers' atomic publishes.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { InboxPosition } from '../../../actors/model/commit.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { repeat } from '../../../actors/ports/timers.js'
+import { HEADER_RESERVE_BYTES } from '../../../cluster/connection/connection-settings.js'
+import {
+  accountUse,
+  CANNOT_STORE,
+  type ClusterConnection,
+  type ClusterLayout,
+  type CommandsRetention,
+  type Membership,
+  missingStreamsMessage,
+  type Stalls,
+} from '../../../cluster/index.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../core/util/repeated-failures.js'
+import type { StorageHealth, StorageLocation } from '../../core/util/storage-health.js'
+import type { MemberShard } from './shards/member-shard.js'
+
+interface WatchDeps {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly storage: StorageHealth
+  readonly membership: Pick<Membership, 'leaseStats'>
+  readonly stalls: Stalls
+  readonly logger: HostLogger
+}
+
+/** @returns a function that stops it. */
+export function watchStreams(deps: WatchDeps): () => void {
+  const { connection, layout, clock, limits, storage, membership } = deps
+  const failures = new RepeatedFailures(deps.logger)
+  const accountProblem = async () => {
+    const { bytes, bytesMax, isFull } = await accountUse(connection, layout.durability.replicas)
+    // Heartbeats are the smallest messages that are stored. If even they fail, nothing can be stored.
+    if (!isFull) return (membership.leaseStats.ageMs ?? 0) > 2 * limits.leaseMs ? CANNOT_STORE : undefined
+    return `the NATS account is full: its streams hold ${bytes} of ${bytesMax} bytes`
+  }
+  return repeat(clock, limits.streamsCheckMs, isStopped => {
+    // Without a reply nothing changes: a lost connection is reported separately.
+    const check = async (location: StorageLocation, ask: Promise<string | undefined>) => {
+      const work = `check the ${location} in NATS`
+      const problem = await ask.catch((error: unknown) => {
+        if (connection.isConnected) failures.failed(work, error)
+        return 'unknown' as const
+      })
+      if (isStopped() || problem === 'unknown') return
+      failures.succeeded(work)
+      if (problem === undefined) storage.works(location)
+      else storage.fails(location, problem)
+    }
+    return Promise.all([
+      check('streams', missingStreamsMessage(connection, layout)),
+      check('cluster', accountProblem()),
+      check('stalled', Promise.resolve(connection.problem ?? deps.stalls.problem)),
+    ])
+  })
+}
+
+interface PurgeDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly retention: CommandsRetention
+  isNeededByBackup(what: 'messages'): Promise<boolean>
+}
+
+/**
+ * Periodically purges the commands that the owned shards have committed.
+ *
+ * @returns a function that stops it.
+ */
+export function purgeCommands(
+  { clock, limits, logger, retention, isNeededByBackup }: PurgeDeps,
+  shards: () => Iterable<MemberShard>,
+): () => void {
+  return repeat(clock, limits.commandsPurgeMs, async () => {
+    const positions = positionsOf(shards())
+    try {
+      if (!(await isNeededByBackup('messages'))) await retention.forget(positions)
+    } catch (error) {
+      logger.warn({ error: toErrorValue(error) }, 'could not purge committed commands')
+    }
+  })
+}
+
+/** How far the shards owned here have committed their commands. */
+function positionsOf(shards: Iterable<MemberShard>): Map<number, InboxPosition> {
+  const positions = new Map<number, InboxPosition>()
+  for (const shard of shards) {
+    const position = shard.isOwned ? shard.journal?.taken().find(one => one.inbox === 'commands') : undefined
+    if (position !== undefined) positions.set(shard.number, position)
+  }
+  return positions
+}
+
+/** Share of an atomic publish's messages for the commit itself; the rest is for what it sends and publishes. */
+const CHUNKS_SHARE = 0.09
+/** Share for one message to each shard. Large sends take further messages, at most twice as many as chunks. */
+const SHARDS_SHARE = 1 - 2 * CHUNKS_SHARE
+
+type ServerLimits = Pick<ClusterLayout, 'publishMessagesMax' | 'maxPayload' | 'shards'>
+
+/** @throws SetupError `ServerUnfit` when the largest record would not fit one atomic publish. */
+export function assertRecordsFit(limits: Limits, servers: ServerLimits): void {
+  const { publishMessagesMax: found, maxPayload } = servers
+  const bytesMin = 2 * limits.recordBytesMax
+  if (
+    found >= limits.atomicPublishMessagesMax ||
+    fitLimitsToServers(limits, servers).clusterCommitBytesMax >= bytesMin
+  )
+    return
+  const expected = Math.ceil(bytesMin / (maxPayload - HEADER_RESERVE_BYTES) / CHUNKS_SHARE)
+  throw new SetupError(
+    'ServerUnfit',
+    `NATS: expected atomic batches of at least ${expected} messages (max_msgs of 'batch' in the limits of ` +
+      `JetStream), found ${found}`,
+    { expected, found },
+  )
+}
+
+/**
+ * Lowers the limits of a member so that each commit, with what it sends, fits one atomic publish of the log, which the
+ * servers bound in messages and bytes.
+ */
+export function fitLimitsToServers(
+  limits: Limits,
+  { publishMessagesMax, maxPayload, shards }: ServerLimits,
+): Limits {
+  const messages = Math.min(limits.atomicPublishMessagesMax, publishMessagesMax)
+  const chunkBytes = maxPayload - HEADER_RESERVE_BYTES
+  const bytes = Math.min(limits.clusterCommitBytesMax, Math.floor(messages * CHUNKS_SHARE) * chunkBytes)
+  // A third each for the steps before the last, for the last, and for the creation of an actor by it.
+  const share = Math.floor(messages * 0.3)
+  return {
+    ...limits,
+    atomicPublishMessagesMax: messages,
+    clusterCommitBytesMax: bytes,
+    commitMessagesMax: Math.min(limits.commitMessagesMax, share),
+    stepEffectsMax:
+      shards <= messages * SHARDS_SHARE ? limits.stepEffectsMax : Math.min(limits.stepEffectsMax, share),
+    format4StepEffectsMax: Math.min(limits.format4StepEffectsMax, share),
+    commitBytesMax: Math.min(limits.commitBytesMax, bytes / 2),
+    stepSendsBytesMax: Math.min(limits.stepSendsBytesMax, Math.floor(bytes * 0.15)),
+    pendingBytesMax: Math.min(limits.pendingBytesMax, Math.floor(bytes * 0.2)),
+  }
+}

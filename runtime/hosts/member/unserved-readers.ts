@@ -1,0 +1,56 @@
+/**
+ * Logs readers that wait in the stream of events for an actor whose type exports none, such as clients from before format 6. They ask no
+ * member, and omission notices are not on their subjects, so nothing else tells of them.
+ */
+import type { Limits } from '../../../actors/limits/limits.js'
+import { typeOf } from '../../../actors/model/address.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { repeat } from '../../../actors/ports/timers.js'
+import {
+  type ClusterConnection,
+  type ClusterLayout,
+  shardOf,
+  waitingReaders,
+} from '../../../cluster/index.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import { RepeatedFailures } from '../../core/util/repeated-failures.js'
+import type { ClusterMember } from './cluster-member.js'
+
+/** Listing all consumers costs more than the other checks of the streams. */
+const INTERVAL_FACTOR = 10
+
+interface ReadersDeps {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+/** @returns a function that stops it. */
+export function watchUnservedReaders(member: ClusterMember, deps: ReadersDeps): () => void {
+  const { layout, clock, limits, logger } = deps
+  const { bindings, membership } = member
+  const failures = new RepeatedFailures(logger)
+  /** By consumer, how many checks in a row have found it. */
+  let seen = new Map<string, number>()
+  const check = async () => {
+    const types = bindings.types.filter(type => !bindings.isExported(type, membership.format))
+    if (types.length === 0 || !member.isConnected) return
+    const owned = new Set(member.owned)
+    const unserved = (await waitingReaders(deps, types)).filter(({ root }) =>
+      owned.has(shardOf(root, layout.shards)),
+    )
+    seen = new Map(unserved.map(({ name }) => [name, (seen.get(name) ?? 0) + 1]))
+    // A current client has left the stream by the second check.
+    const found = unserved.filter(({ name }) => seen.get(name) === 2)
+    if (found.length > 0)
+      logger.error(
+        { types: [...new Set(found.map(({ root }) => typeOf(root)))], readers: found.length },
+        "clients wait on NATS subjects for events of types with 'exportEvents: false', and get none: upgrade those clients, or export the events",
+      )
+  }
+  return repeat(clock, INTERVAL_FACTOR * limits.streamsCheckMs, () =>
+    failures.watch('list the readers of the stream of events', check()),
+  )
+}

@@ -1,0 +1,33 @@
+/** `perdure accept-history-loss`: ends the finding of `doctor` about histories that no member has any more. */
+import { Command } from 'commander'
+import { limits } from '../../../../actors/limits/limits.js'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine } from '../output/output.js'
+import { withClusterAsMember } from '../sources/source.js'
+
+export function acceptHistoryLossCommand(): Command {
+  const command = new Command('accept-history-loss')
+    .summary('accept that histories of shards are lost')
+    .description(
+      "Accept that no running member has the beginning of some shards' histories, so that 'perdure doctor' no longer calls it 'bad'. " +
+        'Deletes nothing. A further loss is reported again.',
+    )
+    .action(accept)
+  return withHelp(withClusterOptions(command), ['accept-history-loss --nats nats://nats-1:4222'])
+}
+
+async function accept(flags: ClusterFlags): Promise<void> {
+  const { readCheckpoints } = await import('../../../../cluster/index.js')
+  const { copiesOf } = await import('../../../hosts/member/api/member-replies.js')
+  const { acceptHistoryLoss } = await import('../../../hosts/member/doctor/history-findings.js')
+  const accepted = await withClusterAsMember(flags, async cluster => {
+    const members = (await cluster.tables()).members.map(({ id }) => id)
+    const rows = await readCheckpoints({ ...cluster, limits })
+    return acceptHistoryLoss(cluster, rows, await copiesOf(cluster, members))
+  })
+  if (flags.json) return printJson({ accepted })
+  if (accepted.length === 0) printLine('there is no loss to accept')
+  for (const { shard, from } of accepted)
+    printLine(`accepted: the history of shard ${shard} begins at position ${from}`)
+}

@@ -1,0 +1,80 @@
+/** `perdure audit`: who asked for which operation, when and why. */
+import { basename, resolve } from 'node:path'
+import { Command, Option } from 'commander'
+import type { AuditView } from '../../../../actors/contract/audit.js'
+import { idOf, rootOf } from '../../../../actors/model/address.js'
+import { address, nonEmpty, parseInteger } from '../input/arguments.js'
+import { serversOf } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { formatCaller, formatTime } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly by?: string
+  readonly limit: number
+  readonly erasures?: boolean
+}
+
+export function auditCommand(): Command {
+  const command = new Command('audit')
+    .summary('who asked for which operation, when and why')
+    .description(
+      'Print the audit log, newest first: operations, and the events of identified callers. Works on a stopped runtime too.',
+    )
+    .argument('[what]', 'an actor (order/o-1), even an erased one, or a type (order)')
+    .option('--by <caller>', 'only what this caller asked for', nonEmpty)
+    .option('--limit <n>', 'at most this many records', parseInteger, 50)
+    .addOption(
+      new Option('--erasures', "print all erasures as JSON, for 'restore --erasures'").implies({
+        json: true,
+        limit: Number.POSITIVE_INFINITY,
+      }),
+    )
+    .action(audit)
+  return withHelp(withSourceOptions(command), [
+    'audit',
+    'audit order/o-1',
+    'audit --by ann --limit 1000 --json',
+  ])
+}
+
+async function audit(what: string | undefined, flags: Flags): Promise<void> {
+  const { by, limit, json } = flags
+  const filter = what?.includes('/') ? idOf(rootOf(address(what))) : { type: what }
+  let count = 0
+  for (const path of await pathsOf(flags))
+    await withApi({ ...flags, path }, async api => {
+      const page = (last: AuditView | undefined) =>
+        api.audit({ ...filter, by, after: last?.id, limit: flags.erasures ? undefined : limit + 1 })
+      for await (const record of pagesOf(page, limit + 1)) {
+        if (flags.erasures && record.operation !== 'erase') continue
+        if (++count > limit) break
+        if (json) printJson(record)
+        else printLine(auditLine(record))
+      }
+    })
+  if (json) return
+  if (count === 0) printLine('no operations are recorded')
+  if (count > limit) printLine('there are older records: raise --limit')
+}
+
+/** Each shard of a cluster's backup has only its own erasures. */
+async function pathsOf(flags: Flags): Promise<readonly string[]> {
+  if (!flags.erasures || serversOf(flags) !== undefined) return [flags.path]
+  if (/^shard-\d+$/.test(basename(resolve(flags.path))))
+    printError(
+      'warning: these are the erasures of one shard only: join the lists of all shards, or use --nats or a whole backup',
+    )
+  const { readClusterManifest } = await import('../../../hosts/backup/backup-format.js')
+  const { shardDirectory } = await import('../../../hosts/member/shards/shard-directory.js')
+  return (
+    readClusterManifest(flags.path)?.shards.map((_, shard) => shardDirectory(shard, flags)) ?? [flags.path]
+  )
+}
+
+function auditLine({ at, operation, type, address, caller, via, detail, reason }: AuditView): string {
+  const what = [operation, address ?? `${type}/(erased)`, ...(detail === undefined ? [] : [`(${detail})`])]
+  const why = reason === undefined ? '' : `: ${reason}`
+  return `${formatTime(at)}  ${what.join(' ')} ${formatCaller({ name: caller, via })}${why}`
+}

@@ -1,0 +1,309 @@
+/** `perdure backup` and `perdure restore`: back up a runtime or a cluster, and make a data directory or a new cluster from a backup. */
+import { existsSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, dirname, resolve } from 'node:path'
+import { Command } from 'commander'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { BackupReply } from '../../../../actors/contract/views.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import type { ClusterConnection } from '../../../../cluster/index.js'
+import { SystemClock } from '../../../core/util/system-clock.js'
+import type { OnProgress } from '../../../hosts/backup/backup-format.js'
+import type { RebuildDeps, RestoreReport } from '../../../hosts/backup/rebuild.js'
+import { nonEmpty, parsePositiveInteger } from '../input/arguments.js'
+import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodeOf, exitCodes } from '../output/exit-codes.js'
+import { interruptible } from '../output/interruption.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { formatTime } from '../output/text.js'
+import { type SourceFlags, withApi, withCluster, withSourceOptions } from '../sources/source.js'
+
+interface RestoreFlags extends ClusterFlags {
+  readonly shards?: number
+  readonly replicas?: number
+  readonly workDir?: string
+  readonly erasures?: string
+  readonly paused?: boolean
+}
+
+const CLUSTER_OPTIONS = {
+  nats: '--nats',
+  clusterName: '--cluster-name',
+  shards: '--shards',
+  replicas: '--replicas',
+  workDir: '--work-dir',
+}
+
+const LATER_CALLS =
+  'Calls that began after the backup are not in it. One that is made again gets its former idempotency key only if its position and ' +
+  'input are the same: check those calls with your providers before you start.'
+
+/** Interval between progress lines. */
+const PROGRESS_MS = 1_000
+
+export function backupCommand(): Command {
+  const command = new Command('backup')
+    .summary('back up a runtime or a cluster')
+    .description(
+      'Write a consistent backup of a runtime, or with --nats of a whole cluster, to a new or empty directory. Both continue to ' +
+        'work meanwhile. Works on a stopped runtime too, and on a cluster whose members are stopped.',
+    )
+    .argument(
+      '<dir>',
+      'the new directory: on the machine of the runtime, or for a cluster on this one',
+      nonEmpty,
+    )
+    .action(backup)
+  return withHelp(withSourceOptions(command), [
+    'backup ./backups/monday',
+    'backup /var/backups/orders-1 --path ./data --json',
+    'backup /var/backups/orders-1 --nats nats://nats-1:4222',
+  ])
+}
+
+export function restoreCommand(): Command {
+  const command = new Command('restore')
+    .summary('make a data directory or a new cluster from a backup')
+    .description(
+      'Check a backup of a runtime or of a cluster, and make from it a data directory, or with --nats a new cluster with any number ' +
+        'of shards. Work continues from the backup: activities that were pending run again, with the same idempotency keys. ' +
+        `${LATER_CALLS} ` +
+        'Never run the result at the same time as the original.',
+    )
+    .argument(
+      '<backup>',
+      "a directory that 'perdure backup' wrote, or a file that 'litestream restore' wrote",
+      nonEmpty,
+    )
+    .argument('[dir]', 'a new or empty data directory; omit it to create a cluster', nonEmpty)
+    .addOption(natsOption('create the cluster on these NATS servers, comma-separated'))
+    .addOption(clusterNameOption())
+    .option(
+      '--shards <n>',
+      'shards of the new cluster; default: as in the backup, or 16',
+      parsePositiveInteger,
+    )
+    .option('--replicas <n>', 'number of servers that store each message (1)', parsePositiveInteger)
+    .option(
+      '--work-dir <dir>',
+      "where a cluster's journals are rebuilt, with space for twice the backup; default: the temporary directory",
+      nonEmpty,
+    )
+    .option(
+      '--erasures <file>',
+      "erase these actors from the result: the output of 'perdure audit --erasures', or TYPE/KEY on each line",
+      nonEmpty,
+    )
+    .option('--paused', "let nothing run in the result until 'perdure resume'")
+    .option('--json', 'print JSON instead of text')
+    .action(restore)
+  return withHelp(command, [
+    'restore ./backups/monday ./restored && perdure run ./orders.js --path ./restored',
+    'restore ./backups/monday --nats nats://nats-1:4222 --shards 32 --replicas 3',
+  ])
+}
+
+async function backup(dir: string, flags: SourceFlags): Promise<void> {
+  const to = resolve(dir)
+  if (serversOf(flags) === undefined)
+    return printCopied({ ...(await withApi(flags, api => api.backup({ to }))), to }, flags)
+  const { copiesOf } = await import('../../../hosts/member/api/member-replies.js')
+  const { backupCluster } = await import('../../../hosts/backup/cluster-backup.js')
+  const report = await run('backup', flags, deps =>
+    withCluster(flags, cluster => {
+      const members = async () => (await cluster.tables()).members.map(({ id }) => id)
+      const work = backupCluster(to, {
+        ...cluster,
+        ...deps,
+        warn,
+        copies: async () => copiesOf(cluster, await members()),
+      })
+      return asMember(cluster.connection, flags, work)
+    }),
+  )
+  const { at, shards, bytes, messages, commands, events, blobs } = report
+  printReport({ to, ...report }, flags, [
+    `${to} contains the cluster as of ${formatTime(at)} (${bytes.toLocaleString('en')} bytes of journals)`,
+    formatCounts({ shards, 'unread messages': messages, 'unread commands': commands, events, blobs }),
+  ])
+}
+
+async function restore(
+  from: string,
+  dir: string | undefined,
+  flags: RestoreFlags,
+  command: Command,
+): Promise<void> {
+  if (dir === undefined) {
+    if (serversOf(flags) === undefined)
+      command.error(
+        "error: missing argument 'dir': name a new data directory, or the servers of a new cluster with --nats",
+      )
+    return restoreCluster(resolve(from), flags)
+  }
+  for (const [name, flag] of Object.entries(CLUSTER_OPTIONS))
+    if (command.getOptionValueSource(name) === 'cli')
+      command.error(
+        `error: option '${flag}' is for a new cluster, and cannot be used with the directory ${dir}`,
+      )
+  return restoreDirectory(resolve(from), resolve(dir), flags)
+}
+
+async function restoreDirectory(from: string, to: string, flags: RestoreFlags): Promise<void> {
+  const { journalFiles, restoreJournal } = await import('../../../../journal/index.js')
+  const { readClusterManifest } = await import('../../../hosts/backup/backup-format.js')
+  // Only a rebuild leaves out commands that an earlier restore has yet to apply.
+  const needsRebuild = flags.erasures !== undefined && existsSync(journalFiles(from).commands)
+  if (readClusterManifest(from) === undefined && !needsRebuild) {
+    const { writePause } = await import('../../../core/shard/pause-file.js')
+    const { markGroupsRestored } = await import('../../../hosts/backup/restored-groups.js')
+    const copied = await runRestore(flags, deps =>
+      restoreJournal(from, to, {
+        signal: deps.signal,
+        async amend(copy) {
+          await deps.erasures?.applyTo([copy])
+          await markGroupsRestored(copy, deps)
+          writePause(copy, deps.pause)
+        },
+      }),
+    )
+    const whole = dirname(from)
+    if (/^shard-\d+$/.test(basename(from)) && readClusterManifest(whole) !== undefined)
+      printError(`warning: ${from} is only one shard of a cluster: to get all actors, restore ${whole}`)
+    printCopied({ to, ...copied }, flags)
+    if (!flags.json) printLine(LATER_CALLS)
+    return
+  }
+  const { restoreToDirectory } = await import('../../../hosts/backup/restore.js')
+  const report = await runRestore(flags, deps => restoreToDirectory(from, to, deps))
+  printReport({ to, ...report }, flags, [
+    `${to} is restored and checked`,
+    ...restoredCounts(report),
+    LATER_CALLS,
+  ])
+}
+
+async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> {
+  const { connectCluster } = await import('../../../../cluster/index.js')
+  const { clusterOf } = await import('../sources/cluster.js')
+  const { restoreToCluster } = await import('../../../hosts/backup/restore.js')
+  const { clusterName: name, shards, replicas, workDir: workDirectory = tmpdir() } = flags
+  const report = await runRestore(flags, async deps => {
+    const connection = await connectCluster(clusterOf(flags), 'perdure-restore', limits)
+    try {
+      const work = restoreToCluster(from, { connection, name, shards, replicas, workDirectory, warn }, deps)
+      return await asMember(connection, flags, work)
+    } finally {
+      await connection.close()
+    }
+  })
+  printReport({ cluster: name, ...report }, flags, [
+    `cluster '${name}' is restored and checked, with ${report.shards} shards: start its members with empty directories`,
+    ...restoredCounts(report),
+    LATER_CALLS,
+  ])
+}
+
+/** With `--erasures`, the report has the number of actors that were erased. */
+function runRestore<Report>(
+  flags: RestoreFlags,
+  work: (deps: RebuildDeps) => Promise<Report>,
+): Promise<Report> {
+  return run('restore', flags, async given => {
+    const pause = flags.paused ? { since: given.clock.now(), reason: 'restored from a backup' } : undefined
+    const deps = { ...given, pause }
+    if (flags.erasures === undefined) return work(deps)
+    const { readErasureList } = await import('../input/erasure-list.js')
+    const { LaterErasures } = await import('../../../hosts/backup/later-erasures.js')
+    const list = readErasureList(flags.erasures, deps.clock.now())
+    const erasures = new LaterErasures(list, deps)
+    const report = await work({ ...deps, erasures })
+    const erased = erasures.roots.size
+    if (!flags.json)
+      printLine(formatCounts({ 'listed actors': list.size, 'found in the backup and erased': erased }))
+    return { ...report, erased }
+  })
+}
+
+/** Errors of the NATS client have no code of ours, and are no faults of Perdure. */
+async function run<Report>(
+  what: string,
+  flags: ClusterFlags,
+  work: (deps: RebuildDeps) => Promise<Report>,
+): Promise<Report> {
+  const { thisProcess } = await import('../../../compose.js')
+  const clock = new SystemClock()
+  const holder = { ...thisProcess(), since: clock.now() }
+  let printedAt = clock.elapsed()
+  const onProgress: OnProgress = (step, done, total) => {
+    if (flags.json || clock.elapsed() - printedAt < PROGRESS_MS) return
+    printedAt = clock.elapsed()
+    printError(`${step}: ${[done, total].flatMap(count => count?.toLocaleString('en') ?? []).join(' of ')}`)
+  }
+  try {
+    return await interruptible(signal => work({ clock, limits, holder, signal, onProgress }))
+  } catch (error) {
+    if (exitCodeOf(error) !== exitCodes.fault || error instanceof TypeError) throw error
+    throw new UnavailableError(`the ${what} failed: ${toErrorValue(error).message}`)
+  }
+}
+
+/** A denied request may fail in any way, also with a timeout, so the denial is reported in its place. */
+async function asMember<Report>(
+  connection: ClusterConnection,
+  { clusterName }: ClusterFlags,
+  work: Promise<Report>,
+): Promise<Report> {
+  try {
+    return await work
+  } catch (error) {
+    if (connection.firstDenial === undefined) throw error
+    const { DeniedError } = await import('../../../../cluster/index.js')
+    const role = `Backups and restores need the role 'member' of cluster '${clusterName}'`
+    throw new UnavailableError(
+      `${new DeniedError(connection.firstDenial).message}. ${role}`,
+      undefined,
+      false,
+    )
+  }
+}
+
+function warn(what: string, error: unknown): void {
+  printError(`warning: ${what}: ${toErrorValue(error).message}`)
+}
+
+function printCopied(reply: BackupReply, { json }: ClusterFlags): void {
+  if (json) return printJson(reply)
+  const { to, position, bytes } = reply
+  printLine(`${to} contains everything up to position ${position} (${bytes.toLocaleString('en')} bytes)`)
+}
+
+function printReport<Report extends { readonly warnings: readonly string[] }>(
+  report: Report,
+  { json }: ClusterFlags,
+  lines: readonly string[],
+): void {
+  if (json) return printJson(report)
+  for (const warning of report.warnings) printError(`warning: ${warning}`)
+  for (const line of lines) printLine(line)
+}
+
+function restoredCounts(report: RestoreReport): string[] {
+  const { actors, entries, events, messages, commands, deadLetters, groups, blobs } = report
+  return [
+    formatCounts({ actors, entries, events, blobs, 'consumer groups': groups }),
+    formatCounts({
+      'messages to apply': messages,
+      'commands to apply': commands,
+      'dead letters (with new ids)': deadLetters,
+    }),
+  ]
+}
+
+function formatCounts(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
+    .map(([name, count]) => `${name}: ${count.toLocaleString('en')}`)
+    .join(', ')
+}

@@ -1,0 +1,169 @@
+/** `perdure batch`: applies one operation to all matching actors. */
+import { Command } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { ActorView } from '../../../../actors/contract/views.js'
+import { PerdureError, StepFailedError } from '../../../../actors/errors/errors.js'
+import { addressOf } from '../../../../actors/model/address.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { mintCommandId } from '../../../core/util/command-id.js'
+import {
+  BATCH_TYPE,
+  type BatchContext,
+  type BatchInput,
+  type BatchOperation,
+} from '../../../features/batches/batch-workflow.js'
+import { BATCH_START_ID, isBuiltInProblem } from '../../../features/batches/client.js'
+import { eventOf, nonEmpty, payload } from '../input/arguments.js'
+import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
+import { assertKnownType, unknownFilter } from '../input/known-names.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { interruptible } from '../output/interruption.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags, FilterFlags {
+  readonly id?: string
+}
+
+/** Interval between progress lines. */
+const PROGRESS_MS = 1_000
+
+export function batchCommand(): Command {
+  const command = new Command('batch')
+    .summary('apply one operation to all matching actors')
+    .description(
+      'Batches: the operation is applied once to each matching active actor. A batch continues if this command is stopped.',
+    )
+    .addCommand(
+      subcommand(
+        'send',
+        'Send an event to each matching actor.',
+        `CANCEL '{"by":"ann"}' --where 'customer=ann' --id ann-left`,
+      )
+        .argument('<event>', "the event's type")
+        .argument('[fields]', "the event's other fields, a JSON object", payload)
+        .action((type, event, fields, flags) => run(type, { send: eventOf(event, fields) }, flags)),
+    )
+    .addCommand(
+      subcommand(
+        'cancel',
+        'Cancel each matching actor. Each runs its clean-up, which the batch does not wait for.',
+        `'the offer has ended' --in approval`,
+      )
+        .argument('<reason>', 'recorded in their histories, and given to their clean-up', nonEmpty)
+        .action((type, reason, flags) => run(type, { cancel: reason }, flags)),
+    )
+    .addCommand(
+      subcommand(
+        'terminate',
+        'Terminate each matching actor. Their histories are kept.',
+        `'made by mistake' --in approval --idle 30d`,
+      )
+        .argument('<reason>', 'recorded in their histories', nonEmpty)
+        .action((type, reason, flags) => run(type, { terminate: reason }, flags)),
+    )
+    .addCommand(
+      subcommand('retry', 'Retry the failed activities of each matching actor now.', '--in charging').action(
+        (type, flags) => run(type, { retry: true }, flags),
+      ),
+    )
+    .addCommand(
+      subcommand(
+        'upgrade',
+        "Move each matching actor to the newest version, as 'upgrade' does.",
+        '--version 1',
+      ).action((type, flags) => run(type, { upgrade: true }, flags)),
+    )
+  return withHelp(command, [
+    `batch send order CANCEL --where 'customer=ann'`,
+    `batch terminate order 'made by mistake' --in approval --idle 30d`,
+  ])
+}
+
+/** @param example what follows the type */
+function subcommand(name: string, description: string, example: string): Command {
+  const command = new Command(name).description(description).argument('<type>', 'the actor type')
+  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
+    `batch ${name} order ${example}`,
+  ])
+}
+
+export function withIdOption(command: Command): Command {
+  return command.option('--id <id>', 'name of the batch; repeat it to see the progress', nonEmpty)
+}
+
+function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
+  return runBatch({ query: { ...defined(filterOf(flags)), type }, order: operation }, flags)
+}
+
+/** Starts the batch unless it exists, and prints its progress and result. */
+export async function runBatch(input: BatchInput, flags: Flags): Promise<void> {
+  const id = flags.id ?? mintCommandId()
+  const address = addressOf(BATCH_TYPE, id)
+  const { type } = input.query
+  const ended = await interruptible(signal =>
+    withApi(
+      flags,
+      async api => {
+        if (!isBuiltInProblem(type, input.query.problem)) await assertKnownType(api, address, type)
+        const problem = await invalidFilterReason(api, input.query)
+        if (problem !== undefined) return problem
+        await api.start({ address, input, id: BATCH_START_ID })
+        if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
+        return followProgress(api, address, signal, flags)
+      },
+      signal,
+    ),
+  )
+  if (typeof ended === 'string') {
+    process.exitCode = exitCodes.no
+    return printError(ended)
+  }
+  const { matched, applied, skipped = 0, failed, failure } = ended.context as BatchContext
+  if (ended.status !== 'done') throw new StepFailedError(address, ended.seq, failureReason(ended))
+  if (failed > 0) process.exitCode = exitCodes.no
+  if (flags.json) return printJson({ id, matched, applied, skipped, failed, failure })
+  printLine(countsText(ended))
+}
+
+/** Explains, as `perdure list` does, a state or tag that neither a definition nor a stored actor has. */
+async function invalidFilterReason(
+  api: Api,
+  { type, state, tag }: BatchInput['query'],
+): Promise<string | undefined> {
+  const problem = await unknownFilter(api, { type, state: state || undefined, tag: tag || undefined })
+  return problem && (await api.count({ type, ...defined({ state, tag }) })) === 0 ? problem : undefined
+}
+
+/** Prints progress until the batch has ended. */
+async function followProgress(
+  api: Api,
+  address: string,
+  signal: AbortSignal,
+  { json }: Flags,
+): Promise<ActorView> {
+  for (;;) {
+    try {
+      const view = await api.get({ address })
+      if (view !== undefined && view.status !== 'active') return view
+      if (view !== undefined && !json && (view.context as BatchContext).matched > 0)
+        printError(countsText(view))
+    } catch (error) {
+      if (!(error instanceof PerdureError) || !error.retryable) throw error
+    }
+    await new Promise(resolve => setTimeout(resolve, PROGRESS_MS))
+    signal.throwIfAborted()
+  }
+}
+
+function failureReason({ status, error }: ActorView): string {
+  return error === undefined ? `it was ${status}` : String((error as { message?: unknown }).message ?? error)
+}
+
+function countsText({ context }: ActorView): string {
+  const { matched, applied, skipped = 0, failed, failure } = context as BatchContext
+  const why = failure === undefined ? '' : `; the last: ${failure}`
+  const left = skipped === 0 ? '' : `, ${skipped} skipped`
+  return `${matched} matched, ${applied} applied${left}, ${failed} failed${why}`
+}

@@ -1,0 +1,172 @@
+/** `perdure console`: serves the console for a data directory or a cluster, until it is stopped. */
+
+import { spawn } from 'node:child_process'
+import { Command } from 'commander'
+import { type Api, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { NotRunningError } from '../../../api/control/connection.js'
+import { controlApi } from '../../../api/control/control-api.js'
+import { SystemClock } from '../../../core/util/system-clock.js'
+import { forwardingApi } from '../../../core/views/forwarding-api.js'
+import { currentOrLast } from '../../../core/views/last-described.js'
+import { BLOBS } from '../../../core/views/redacted-value.js'
+import { redactingApi } from '../../../core/views/redaction.js'
+import { each, port } from '../input/arguments.js'
+import { formatServers } from '../input/cluster-flags.js'
+import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
+import { withHelp } from '../input/with-help.js'
+import { STOP_SIGNALS } from '../output/interruption.js'
+import { CONSOLE_PORT, type Listening, serveConsole } from '../output/local-server.js'
+import { printError, printLine } from '../output/output.js'
+import { actorsOption, dataDirectory, type SourceFlags, withCluster, withSource } from '../sources/source.js'
+
+interface Flags extends SourceFlags, AccessFlags {
+  readonly redact?: readonly string[]
+  readonly port?: number
+  readonly open?: boolean
+}
+
+const DESCRIBED_MS = 1_000
+
+export function consoleCommand(): Command {
+  const command = new Command('console')
+    .summary('a web page with problems, actors and the system')
+    .description(
+      'Serve the console on 127.0.0.1 until SIGINT or SIGTERM, for a cluster or a data directory. ' +
+        'While no runtime is running on the directory, the console shows its journal and changes nothing.',
+    )
+    .option('--port <port>', `0 for any free port (${CONSOLE_PORT}, or the next free one)`, port)
+    .option('--open', 'open it in a browser')
+    .option(
+      '--redact <field>',
+      'a field whose values are hidden, besides those that the runtime hides; repeatable',
+      each(String),
+    )
+    .addOption(actorsOption())
+    .action(run)
+  return withHelp(withSource(withAccessOptions(command)), [
+    'console --open',
+    'console --path ./data --actors ./orders.ts',
+    'console --nats nats://nats-1:4222',
+    'console --host 0.0.0.0 --tokens ./tokens.txt',
+  ])
+}
+
+async function run(flags: Flags): Promise<void> {
+  const listening = listeningOf(flags)
+  const stopped = new Promise(resolve => {
+    for (const signal of STOP_SIGNALS) process.on(signal, resolve)
+  })
+  const servers = formatServers(flags)
+  if (servers !== undefined)
+    return withCluster(flags, ({ api, clock }) =>
+      serve({ name: servers, api, blobs: api.blobs, clock, listening }, flags, stopped),
+    )
+  const path = dataDirectory(flags.path)
+  const clock = new SystemClock()
+  const live = controlApi({ path, clock, limits })
+  try {
+    const api = liveOrAtRest(live, path, flags.actors, clock)
+    // A wrong directory or module is reported here, not in the page.
+    await api.describe()
+    await serve({ name: path, api, blobs: live.blobs, clock, listening }, flags, stopped)
+  } finally {
+    live.close()
+  }
+}
+
+interface Served {
+  readonly name: string
+  readonly api: Api
+  readonly blobs: BlobStore
+  readonly clock: Clock
+  readonly listening: Listening
+}
+
+async function serve(
+  { name, api, blobs, clock, listening }: Served,
+  flags: Flags,
+  stopped: Promise<unknown>,
+): Promise<void> {
+  const { consoleHandler } = await import('../../../api/http/console-handler.js')
+  const { httpHandler } = await import('../../../api/http/handler.js')
+  const { quietLogger } = await import('../../../core/util/default-logger.js')
+  const handler = httpHandler(redactedAsDescribed(api, new Set(flags.redact), clock), {
+    access: { authorize: listening.authorize },
+    via: 'console',
+    clock,
+    limits,
+    logger: quietLogger(),
+    onEnd: () => () => {},
+    blobs: () => blobs,
+    withholdsBlobs: async () =>
+      [flags.redact, (await api.describe()).redact].some(names => names?.includes(BLOBS)),
+  })
+  const server = await serveConsole(consoleHandler(handler), '--port', flags.port, listening)
+  printLine(`the console of ${name} is at ${server.url}`)
+  if (flags.open) openInBrowser(server.url)
+  await stopped
+  await server.close()
+}
+
+/** Also hides what the runtime hides, which may become more with each deploy. */
+function redactedAsDescribed(api: Api, hidden: Set<string>, clock: Clock): Api {
+  // Until the names are known, the errors of schedules are left out, since they may quote hidden values.
+  const system: Api['system'] = async request => {
+    const view = await api.system(request)
+    return { ...view, schedules: view.schedules.map(({ failure: _, ...schedule }) => schedule) }
+  }
+  let checked = { at: Number.NEGATIVE_INFINITY, api: redactingApi({ ...api, system }, hidden) }
+  const described = async () => {
+    if (clock.elapsed() - checked.at > DESCRIBED_MS) {
+      for (const name of (await api.describe()).redact ?? []) hidden.add(name)
+      checked = { at: clock.elapsed(), api: redactingApi(api, hidden) }
+    }
+    return checked.api
+  }
+  const current = (name: VerbName) => currentOrLast(name, described(), checked.api, clock)
+  async function* stream(name: VerbName, input: object) {
+    yield* callOn(await current(name), name, input) as AsyncIterable<unknown>
+  }
+  return forwardingApi((name, input) =>
+    verbOf(name).stream === undefined
+      ? current(name).then(one => callOn(one, name, input))
+      : stream(name, input),
+  )
+}
+
+function callOn(api: Api, name: VerbName, input: object): unknown {
+  return (api[name] as (input: object) => unknown)(input)
+}
+
+/** Decides for each request, since runtimes start and stop while the console runs. The journal is never kept open. */
+function liveOrAtRest(live: Api, path: string, actors: string | undefined, clock: Clock): Api {
+  const request = async (name: VerbName, input: object) => {
+    try {
+      return await callOn(live, name, input)
+    } catch (error) {
+      if (!(error instanceof NotRunningError)) throw error
+    }
+    if (!verbOf(name).isRead)
+      throw new UnavailableError(
+        `no runtime is running on ${path}, so the console changes nothing: start one with 'perdure run <module> --path ${path}'`,
+        undefined,
+        false,
+      )
+    const { withJournal } = await import('../sources/offline.js')
+    return withJournal(path, actors, clock, async api => callOn(api, name, input))
+  }
+  return forwardingApi((name, input) =>
+    verbOf(name).stream === undefined ? request(name, input) : callOn(live, name, input),
+  )
+}
+
+function openInBrowser(url: string): void {
+  const program = { darwin: 'open', win32: 'explorer' }[process.platform as string] ?? 'xdg-open'
+  spawn(program, [url], { stdio: 'ignore', detached: true })
+    .on('error', () => printError(`cannot start a browser with ${program}: open ${url} yourself`))
+    .unref()
+}

@@ -1,0 +1,248 @@
+/** `perdure dead`: lists, counts, redrives or removes dead letters. */
+import { Command } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { DeadLetterView, ReceiptReply, SendReply } from '../../../../actors/contract/views.js'
+import { DeadLetterNotFoundError, PerdureError } from '../../../../actors/errors/errors.js'
+import { explained } from '../../../../actors/errors/wire-error.js'
+import { idOf } from '../../../../actors/model/address.js'
+import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
+import { formatTime, formatValue, receiptText } from '../output/text.js'
+import { pagesOf, reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+/** Times are in milliseconds since 1970. */
+interface Filter {
+  readonly type?: string
+  readonly event?: string
+  readonly error?: string
+  readonly since?: number
+  readonly before?: number
+}
+
+/** Letters in one reply. Each may have the size of a payload. */
+const PAGE_LETTERS = 100
+
+export function deadCommand(): Command {
+  const command = new Command('dead')
+    .summary('dead letters: list, count, show, retry, drop')
+    .description('Dead letters: commands that could not be applied. They are stored, by default for 30 days.')
+    .addCommand(listSubcommand())
+    .addCommand(countSubcommand())
+    .addCommand(showSubcommand())
+    .addCommand(
+      actionSubcommand(
+        'retry',
+        'Send letters to their actors again. One that fails again becomes a new letter.',
+        {
+          apply: (api, id, reason) => api.retryDeadLetter({ id, reason }),
+          done: 'was sent again',
+        },
+      ).addOption(reasonOption()),
+    )
+    .addCommand(
+      actionSubcommand('drop', "Delete letters. The failed entries stay in their actors' histories.", {
+        apply: (api, id, reason) => api.dropDeadLetter({ id, reason }),
+        done: 'is dropped',
+      }).option('--reason <text>', 'recorded in the journal'),
+    )
+  return withHelp(command, ['dead count', 'dead list', 'dead show <id>', 'dead retry <id>'])
+}
+
+function withFilter(command: Command): Command {
+  return withSourceOptions(
+    command
+      .option('--type <type>', 'only letters for actors of this type', nonEmpty)
+      .option('--event <type>', 'only letters with this event', nonEmpty)
+      .option(
+        '--error <text>',
+        'only letters with this text in the name, code or message of their error',
+        nonEmpty,
+      )
+      .option(
+        '--since <time>',
+        'only letters from this time on: 2026-03-01T12:00Z, or 2h for two hours ago',
+        pastTime,
+      )
+      .option('--before <time>', 'only letters before this time', pastTime),
+  )
+}
+
+function errorText({ error }: DeadLetterView): string {
+  return `${error.name}: ${explained(error)}`
+}
+
+function matches(letter: DeadLetterView, { type, event, error, since, before }: Filter): boolean {
+  if (type !== undefined && idOf(letter.address).type !== type) return false
+  if (event !== undefined && letter.event !== event) return false
+  if ((since !== undefined && letter.at < since) || (before !== undefined && letter.at >= before))
+    return false
+  return (
+    error === undefined ||
+    `${letter.error.code ?? ''} ${errorText(letter)}`.toLowerCase().includes(error.toLowerCase())
+  )
+}
+
+async function* lettersOf(
+  api: Api,
+  filter: Filter,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<DeadLetterView> {
+  let left = limit
+  for await (const letter of pagesOf<DeadLetterView>(last =>
+    api.deadLetters({ after: last?.id, limit: PAGE_LETTERS }),
+  )) {
+    if (left === 0) return
+    if (!matches(letter, filter)) continue
+    left--
+    yield letter
+  }
+}
+
+function listSubcommand(): Command {
+  const command = new Command('list')
+    .description('List the letters, oldest first. Works on a stopped runtime too.')
+    .option('--limit <n>', 'maximum number to show', parseInteger)
+    .action(list)
+  return withHelp(withFilter(command), ['dead list', 'dead list --type order --since 2h'])
+}
+
+async function list(flags: SourceFlags & Filter & { readonly limit?: number }): Promise<void> {
+  await withApi(flags, async api => {
+    const letters = lettersOf(api, flags, flags.limit)
+    if (flags.json) {
+      for await (const letter of letters) printJson(letter)
+      return
+    }
+    const rows = []
+    for await (const one of letters)
+      rows.push({
+        id: one.id,
+        time: formatTime(one.at),
+        actor: one.address,
+        event: one.event,
+        error: errorText(one),
+      })
+    if (rows.length === 0) return printLine('no dead letters')
+    printTable(rows, fields('id', 'time', 'actor', 'event', 'error'))
+  })
+}
+
+function countSubcommand(): Command {
+  const command = new Command('count')
+    .description('Count the letters by type of actor, event and error. Works on a stopped runtime too.')
+    .action(count)
+  return withHelp(withFilter(command), ['dead count', 'dead count --since 1d'])
+}
+
+async function count(flags: SourceFlags & Filter): Promise<void> {
+  const causes = new Map<string, { count: number; type: string; event: string; error: string }>()
+  await withApi(flags, async api => {
+    for await (const { address, event, error } of lettersOf(api, flags)) {
+      const cause = { type: idOf(address).type, event, error: error.name }
+      const key = JSON.stringify(cause)
+      causes.set(key, { count: (causes.get(key)?.count ?? 0) + 1, ...cause })
+    }
+  })
+  const rows = [...causes.values()].sort((one, other) => other.count - one.count)
+  if (flags.json) for (const row of rows) printJson(row)
+  else if (rows.length === 0) printLine('no dead letters')
+  else printTable(rows, { letters: one => String(one.count), ...fields('type', 'event', 'error') })
+}
+
+function showSubcommand(): Command {
+  const command = new Command('show')
+    .description('Show all fields of one letter. Works on a stopped runtime too.')
+    .argument('<id>', "the id of the letter, as 'dead list' shows it")
+    .action(show)
+  return withHelp(withSourceOptions(command), ['dead show <id>', 'dead show <id> --json | jq .command'])
+}
+
+async function show(id: string, flags: SourceFlags): Promise<void> {
+  const letter = await withApi(flags, api => api.deadLetter({ id }))
+  if (letter === undefined) throw new DeadLetterNotFoundError(id)
+  if (flags.json) return printJson(letter)
+  const { address, at, position, event, command, error } = letter
+  printText(
+    formatFields([
+      ['letter', id],
+      ['actor', address],
+      ['time', formatTime(at)],
+      ['position', position],
+      ['event', event],
+      ['error', errorText(letter)],
+      ['details', error.details === undefined ? undefined : formatValue(error.details)],
+      ['command', formatValue(command)],
+    ]),
+  )
+}
+
+interface LetterAction {
+  readonly done: string
+  apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | SendReply>
+}
+
+type LetterActionFlags = SourceFlags & Filter & { readonly reason?: string; readonly all?: boolean }
+
+function actionSubcommand(name: string, description: string, how: LetterAction): Command {
+  const command: Command = new Command(name)
+    .description(description)
+    .argument('[ids...]', "the ids of the letters, as 'dead list' shows them")
+    .option('--all', 'all letters')
+    .action(async (ids: readonly string[], flags: LetterActionFlags) => {
+      const { all, type, event, error, since, before } = flags
+      const isFiltered = [all, type, event, error, since, before].some(one => one !== undefined)
+      if (isFiltered === ids.length > 0)
+        command.error(
+          'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',
+        )
+      await withApi(flags, async api => {
+        if (isFiltered) await applyToMatching(api, flags, how)
+        else for (const id of ids) await applyToOne(api, id, flags, how)
+      })
+    })
+  return withHelp(withFilter(command), [
+    `dead ${name} <id>`,
+    `dead ${name} --type order --error TypeError --since 2h`,
+  ])
+}
+
+async function applyToOne(
+  api: Api,
+  id: string,
+  flags: LetterActionFlags,
+  { apply, done }: LetterAction,
+): Promise<void> {
+  const receipt = await apply(api, id, flags.reason)
+  const isUnhandled = 'handled' in receipt && !receipt.handled
+  if (isUnhandled) process.exitCode = exitCodes.no
+  if (flags.json) printJson({ letter: id, ...receipt })
+  else
+    printLine(
+      `${id} ${done}${isUnhandled ? ', but its actor did not handle it' : ''}: ${receiptText(receipt)}`,
+    )
+}
+
+/** One letter after the other, so that an actor gets its commands in their first order. A letter that fails does not stop the rest. */
+async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAction): Promise<void> {
+  // All ids are read first: a retry that fails makes a new letter, which would match again.
+  const ids: string[] = []
+  for await (const { id } of lettersOf(api, flags)) ids.push(id)
+  let failed = 0
+  for (const id of ids) {
+    try {
+      await applyToOne(api, id, flags, how)
+    } catch (thrown) {
+      const isOfLetter =
+        thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)
+      if (!isOfLetter) throw thrown
+      failed++
+      process.exitCode = exitCodes.no
+      if (flags.json)
+        printJson({ letter: id, ok: false, error: { code: thrown.code, message: thrown.message } })
+      else printLine(`${id} failed: ${thrown.message}`)
+    }
+  }
+  if (!flags.json) printLine(`${ids.length} matched, ${failed} failed`)
+}

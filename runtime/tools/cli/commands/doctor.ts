@@ -1,0 +1,133 @@
+/** `perdure doctor`: checks a data directory or a cluster for problems. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { Command, Option } from 'commander'
+import type { Finding } from '../../../../actors/contract/system.js'
+import { SetupError, UnavailableError } from '../../../../actors/errors/errors.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import { each, nonEmpty } from '../input/arguments.js'
+import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { fields, printJson, printLine, printTable } from '../output/output.js'
+import { dataDirectory, withCluster } from '../sources/source.js'
+
+interface Flags extends ClusterFlags {
+  readonly monitor?: readonly string[]
+  readonly path?: string
+  readonly actors?: string
+}
+
+const SEVERITY = { good: 'ok', note: 'info', [STORED_NAME.warning]: 'warning', bad: 'error' } as const
+
+export function doctorCommand(): Command {
+  const command = new Command('doctor')
+    .summary('check a data directory or a cluster')
+    .description(
+      'Check a data directory (--path), with its runtime running or stopped: whether the journal is intact, free disk space, dead ' +
+        'letters, quarantined and failed actors, retrying activities, and missing versions. ' +
+        'Or check a cluster (--nats): versions, replicas and disk writes of its servers, free space in its streams, clocks, members, shards ' +
+        "without an owner, whether members' journals agree with the log and with each other, the age of the shards' " +
+        "checkpoints, and the length of the log. Changes nothing. The exit code is 1 when a finding is 'bad'.",
+    )
+    .addOption(
+      new Option(
+        '--monitor <url>',
+        "URL of a server's monitoring port, to check whether it syncs before it acknowledges; repeatable",
+      ).argParser(each(String)),
+    )
+    .addOption(
+      new Option(
+        '--path <dir>',
+        'check this data directory; without it, PERDURE_PATH or ./data is checked if no cluster is named and none is at the default address',
+      ).argParser(nonEmpty),
+    )
+    .option(
+      '--actors <module>',
+      "definitions to compare with the directory's actors; default: those of the running runtime",
+    )
+    .action(doctor)
+  return withHelp(withClusterOptions(command), [
+    'doctor --path ./data --actors ./orders.ts',
+    'doctor --nats nats://nats-1:4222',
+    `doctor --json | jq -r 'select(.verdict == "bad") | .about'`,
+  ])
+}
+
+/** When a stream of the cluster is missing, no further checks are possible. */
+function goneFindings(error: unknown): readonly Finding[] {
+  const isGone = error instanceof SetupError && error.details.isGone === true
+  if (!isGone) throw error
+  return [
+    {
+      about: `stream ${error.details.stream}`,
+      verdict: 'bad',
+      found: 'the stream does not exist',
+      advice: error.message,
+    },
+  ]
+}
+
+async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
+  const { clusterOf } = await import('../sources/cluster.js')
+  const { clusterFindings } = await import('../../../hosts/member/doctor/cluster-findings.js')
+  const { findingsOf: ofActors, VERSIONS } = await import('../../../api/verbs/system/findings.js')
+  const options = { cluster: clusterOf(flags), monitor: flags.monitor }
+  return withCluster<readonly Finding[]>(flags, async cluster => {
+    const findings = await clusterFindings(cluster, options)
+    // Only the owners of shards know their actors, and a request would wait for a missing one.
+    const hasOwners = findings.some(({ about, verdict }) => about === 'shards' && verdict === 'good')
+    if (!hasOwners) return findings
+    // Versions would be compared with those of one member only.
+    return [
+      ...findings,
+      ...(await ofActors(cluster.api)).filter(
+        ({ about, verdict }) => about !== VERSIONS && verdict !== 'good',
+      ),
+    ]
+  }).catch(goneFindings)
+}
+
+async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {
+  const { directoryFindings } = await import('../doctor/directory-findings.js')
+  return directoryFindings(dataDirectory(path), actors)
+}
+
+/** The cluster comes first. The directory counts only if it is that of an embedded runtime, so a cluster that is down stays an error. */
+export async function ofClusterOrDirectory(flags: Flags, path: string): Promise<readonly Finding[]> {
+  try {
+    return await ofCluster(flags)
+  } catch (error) {
+    const isAbsent =
+      error instanceof UnavailableError || (error instanceof SetupError && error.details.field === 'it')
+    const directory = dataDirectory(path)
+    if (!isAbsent || !existsSync(join(directory, 'journal.db'))) throw error
+    const found = `${directory}, since no cluster was found at the default address`
+    return [{ about: 'directory', verdict: 'note', found }, ...(await ofDirectory(path, flags))]
+  }
+}
+
+/** Options on the command line take precedence over NATS_URL. If they name both a directory and a cluster, both are checked. */
+async function findingsOf(flags: Flags, command: Command): Promise<readonly Finding[]> {
+  const isGiven = (name: string) => command.getOptionValueSource(name) === 'cli'
+  const hasServers = serversOf(flags) !== undefined
+  const namesCluster = (hasServers && isGiven('nats')) || isGiven('clusterName') || isGiven('monitor')
+  const path = flags.path ?? (process.env.PERDURE_PATH || './data')
+  if (isGiven('path') || isGiven('actors'))
+    return [...(namesCluster ? await ofCluster(flags) : []), ...(await ofDirectory(path, flags))]
+  return namesCluster || hasServers ? ofCluster(flags) : ofClusterOrDirectory(flags, path)
+}
+
+async function doctor(flags: Flags, command: Command): Promise<void> {
+  const findings = await findingsOf(flags, command)
+  if (findings.some(one => one.verdict === 'bad')) process.exitCode = exitCodes.no
+  if (flags.json) return findings.map(one => ({ ...one, severity: SEVERITY[one.verdict] })).forEach(printJson)
+  printTable(findings, { '': one => one.verdict, ...fields('about', 'found') })
+  // Scripts match the verdict at the beginning of a line, so the table keeps that word.
+  if (findings.some(one => one.verdict === STORED_NAME.warning))
+    printLine(`('${STORED_NAME.warning}' is a warning)`)
+  const advised = findings.filter(one => one.advice !== undefined && one.verdict !== 'good')
+  if (advised.length === 0) return
+  printLine('')
+  for (const { about, advice } of advised) printLine(`${about}: ${advice}`)
+}

@@ -1,0 +1,83 @@
+/** `perdure drain`: moves a member's shards to other members, before its machine is stopped. */
+import { existsSync, readdirSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { Command } from 'commander'
+import { PerdureError } from '../../../../actors/errors/errors.js'
+import type { MemberRow } from '../../../../cluster/index.js'
+import { runningHolder } from '../../../api/control/socket-path.js'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printJson, printLine } from '../output/output.js'
+import { dataDirectory, pathOption, withCluster } from '../sources/source.js'
+
+interface Flags extends ClusterFlags {
+  readonly path: string
+}
+
+export function drainCommand(): Command {
+  const command = new Command('drain')
+    .summary("move a member's shards to other members")
+    .description(
+      'Move all shards of a member, with their histories, to others. It takes no new ones, but stays a member until it is stopped. Stopping a ' +
+        'member (SIGTERM) drains it too; use this command to drain it first and check the result.',
+    )
+    .argument('[member]', "as 'perdure members' lists it; default: the one that uses --path")
+    .addOption(pathOption())
+    .action(drain)
+  return withHelp(withClusterOptions(command), ['drain web-1-4711-0a1b2c3d', 'drain --path ./data'])
+}
+
+async function drain(named: string | undefined, flags: Flags): Promise<void> {
+  const { drainMember } = await import('../../../hosts/member/api/member-replies.js')
+  const result = await withCluster(flags, async cluster => {
+    const { members } = await cluster.tables()
+    const member = selectedMember(named, members, flags)
+    for (;;) {
+      const result = await drainMember(cluster, member)
+      if (result.drained || !result.fetched?.length) return { member, ...result }
+      if (!flags.json)
+        printLine(`waiting for the histories of shards ${result.fetched.join(', ')} to be copied`)
+    }
+  })
+  const { member, drained, histories = [], lastCopies = [] } = result
+  if (!drained) process.exitCode = exitCodes.no
+  if (flags.json) return printJson({ member, drained, ...(histories.length > 0 && { histories }) })
+  if (lastCopies.length > 0)
+    return printLine(
+      `${member} takes no new shards, but no other member has the histories of shards ${lastCopies.join(', ')}: keep its directory, and repeat the command when another member can take them`,
+    )
+  if (histories.length > 0)
+    return printLine(
+      `${member} takes no new shards, but the histories of shards ${histories.join(', ')} have not reached their owner and standby yet: repeat the command`,
+    )
+  printLine(
+    drained
+      ? `${member} owns no shards any more, and accepts no new ones`
+      : `${member} takes no new shards, but still owns some that no other member has taken over: 'perdure shards' lists them`,
+  )
+}
+
+/** @throws PerdureError `NotFound` */
+function selectedMember(named: string | undefined, members: readonly MemberRow[], { path }: Flags): string {
+  const known = members.map(({ id }) => id).join(', ') || 'none'
+  if (named !== undefined) {
+    if (members.some(({ id }) => id === named)) return named
+    throw new PerdureError('NotFound', `no member '${named}': expected one of ${known}`)
+  }
+  const pid = holderPid(dataDirectory(path))
+  const here = members.find(one => one.host === hostname() && one.pid === pid)
+  if (here !== undefined) return here.id
+  throw new PerdureError(
+    'NotFound',
+    `no member on this machine uses ${path}: name one of ${known}, or pass its data directory with --path`,
+  )
+}
+
+/** Process id of the member that uses the shard directories there. */
+function holderPid(path: string): number | undefined {
+  if (!existsSync(path)) return undefined
+  const shards = readdirSync(path).filter(name => /^shard-\d+$/.test(name))
+  return shards.map(name => runningHolder(join(path, name))?.pid).find(pid => pid !== undefined)
+}

@@ -1,0 +1,176 @@
+/** `perdure export`: exports a machine for diagram tools, or the histories of actors for analysis tools. */
+
+import { Command, Option } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { ListedView, PublishedPage } from '../../../../actors/contract/views.js'
+import { PerdureError, SetupError } from '../../../../actors/errors/errors.js'
+import { type Address, idOf } from '../../../../actors/model/address.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import type { Definition } from '../../../../actors/model/definition.js'
+import { redactingApi } from '../../../core/views/redaction.js'
+import { address, each } from '../input/arguments.js'
+import { definitionsOf, isModulePath } from '../input/definitions.js'
+import { withHelp } from '../input/with-help.js'
+import { historyLine } from '../output/history.js'
+import { interruptible } from '../output/interruption.js'
+import { printJson, printText } from '../output/output.js'
+import { pagesOf, type SourceFlags, withApi, withSource } from '../sources/source.js'
+
+type Machines = 'mermaid' | 'stately'
+type Lines = 'ndjson' | 'audit'
+
+interface Flags extends SourceFlags {
+  readonly format?: Machines | Lines
+  readonly type?: string
+  readonly redact?: readonly string[]
+}
+
+export function exportCommand(): Command {
+  const command = new Command('export')
+    .summary('histories and audit trails as NDJSON, machines as diagrams')
+    .description(
+      'Write the history of an actor, or of all actors of a type, with one JSON object for each entry (ndjson), or the ' +
+        'events they published, one in each line (audit); or the machine of a module as a diagram (mermaid) or for Stately ' +
+        'Studio (stately). Works on a stopped runtime too.',
+    )
+    .argument('<what>', 'an actor (order/o-1), a type (order), or a module (./orders.ts)')
+    .addOption(
+      new Option('--format <format>', 'ndjson unless a module is given, then mermaid').choices([
+        'ndjson',
+        'audit',
+        'mermaid',
+        'stately',
+      ]),
+    )
+    .option('--type <type>', "which of the module's machines to export")
+    .option(
+      '--redact <field>',
+      'a field whose values are hidden, besides those that the runtime hides; repeatable',
+      each(String),
+    )
+  withSource(command)
+    .option('--actors <module>', 'the module with the definition of an actor or a type')
+    .action(runExport)
+  return withHelp(command, [
+    'export order/o-1 > o-1.ndjson',
+    'export order --format ndjson | gzip > orders.ndjson.gz',
+    'export order/o-1 --format audit',
+    'export order --nats nats://127.0.0.1:4222',
+    'export ./orders.ts --type order --format mermaid',
+  ])
+}
+
+async function runExport(what: string, flags: Flags): Promise<void> {
+  const isModule = isModulePath(what)
+  const format = flags.format ?? (isModule ? 'mermaid' : 'ndjson')
+  if (format !== 'ndjson' && format !== 'audit') return exportMachine(what, isModule, format, flags)
+  if (isModule)
+    throw new PerdureError(
+      'InvalidEvent',
+      `the format ${format} needs an actor (order/o-1) or a type, but ${what} is a module`,
+    )
+  const write = async (api: Api) => {
+    const hidden = new Set([...(flags.redact ?? []), ...((await api.describe()).redact ?? [])])
+    await exportLines(what, linesOf[format], redactingApi(api, hidden))
+  }
+  await interruptible(signal => withApi(flags, write, signal))
+}
+
+/** The lines to write for one actor, from the entry after `from`. */
+const linesOf: Readonly<Record<Lines, (api: Api, actor: Address, from: number) => AsyncGenerator<object>>> = {
+  async *ndjson(api, actor, from) {
+    for await (const entry of pagesOf<JournalEntry>(last =>
+      api.history({ address: actor, after: last?.seq ?? from }),
+    ))
+      yield historyLine(entry)
+  },
+  async *audit(api, actor, from) {
+    for (let after: number | undefined = from; after !== undefined; ) {
+      const page: PublishedPage = await api.published({ address: actor, after })
+      for (const { event } of page.events) yield event
+      after = page.next
+    }
+  },
+}
+
+async function exportLines(what: string, lines: (typeof linesOf)[Lines], api: Api): Promise<void> {
+  let exists = false
+  let incomplete = 0
+  let example = ''
+  for await (const actor of actorsOf(what, api)) {
+    exists = true
+    let hasWritten = false
+    try {
+      for await (const line of lines(api, actor, 0)) {
+        printJson(line)
+        hasWritten = true
+      }
+    } catch (error) {
+      const lastSeq = lastLostIn(error)
+      if (lastSeq === undefined || hasWritten) throw error
+      if (incomplete++ === 0) example = `the history of ${actor} begins at entry ${lastSeq + 1}`
+      for await (const line of lines(api, actor, lastSeq)) printJson(line)
+    }
+  }
+  if (incomplete > 0)
+    throw new PerdureError(
+      'NotFound',
+      `the export lacks the first entries of ${incomplete} ${incomplete === 1 ? 'actor' : 'actors'}, whose journal was started from a checkpoint: ${example}. Run 'perdure doctor' to see whether another member has them`,
+    )
+  if (!exists)
+    throw new PerdureError(
+      'NotFound',
+      `there is no history of ${what}: 'perdure list' shows the actors that exist`,
+    )
+}
+
+/** For the error of a history that begins at a checkpoint: the last entry that is missing. */
+function lastLostIn(error: unknown): number | undefined {
+  const details = error instanceof PerdureError ? error.details : undefined
+  return details?.historyFrom === undefined ? undefined : (details.lastSeq as number)
+}
+
+async function* actorsOf(what: string, api: Api): AsyncGenerator<Address> {
+  if (what.includes('/')) {
+    const actor = address(what)
+    const exists = await api.history({ address: actor, limit: 1 }).then(
+      entries => entries.length > 0,
+      (error: unknown) => lastLostIn(error) !== undefined || Promise.reject(error),
+    )
+    if (exists) yield actor
+    return
+  }
+  for await (const { id } of pagesOf<ListedView>(last => api.list({ type: what, after: last?.id }))) yield id
+}
+
+async function exportMachine(
+  what: string,
+  isModule: boolean,
+  format: Machines,
+  { actors, type }: Flags,
+): Promise<void> {
+  const module = isModule ? what : actors
+  if (module === undefined)
+    throw new SetupError(
+      'InvalidDefinition',
+      `the format ${format} needs the machine of '${what}': pass its module with --actors or as the argument`,
+    )
+  const asked = type ?? (isModule ? undefined : idOf(what.includes('/') ? address(what) : `${what}/`).type)
+  const definition = selectDefinition(await definitionsOf(module), asked, module)
+  const { toMermaid, toStately } = await import('../../../../machines/statechart/diagram/export.js')
+  printText(format === 'mermaid' ? toMermaid(definition) : toStately(definition))
+}
+
+function selectDefinition(
+  definitions: readonly Definition[],
+  type: string | undefined,
+  module: string,
+): Definition {
+  const types = definitions.map(one => one.type).join(', ')
+  if (type === undefined && definitions.length > 1)
+    throw new SetupError('InvalidDefinition', `${module} exports ${types}: select one with --type`)
+  const found = type === undefined ? definitions[0] : definitions.find(one => one.type === type)
+  if (found === undefined)
+    throw new SetupError('InvalidDefinition', `${module} exports no '${type}': it exports ${types}`)
+  return found
+}

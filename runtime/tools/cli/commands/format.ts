@@ -1,0 +1,56 @@
+/** `perdure format`: shows the format that a cluster writes, and holds it, so that an upgrade of Perdure can be rolled back. */
+import { Argument, Command } from 'commander'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { FIRST_FORMAT } from '../../../../actors/model/formats.js'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { formatFields, printJson, printText } from '../output/output.js'
+import { formatTime } from '../output/text.js'
+import { withClusterAsMember } from '../sources/source.js'
+
+export function formatCommand(): Command {
+  const command = new Command('format')
+    .summary('show or hold the format that a cluster writes')
+    .description(
+      "Show the format that a cluster writes, and those that its members read. After 'hold' it keeps that format also when all members " +
+        "are upgraded, so they can go back to the earlier version of Perdure. 'release' lets it move to the newest that all members read.",
+    )
+    .addArgument(new Argument('[action]', 'omit it to change nothing').choices(['hold', 'release']))
+    .action(format)
+  return withHelp(withClusterOptions(command), [
+    'format',
+    'format hold --nats nats://nats-1:4222',
+    'format release',
+  ])
+}
+
+async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlags): Promise<void> {
+  const { holdFormat } = await import('../../../../cluster/index.js')
+  const { members, format } = await withClusterAsMember(
+    flags,
+    async ({ connection, layout, clock, tables }) => {
+      const found = await tables()
+      if (action === undefined) return found
+      // Only the first release runs without the key. Any other cluster would be held at that release's format.
+      if (
+        found.format === undefined &&
+        found.members.every(one => (one.format ?? FIRST_FORMAT) > FIRST_FORMAT)
+      )
+        throw new UnavailableError(`the cluster has no format to ${action} yet: start a member first`)
+      return {
+        ...found,
+        format: await holdFormat({ connection, names: layout.names }, action === 'hold', clock.now()),
+      }
+    },
+  )
+  const { written = FIRST_FORMAT, heldSince } = format ?? {}
+  const reads = members.map(({ id, format = FIRST_FORMAT }) => ({ id, format }))
+  if (flags.json) return printJson({ written, heldSince, members: reads })
+  printText(
+    formatFields([
+      ['writes', `format ${written}`],
+      ['held', heldSince === undefined ? 'no' : `since ${formatTime(heldSince)}`],
+      ...reads.map(({ id, format }) => [`member ${id}`, `reads format ${format}`] as const),
+    ]),
+  )
+}

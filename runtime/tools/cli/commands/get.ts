@@ -1,0 +1,37 @@
+/** `perdure get`: an actor's state, now or after an earlier entry. */
+import { Command } from 'commander'
+import { PerdureError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import { address, parseInteger } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printText, printView } from '../output/output.js'
+import { viewText } from '../output/text.js'
+import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly at?: number
+}
+
+export function getCommand(): Command {
+  const command = new Command('get')
+    .summary("an actor's state, now or after an entry")
+    .description('Show the state of an actor, without waking it. Works on a stopped runtime too.')
+    .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
+    .option('--at <seq>', 'the state after this entry of its history', parseInteger)
+    .addOption(actorsOption())
+    .action(get)
+  return withHelp(withSourceOptions(command), ['get order/o-1', 'get order/o-1 --at 3 --json'])
+}
+
+async function get(actor: Address, flags: Flags): Promise<void> {
+  const { at } = flags
+  const view = await withApi(flags, api => api.get({ address: actor, atSeq: at }))
+  if (view === undefined) {
+    const when = at === undefined ? 'was never started' : `has no entry ${at} in its stored history`
+    throw new PerdureError('NotFound', `${actor} ${when}: 'perdure list' shows the actors that exist`, {
+      actorId: actor,
+    })
+  }
+  if (flags.json) printView(view)
+  else printText(viewText(view))
+}

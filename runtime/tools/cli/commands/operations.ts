@@ -1,0 +1,81 @@
+/** `perdure cancel`, `terminate`, `quarantine` and `release`: end an actor, or suspend and resume it. */
+import { Command } from 'commander'
+import type { Address } from '../../../../actors/model/address.js'
+import { address, nonEmpty } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printReceipt } from '../output/text.js'
+import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly reason?: string
+}
+
+export function cancelCommand(): Command {
+  const command = new Command('cancel')
+    .summary('ask an actor to clean up and end')
+    .description(
+      'Ask an actor to end. A workflow runs its finally blocks, an actor with a cancelEvent gets that event, and any other ends at once.',
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
+    .action(cancel)
+  return withHelp(withSourceOptions(command), [`cancel order/o-1 'the customer asked'`])
+}
+
+async function cancel(actor: Address, reason: string, flags: SourceFlags): Promise<void> {
+  const receipt = await withApi(flags, api => api.cancel({ address: actor, reason }))
+  printReceipt(receipt, `${actor} is asked to end`, flags)
+}
+
+export function terminateCommand(): Command {
+  const command = new Command('terminate')
+    .summary('end an actor immediately')
+    .description('End an actor immediately, with its activities, timers and children. Its history stays.')
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
+    .action(terminate)
+  return withHelp(withSourceOptions(command), [`terminate order/o-1 'made by mistake'`])
+}
+
+async function terminate(actor: Address, reason: string, flags: SourceFlags): Promise<void> {
+  const receipt = await withApi(flags, api => api.terminate({ address: actor, reason }))
+  printReceipt(receipt, `${actor} is terminated`, flags)
+}
+
+export function quarantineCommand(): Command {
+  const command = new Command('quarantine')
+    .summary('suspend an actor')
+    .description(
+      'Suspend an actor and its children. Timers and activities wait. Commands whose sender waits for a reply are ' +
+        'refused, and all others are held until the release. Other actors are not affected. Works on a stopped runtime too.',
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
+    .action(quarantine)
+  return withHelp(withSourceOptions(command), [
+    `quarantine order/o-1 'differs at entry 7'`,
+    'list --quarantined',
+  ])
+}
+
+export function releaseCommand(): Command {
+  const command = new Command('release')
+    .summary('resume a quarantined actor')
+    .description(
+      'Resume a quarantined actor from its current state. The held commands are applied first. Works on a stopped runtime too.',
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .addOption(reasonOption())
+    .action(release)
+  return withHelp(withSourceOptions(command), ['release order/o-1'])
+}
+
+async function quarantine(actor: Address, reason: string, flags: Flags): Promise<void> {
+  const receipt = await withApi(flags, api => api.quarantine({ address: actor, reason }))
+  printReceipt(receipt, `${actor} is quarantined`, flags)
+}
+
+async function release(actor: Address, flags: Flags): Promise<void> {
+  const receipt = await withApi(flags, api => api.release({ address: actor, reason: flags.reason }))
+  printReceipt(receipt, `${actor} is released`, flags)
+}

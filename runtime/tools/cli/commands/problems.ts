@@ -1,0 +1,187 @@
+/** `perdure problems`: shows retrying activities, failed actors and dead letters by cause, and retries all of one cause. */
+
+import { Command } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { ProblemMember, ProblemView } from '../../../../actors/contract/problems.js'
+import { retrySummary } from '../../../../actors/contract/retry-summary.js'
+import { InvalidEventError, PerdureError } from '../../../../actors/errors/errors.js'
+import { addressOf, typeOf } from '../../../../actors/model/address.js'
+import { isOfTasks, kindOfProblem, memberPositionOf } from '../../../../actors/model/problem.js'
+import { ownFramesFirst } from '../../../core/util/stack-frames.js'
+import { unservedText } from '../../../core/views/wait-sentence.js'
+import { BATCH_TYPE, type BatchInput } from '../../../features/batches/batch-workflow.js'
+import { parseInteger } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import {
+  fields,
+  formatFields,
+  printError,
+  printJson,
+  printLine,
+  printTable,
+  printText,
+} from '../output/output.js'
+import { formatTime } from '../output/text.js'
+import { all, pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { runBatch, withIdOption } from './batch.js'
+
+/** Default number of members. */
+const defaultRows = 20
+
+interface Flags extends SourceFlags {
+  readonly type?: string
+  readonly id?: string
+  readonly limit?: number
+  readonly preview?: boolean
+}
+
+const KINDS = { retrying: 'retrying', failed: 'failed', deadLetter: 'dead letter' }
+
+export function problemsCommand(): Command {
+  const list = new Command('list')
+    .description('List the problems, largest first. Works on a stopped runtime too.')
+    .option('--type <type>', 'only problems of this type')
+    .action(listProblems)
+  const show = new Command('show')
+    .description("Show a problem with an example's stack, and its actors or dead letters.")
+    .argument('<problem>', "the problem's id")
+    .option('--limit <n>', `maximum number of members (${defaultRows}; with --json all)`, parseInteger)
+    .action(showProblem)
+  const retry = new Command('retry')
+    .summary('retry all actors or dead letters of a problem')
+    .description(
+      'Retry all members of a problem in a batch, which continues if this command is stopped. Activities begin their next ' +
+        'attempt, dead letters are applied again, and failed actors continue where they failed, unless they did more after that.',
+    )
+    .argument('<problem>', "the problem's id")
+    .option('--preview', 'for failed actors: only say how many would be resumed, and why the others are left')
+    .action((problem: string, flags: Flags) => (flags.preview ? previewRetry : retryProblem)(problem, flags))
+  const id = 'retrying-3fa85f645717-9c1d22e07b4a'
+  const command = new Command('problems')
+    .summary('show and retry what fails, grouped by cause')
+    .description('Retrying activities, failed actors and dead letters, grouped by type, activity and cause.')
+    .addCommand(withHelp(withSourceOptions(list), ['problems list --type order']), { isDefault: true })
+    .addCommand(withHelp(withSourceOptions(show), [`problems show ${id}`]))
+    .addCommand(
+      withHelp(withSourceOptions(withIdOption(retry)), [
+        `problems retry ${id}`,
+        `problems retry ${id.replace('retrying', 'failed')} --preview`,
+      ]),
+    )
+  return withHelp(command, ['problems', 'problems --json | jq -r .id', `problems retry ${id}`])
+}
+
+async function listProblems(flags: Flags): Promise<void> {
+  const {
+    problems,
+    more,
+    isPartial,
+    queues = [],
+  } = await withApi(flags, api => api.problems({ type: flags.type }))
+  if (flags.json) for (const problem of problems) printJson(problem)
+  else if (problems.length + queues.length === 0) printLine('no problems')
+  else if (problems.length > 0)
+    printTable(
+      problems,
+      {
+        problem: one => one.id,
+        ...fields('count', 'type', 'activity'),
+        last: one => formatTime(one.lastAt),
+        cause: causeText,
+      },
+      ['count'],
+    )
+  // Scripts pass each line of JSON to 'problems retry', which cannot help a queue.
+  const print = flags.json ? printError : printLine
+  for (const queue of queues) print(`the queue ${unservedText(queue)}`)
+  if (more > 0)
+    printError(
+      `${more} smaller problems are left out${isPartial ? ', and counts may be too low' : ''}: use --type`,
+    )
+}
+
+function causeText({ name, message = '(various messages)', detail }: ProblemView): string {
+  return `${name}: ${message}${detail === undefined ? '' : ` (${detail})`}`
+}
+
+async function showProblem(id: string, flags: Flags): Promise<void> {
+  await withApi(flags, async api => {
+    const type = await typeOfProblem(api, id)
+    const members = (limit?: number) =>
+      pagesOf<ProblemMember>(
+        last => api.problemMembers({ id, after: last && memberPositionOf(last), limit }),
+        limit,
+      )
+    if (flags.json) {
+      for await (const member of members(flags.limit)) printJson(member)
+      return
+    }
+    const problem = (await api.problems({ type })).problems.find(one => one.id === id)
+    if (problem !== undefined) printText(`${problemText(problem)}\n`)
+    const limit = flags.limit ?? defaultRows
+    const rows = await all(members(limit + 1))
+    printTable(rows.slice(0, limit), {
+      actor: one => one.address,
+      'dead letter': rows[0]?.letter !== undefined && (one => one.letter),
+      last: one => formatTime(one.at),
+      error: one => one.error?.message,
+    })
+    if (rows.length > limit) printError(`showing the first ${limit} members: use --limit for more`)
+  })
+}
+
+function problemText(problem: ProblemView): string {
+  const { kind, type, activity, count, firstAt, lastAt, example } = problem
+  return formatFields([
+    ['kind', isOfTasks(problem) ? 'failed task of a running workflow' : KINDS[kind]],
+    ['type', type],
+    [kind === 'deadLetter' ? 'event' : 'activity', activity],
+    ['cause', causeText(problem)],
+    ['count', count],
+    ['first', formatTime(firstAt)],
+    ['last', formatTime(lastAt)],
+    ['example', example.address],
+    ['stack', example.error?.stack && ownFramesFirst(example.error.stack)],
+  ])
+}
+
+async function retryProblem(problem: string, flags: Flags): Promise<void> {
+  const type = await withApi(flags, async api => {
+    // A batch that is asked for again may have left the problem without members.
+    const [start] =
+      flags.id === undefined ? [] : await api.history({ address: addressOf(BATCH_TYPE, flags.id), limit: 1 })
+    return start?.command.kind === 'start'
+      ? (start.command.input as BatchInput).query.type
+      : typeOfProblem(api, problem)
+  })
+  await runBatch({ query: { type, problem }, order: { retry: true } }, flags)
+}
+
+async function previewRetry(problem: string, flags: Flags): Promise<void> {
+  if (kindOfProblem(problem) !== 'failed')
+    throw new InvalidEventError(
+      problem,
+      'a problem of failed actors for --preview',
+      'one whose members are all retried',
+    )
+  const { resumed, left, reasons, published } = await withApi(flags, async api => {
+    await typeOfProblem(api, problem)
+    return retrySummary(api, problem)
+  })
+  if (flags.json) return printJson({ resumed, left, reasons, published: Object.fromEntries(published) })
+  printLine(`${resumed} would be resumed, ${left} left`)
+  for (const [type, count] of published)
+    printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
+  if (left === 0) return
+  printTable(reasons, { left: one => one.count, ...fields('example', 'reason') }, ['left'])
+}
+
+/** @throws PerdureError `NotFound` */
+async function typeOfProblem(api: Api, id: string): Promise<string> {
+  const [member] = await api.problemMembers({ id, limit: 1 })
+  if (member !== undefined) return typeOf(member.address)
+  throw new PerdureError(
+    'NotFound',
+    `no actor or dead letter has the problem ${id}: 'perdure problems' lists the current ones`,
+  )
+}

@@ -1,0 +1,110 @@
+/** `perdure reset`, `perdure fork` and `perdure upgrade`. */
+
+import { Command } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { AskReply } from '../../../../actors/contract/views.js'
+import type { Address } from '../../../../actors/model/address.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { address, nonEmpty, parsePositiveInteger } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printLine, printReply, printText } from '../output/output.js'
+import { viewText } from '../output/text.js'
+import {
+  reasonOption,
+  type SourceFlags,
+  withApi,
+  withCommandId,
+  withSourceOptions,
+} from '../sources/source.js'
+
+interface Flags extends SourceFlags {
+  readonly id?: string
+  readonly at?: number
+  readonly reason?: string
+  readonly rerun?: boolean
+  readonly newKeys?: true
+}
+
+const RERUN = ['--rerun', 'run again what was in progress at that entry'] as const
+const ID = ['--id <id>', 'idempotency key of the command; default: a generated one'] as const
+
+export function resetCommand(): Command {
+  const command = new Command('reset')
+    .summary('reset an actor to an earlier entry')
+    .description('Let an actor continue from its state after an earlier entry. Its history stays.')
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<seq>', "the number of the entry, as 'history' shows it", parsePositiveInteger)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
+    .option(...RERUN)
+    .option(
+      '--new-keys',
+      'reset even if it started actors after that entry; it must then start other keys, or none',
+    )
+    .option(...ID)
+    .action((actor: Address, toSeq: number, reason: string, flags: Flags) =>
+      run(flags, `is reset to entry ${toSeq}`, (api, id) =>
+        api.reset({
+          address: actor,
+          toSeq,
+          reason,
+          rerun: flags.rerun === true,
+          id,
+          ...defined({ newKeys: flags.newKeys }),
+        }),
+      ),
+    )
+  return withHelp(withSourceOptions(command), [`reset order/o-1 3 'cancelled by mistake'`])
+}
+
+export function forkCommand(): Command {
+  const command = new Command('fork')
+    .summary('copy an actor to a new key')
+    .description('Start another actor of the same type with the state of this one.')
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<key>', 'the key of the new actor', nonEmpty)
+    .option('--at <seq>', 'with the state after that entry', parsePositiveInteger)
+    .option(...RERUN)
+    .option(...ID)
+    .addOption(reasonOption())
+    .action((actor: Address, key: string, { at, ...flags }: Flags) =>
+      run(flags, `is a fork of ${actor}`, (api, id) =>
+        api.fork({
+          address: actor,
+          key,
+          reason: flags.reason,
+          ...(at !== undefined && { atSeq: at }),
+          rerun: flags.rerun === true,
+          id,
+        }),
+      ),
+    )
+  return withHelp(withSourceOptions(command), ['fork order/o-1 o-1-copy --at 1'])
+}
+
+export function upgradeCommand(): Command {
+  const command = new Command('upgrade')
+    .summary('move an actor to the newest version')
+    .description(
+      "Move an active actor to the newest version, by that version's 'migrate', or a workflow without one by a replay of its steps. For many: 'batch upgrade'.",
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .option(...ID)
+    .addOption(reasonOption())
+    .action((actor: Address, flags: Flags) =>
+      run(flags, 'has the newest version', (api, id) =>
+        api.upgrade({ address: actor, id, reason: flags.reason }),
+      ),
+    )
+  return withHelp(withSourceOptions(command), ['upgrade order/o-1'])
+}
+
+async function run(
+  flags: Flags,
+  outcome: string,
+  ask: (api: Api, id: string) => Promise<AskReply>,
+): Promise<void> {
+  const reply = await withCommandId(flags.id, id => withApi(flags, api => ask(api, id)))
+  if (flags.json) return printReply(reply)
+  printLine(`${reply.snapshot.id} ${outcome}`)
+  printText(viewText(reply.snapshot))
+}

@@ -1,0 +1,343 @@
+/**
+ * `perdure run`: runs a runtime with the definitions of a module until it is stopped, optionally with a local HTTP server. Under
+ * `perdure dev`, a machine whose structure has changed gets a new version.
+ */
+
+import { existsSync } from 'node:fs'
+import type { RequestListener } from 'node:http'
+import { join } from 'node:path'
+import { Command, Option } from 'commander'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { QueueSettings } from '../../../../actors/contract/queues.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import { behavior, type Definition } from '../../../../actors/model/definition.js'
+import type { AnyDefinition } from '../../../../machines/index.js'
+import type { Runtime } from '../../../api/client/types.js'
+import { packageVersion } from '../../../core/util/package-version.js'
+import type { InspectOptions } from '../../../hosts/inspector-options.js'
+import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
+import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
+import { definitionsOf, exportedHooks, exportedOutbox } from '../input/definitions.js'
+import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { STOP_SIGNALS } from '../output/interruption.js'
+import {
+  CONSOLE_PORT,
+  type HttpServer,
+  type Listening,
+  serveConsole,
+  serveLocally,
+} from '../output/local-server.js'
+import { printError, printLine } from '../output/output.js'
+import { dataDirectory, pathOption } from '../sources/source.js'
+
+interface Flags extends ClusterFlags, AccessFlags {
+  readonly path: string
+  readonly litestream?: string
+  readonly member?: string
+  readonly shards?: number
+  readonly replicas?: number
+  readonly blobQuotaBytes?: number
+  readonly acceptLogLoss?: boolean
+  readonly acceptShardLoss?: boolean
+  readonly acceptBrokenRuns?: boolean
+  readonly paused?: boolean
+  readonly http?: number
+  /** A port, or true for the default port. */
+  readonly console?: number | boolean
+  readonly metrics?: boolean
+  readonly grace?: number
+  readonly queues?: QueueSettings
+  /** A port, or true for the default port of Stately's tools. */
+  readonly stately?: number | true
+  readonly inspect?: InspectOptions['actors']
+  readonly redact?: readonly string[]
+  readonly redactLogs?: boolean
+  readonly dev?: boolean
+}
+
+export function runCommand(): Command {
+  return withHelp(
+    withRuntimeOptions(
+      new Command('run')
+        .summary('run the definitions of a module')
+        .description(
+          'Run a runtime with all definitions that a module exports (JavaScript or TypeScript), until SIGINT or SIGTERM. ' +
+            'With --nats it is one member of a cluster: run the same on other machines, and they share the actors.',
+        ),
+    )
+      .option(
+        '--grace <duration>',
+        'after a signal, time for running activities to finish (5s for those with once, else 0s)',
+        duration,
+      )
+      .option('--litestream <url>', 'back up each second to this replica, by running Litestream', nonEmpty)
+      .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
+      .addOption(clusterNameOption())
+      .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
+      .option(
+        '--shards <n>',
+        'for a new cluster: number of shards, which only a restore can change (16)',
+        parseInteger,
+      )
+      .option(
+        '--replicas <n>',
+        'for a new cluster: number of servers that store each message (1)',
+        parseInteger,
+      )
+      .option(
+        '--blob-quota-bytes <n>',
+        'bytes that all blobs of the cluster may take; 0 removes the quota',
+        parseInteger,
+      )
+      .option(
+        '--accept-log-loss',
+        "continue after streams were lost or recreated, from the members' journals; commits that none of them has are lost",
+      )
+      .option(
+        '--accept-shard-loss',
+        'start a shard empty if neither the log nor a running member has a copy of it; their actors are lost',
+      )
+      .addOption(new Option('--dev', 'as `dev` starts it').hideHelp())
+      .action(run),
+    [
+      'run ./orders.js --path ./data',
+      'run ./orders.ts --http 3000 --metrics',
+      'run ./orders.ts --inspect order:approval --inspect order/o-1 --redact card',
+      'run ./orders.js --nats nats://nats-1:4222,nats://nats-2:4222 --replicas 3',
+    ],
+  )
+}
+
+/** Options of both `run` and `dev`. */
+export function withRuntimeOptions(command: Command): Command {
+  command
+    .argument('<module>', 'a JavaScript or TypeScript module that exports actor definitions')
+    .addOption(pathOption())
+    .option('--http <port>', 'serve the HTTP API on 127.0.0.1; 0 for a free port', port)
+    .option(
+      '--console [port]',
+      `serve the console on 127.0.0.1, as dev does by default (port: ${CONSOLE_PORT}, or the next free one)`,
+      port,
+    )
+    .option('--no-console', 'serve no console')
+    .option('--metrics', 'collect metrics, and serve them in Prometheus format at /metrics of the HTTP API')
+    .option(
+      '--queues <how>',
+      "'elsewhere' leaves all queues to workers; or options by queue, as JSON",
+      text => (text === 'elsewhere' ? text : json(text)),
+    )
+    .option(
+      '--stately [port]',
+      "show running actors in Stately's inspector, on 127.0.0.1 (default port: 8080)",
+      port,
+    )
+    .addOption(
+      new Option('--inspect <what>', 'what --stately shows: an actor, a type, or TYPE:STATE; repeatable')
+        .argParser(each(inspectedActors))
+        .implies({ stately: true }),
+    )
+    .option(
+      '--redact <field>',
+      'a field whose values the console, HTTP, --stately and exports hide; repeatable',
+      each(String),
+    )
+    .option('--redact-logs', 'hide those fields in the log too')
+    .option('--paused', "pause the runtime, or its whole cluster, until 'perdure resume'")
+    .option('--accept-broken-runs', 'join a cluster even if waiting runs do not replay with this code')
+  return withAccessOptions(command)
+}
+
+async function run(module: string, flags: Flags): Promise<void> {
+  const listening = listeningOf(flags)
+  const stopping = untilStopped(flags)
+  const { createRuntime } = await import('../../../compose.js')
+  const definitions = await definitionsOf(module)
+  const path = dataDirectory(flags.path)
+  const cluster = await memberClusterOptions(flags, path)
+  const hooks = { ...(await exportedHooks(module)), outbox: await exportedOutbox(module) }
+  let failed = (_error: Error) => {}
+  const failure = new Promise<Error>(resolve => {
+    failed = resolve
+  })
+  const begin = async (actors: readonly Definition[]) => {
+    const runtime = await createRuntime({
+      actors: actors as unknown as readonly AnyDefinition[],
+      path,
+      cluster,
+      acceptBrokenRuns: flags.acceptBrokenRuns,
+      litestream: flags.litestream === undefined ? undefined : { replica: flags.litestream },
+      paused: flags.paused,
+      metrics: flags.metrics === true,
+      queues: flags.queues,
+      ...hooks,
+      onFailed: error => failed(error),
+      authorize: listening.authorize,
+      redact: flags.redact,
+      redactLogs: flags.redactLogs,
+      ...inspectOptions(flags, listening, actors),
+    })
+    return { runtime, actors }
+  }
+  const begun = flags.dev ? withNewVersions(definitions, begin) : begin(definitions)
+  const { runtime, actors } = await begun
+  let server: HttpServer | undefined
+  let page: HttpServer | undefined
+  // Keeps the process running when neither a control socket nor a port does; only a signal ends it.
+  const keepAlive = setInterval(() => {}, 60_000)
+  try {
+    if (flags.http !== undefined)
+      server = await startHttpServer(runtime, flags.http, flags.metrics === true, listening)
+    const wanted = flags.console ?? flags.dev ?? false
+    if (wanted !== false)
+      page = await serveConsole(runtime.console, '--console', wanted === true ? undefined : wanted, listening)
+    const addresses = {
+      cluster: formatServers(flags),
+      HTTP: server?.url,
+      inspector: runtime.inspectUrl,
+      console: page?.url,
+    }
+    printLine(banner(actors, path, addresses))
+    const error = await Promise.race([stopping, failure])
+    if (error !== undefined) {
+      printError(`the runtime failed: ${error.message}`)
+      process.exitCode = exitCodes.unavailable
+    }
+  } finally {
+    clearInterval(keepAlive)
+    await page?.close()
+    // The server stays open meanwhile: workers renew their leases during the grace period.
+    await runtime.stop({ graceMs: flags.grace })
+    await server?.close()
+  }
+}
+
+function printNewVersion(type: string, before: string, now: string): void {
+  printError(
+    `the structure of ${type} has changed since version ${before} first ran: new actors get version ${now}, and those of ` +
+      `${before} wait. To let them finish, give the new machine a version and list the old one under 'previous'`,
+  )
+}
+
+/** @throws SetupError for a directory of an embedded runtime, whose actors would be missing in the cluster. */
+async function memberClusterOptions(flags: Flags, path: string) {
+  const servers = formatServers(flags)
+  if (servers === undefined) return undefined
+  if (existsSync(join(path, 'journal.db')))
+    throw new SetupError(
+      'InvalidDefinition',
+      `${path} holds the journal of an embedded runtime, and ${servers} (--nats or NATS_URL) asks for a cluster: ` +
+        `name another directory with --path, or no servers. To move its actors to a new cluster, run 'perdure backup BACKUP --path ${path}' ` +
+        "and 'perdure restore BACKUP --nats URL'",
+      { path, servers, directoryKind: 'embedded' },
+    )
+  const { clusterOf } = await import('../sources/cluster.js')
+  const { member, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss } = flags
+  return { ...clusterOf(flags), member, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss }
+}
+
+/** The requested actors, or some of every type. */
+function inspectOptions(
+  { stately, inspect, redact, console }: Flags,
+  { authorize }: Listening,
+  definitions: readonly Definition[],
+): { inspect?: InspectOptions } {
+  // `--redact` alone starts the inspector, but never beside tokens, which the inspector does not check.
+  const isImplied = redact !== undefined && console === undefined && authorize === undefined
+  if (stately === undefined && !isImplied) return {}
+  const actors = inspect ?? definitions.map(({ type }) => ({ type }))
+  return { inspect: { actors, ...(typeof stately === 'number' && { port: stately }) } }
+}
+
+/** One line with the running version, its data and its addresses. */
+function banner(
+  definitions: readonly Definition[],
+  path: string,
+  addresses: Readonly<Record<string, string | undefined>>,
+): string {
+  const actors = definitions.map(one => {
+    const { type, version: current, previous } = one[behavior]
+    const older = previous.map(each => each.version)
+    return older.length === 0 ? `${type}@${current}` : `${type}@${current} (and ${older.join(', ')})`
+  })
+  const reached = Object.entries(addresses).flatMap(([name, url]) =>
+    url === undefined ? [] : `, ${name} at ${url}`,
+  )
+  return `perdure ${packageVersion()} runs ${actors.join(', ')} on ${path}${reached.join('')}, pid ${process.pid}`
+}
+
+/**
+ * Handles signals from this call on, so that an early one also stops the runtime. Later signals are ignored: a terminal and
+ * a supervisor may both send one, and stopping has its own time limit. A process started by `dev` also stops when `dev`
+ * ends.
+ */
+function untilStopped({ dev }: Flags): Promise<undefined> {
+  return new Promise(resolve => {
+    for (const signal of STOP_SIGNALS) process.on(signal, () => resolve(undefined))
+    if (!dev || process.send === undefined) return
+    if (!process.connected) resolve(undefined)
+    process.on('disconnect', () => resolve(undefined))
+    // Windows reports a kill as an exit with code 1.
+    process.on('exit', () => process.connected && process.send?.({ isExiting: true }))
+    process.channel?.unref()
+  })
+}
+
+/**
+ * Calls `begin` with the definitions as they are. If some have changed since their actors started, calls it again with new
+ * versions of these.
+ * @throws what `begin` throws for any other reason
+ */
+async function withNewVersions<Result>(
+  definitions: readonly Definition[],
+  begin: (definitions: readonly Definition[]) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await begin(definitions)
+  } catch (error) {
+    const changed = definitions.find(one => isChanged(one, error))
+    if (changed === undefined) throw error
+    const { type, version, fingerprint } = changed[behavior]
+    const now = `${version}-${fingerprint.slice(0, 6)}`
+    printNewVersion(type, version, now)
+    const renamed = { ...changed, version: now, [behavior]: { ...changed[behavior], version: now } }
+    return withNewVersions(
+      definitions.map(one => (one === changed ? renamed : one)),
+      begin,
+    )
+  }
+}
+
+/**
+ * Whether the definition was refused because its structure has changed. A version that was assigned here contains the
+ * fingerprint.
+ */
+function isChanged({ [behavior]: { type, version, fingerprint } }: Definition, error: unknown): boolean {
+  if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') return false
+  const { details } = error
+  return details?.type === type && details.version === version && details.found === fingerprint
+}
+
+/**
+ * Serves the HTTP API.
+ * @throws SetupError `PortTaken` when the port cannot be opened.
+ */
+export function startHttpServer(
+  runtime: Runtime,
+  port: number,
+  withMetrics: boolean,
+  listening: Listening = {},
+): Promise<HttpServer> {
+  const listener: RequestListener = (request, response) => {
+    if (!withMetrics || listening.authorize !== undefined || request.url !== '/metrics')
+      return runtime.handler(request, response)
+    runtime.metrics().then(
+      text =>
+        response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }).end(text),
+      error =>
+        response.writeHead(503, { 'content-type': 'text/plain' }).end(`${toErrorValue(error).message}\n`),
+    )
+  }
+  return serveLocally(listener, '--http', port, listening)
+}

@@ -1,0 +1,246 @@
+/** `perdure schedule`: creates, shows, pauses, triggers and removes schedules. */
+import { Command, InvalidArgumentError, Option } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { ActorView, AskReply, ListedView } from '../../../../actors/contract/views.js'
+import {
+  InvalidEventError,
+  NotStartedError,
+  TimeoutError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { type Address, addressOf, idOf } from '../../../../actors/model/address.js'
+import type { ActorEvent } from '../../../../actors/model/command.js'
+import { SystemClock } from '../../../core/util/system-clock.js'
+import { admitCalendar, admitPattern } from '../../../features/schedules/client.js'
+import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
+import type { ScheduleContext, SchedulePlan } from '../../../features/schedules/types.js'
+import { nonEmpty, payload } from '../input/arguments.js'
+import { assertKnownType } from '../input/known-names.js'
+import { withHelp } from '../input/with-help.js'
+import { fields, printError, printJson, printLine, printTable } from '../output/output.js'
+import { formatTime, formatValue } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface SetFlags extends SourceFlags {
+  readonly timeZone: string
+  readonly missed: SchedulePlan['missed']
+  readonly overlap: SchedulePlan['overlap']
+}
+
+export function scheduleCommand(): Command {
+  const listing = new Command('list')
+    .description('List the schedules. Works on a stopped runtime too.')
+    .action(list)
+  const command = new Command('schedule')
+    .summary('actors started by a cron pattern: set, list, pause, trigger')
+    .description('Schedules: at each tick of a cron pattern an actor is started.')
+    .addCommand(setSubcommand())
+    .addCommand(withHelp(withSourceOptions(listing), ['schedule list']))
+    .addCommand(
+      subcommand('pause', 'Start nothing until it is resumed.', " 'a reason'")
+        .argument('<reason>', 'shown in the list', nonEmpty)
+        .action((id, reason, flags) => change(id, { type: 'PAUSE', reason }, 'is paused', flags)),
+    )
+    .addCommand(
+      subcommand('resume', 'Continue with the next tick.').action((id, flags) =>
+        change(id, { type: 'RESUME' }, 'is resumed', flags),
+      ),
+    )
+    .addCommand(subcommand('trigger', 'Start an actor now.').action(trigger))
+    .addCommand(
+      subcommand(
+        'backfill',
+        'Start an actor for each tick of a past period.',
+        ' 2026-05-01T00:00:00Z 2026-05-04T00:00:00Z',
+      )
+        .argument('<from>', 'start of the period, inclusive: 2026-05-01T02:00:00Z', date)
+        .argument('<to>', 'end of the period, inclusive: 2026-05-04T02:00:00Z', date)
+        .action(backfill),
+    )
+    .addCommand(
+      subcommand('remove', 'Remove the schedule. Actors that it has started keep running.').action(
+        (id, flags) => change(id, { type: 'REMOVE' }, 'is removed', flags),
+      ),
+    )
+  return withHelp(command, [
+    `schedule set nightly '0 3 * * *' report '{"for":"ann"}' --time-zone Europe/Berlin`,
+    `schedule pause nightly 'the printer is broken'`,
+  ])
+}
+
+/** @param example what follows the id */
+function subcommand(name: string, description: string, example = ''): Command {
+  const command = new Command(name)
+    .description(description)
+    .argument('<id>', 'the id of the schedule', nonEmpty)
+  return withHelp(withSourceOptions(command), [`schedule ${name} nightly${example}`])
+}
+
+function setSubcommand(): Command {
+  const command = new Command('set')
+    .description(
+      'Start an actor at each tick, under the key ID-TICK. An existing schedule with this id is changed.',
+    )
+    .argument('<id>', 'the id of the schedule', nonEmpty)
+    .argument('<cron>', 'minute hour day month weekday; with a sixth field before them, seconds')
+    .argument('<type>', 'the actor type to start')
+    .argument(
+      '[input]',
+      "the input of each actor, a JSON object; the time of the tick is added as 'at'",
+      payload,
+    )
+    .option('--time-zone <zone>', 'IANA name, such as Europe/Berlin', 'UTC')
+    .addOption(
+      new Option('--missed <which>', 'which ticks to start after downtime')
+        .choices(['last', 'all', 'skip'])
+        .default('last'),
+    )
+    .addOption(
+      new Option('--overlap <what>', 'what to do at a tick while the previous actor is still active')
+        .choices(['skip', 'queue', 'allow'])
+        .default('skip'),
+    )
+    .action(set)
+  return withHelp(withSourceOptions(command), [
+    `schedule set nightly '0 3 * * *' report '{"for":"ann"}' --time-zone Europe/Berlin`,
+  ])
+}
+
+async function set(
+  id: string,
+  cron: string,
+  type: string,
+  input: Record<string, unknown> | undefined,
+  { timeZone, missed, overlap, ...flags }: SetFlags,
+): Promise<void> {
+  const address = addressOf(SCHEDULE_TYPE, id)
+  const pattern = { cron, timeZone }
+  admitCalendar(address, pattern)
+  const plan: SchedulePlan = { pattern, type, input: input ?? {}, missed, overlap }
+  const snapshot = await withApi(flags, async api => {
+    await assertKnownType(api, address, type)
+    const warning = await admitPattern(address, pattern, new SystemClock().now(), async () => {
+      const view = await api.get({ address })
+      return view && contextOf(view).plan.pattern
+    })
+    if (warning !== undefined) printError(`warning: ${warning}`)
+    return (await api.ask({ address, event: { type: 'SET', plan }, start: { input: { id, plan } } })).snapshot
+  })
+  if (flags.json) return printJson(scheduleView(snapshot))
+  printLine(`${id} starts ${type} at '${cron}', ${timeZone}`)
+}
+
+async function list(flags: SourceFlags): Promise<void> {
+  const schedules = await withApi(flags, schedulesOf)
+  if (flags.json) return schedules.forEach(printJson)
+  if (schedules.length === 0) return printLine('no schedules')
+  printTable(
+    schedules,
+    {
+      schedule: one => one.id,
+      starts: one => one.type,
+      cron: one => one.cron,
+      'time zone': one => one.timeZone,
+      next: one => (one.paused === undefined ? formatTime(one.next) : `paused: ${one.paused}`),
+      ...fields('started', 'skipped', 'failed'),
+      'last failure': one => formatValue(one.failure),
+    },
+    ['started', 'skipped', 'failed'],
+  )
+}
+
+async function schedulesOf(api: Api): Promise<ReturnType<typeof scheduleView>[]> {
+  const found: ReturnType<typeof scheduleView>[] = []
+  const all = pagesOf<ListedView>(last => api.list({ type: SCHEDULE_TYPE, after: last?.id }))
+  for await (const { id } of all) {
+    const view = await api.get({ address: id })
+    if (view !== undefined && !isRemoved(view)) found.push(scheduleView(view))
+  }
+  return found
+}
+
+function isRemoved({ value }: ActorView): boolean {
+  return (value as { clock?: unknown }).clock === 'removed'
+}
+
+function scheduleView(view: ActorView) {
+  const { plan, next, paused, started, skipped, failed, failure } = contextOf(view)
+  const { pattern, type, input, missed, overlap } = plan
+  const times = { next, paused, started, skipped, failed, failure }
+  return { id: idOf(view.id).key, type, ...pattern, input, missed, overlap, ...times }
+}
+
+async function trigger(id: string, flags: SourceFlags): Promise<void> {
+  await withApi(flags, async api => {
+    const { snapshot } = await askSchedule(api, id, { type: 'TRIGGER' })
+    const { triggered, failed, plan } = contextOf(snapshot)
+    const view = await firstView(api, snapshot, ({ queue }) => queue.every(({ key }) => key !== triggered))
+    if (contextOf(view).failed > failed)
+      throw new UnavailableError(`${triggered} could not be started: ${contextOf(view).failure}`, view.id)
+    if (flags.json) return printJson({ handled: true, key: triggered, ...scheduleView(view) })
+    printLine(`${id} started ${plan.type}/${triggered}`)
+  })
+}
+
+async function backfill(id: string, from: number, to: number, flags: SourceFlags): Promise<void> {
+  if (from > to) {
+    const found = `${formatTime(from)} and ${formatTime(to)}`
+    throw new InvalidEventError(addressOf(SCHEDULE_TYPE, id), 'two dates, the earlier first', found)
+  }
+  const period = `${from}/${to}`
+  await withApi(flags, async api => {
+    const { snapshot } = await askSchedule(api, id, { type: 'BACKFILL', id: period, from, to })
+    const view = await firstView(api, snapshot, ({ backfills }) => backfills.every(one => one.id !== period))
+    if (isRemoved(view)) throw new NotStartedError(view.id)
+    const { ticks, error } = contextOf(view).backfilled ?? {}
+    if (ticks === undefined) throw new InvalidEventError(view.id, 'ticks to start', error ?? 'none')
+    if (flags.json) return printJson({ handled: true, ticks, ...scheduleView(view) })
+    printLine(`${id} starts ${ticks} ${ticks === 1 ? 'actor' : 'actors'}`)
+  })
+}
+
+/** The first state of a schedule, from `view` on, whose context matches. */
+async function firstView(
+  api: Api,
+  view: ActorView,
+  matches: (context: ScheduleContext) => boolean,
+): Promise<ActorView> {
+  if (matches(contextOf(view))) return view
+  const signal = AbortSignal.timeout(limits.askTimeoutMs)
+  try {
+    for await (const next of api.changes({ address: view.id, after: view.seq, signal }))
+      if (matches(contextOf(next))) return next
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+  throw new TimeoutError(view.id, 'the accepted request', limits.askTimeoutMs)
+}
+
+function contextOf({ context }: ActorView): ScheduleContext {
+  return context as ScheduleContext
+}
+
+function date(text: string): number {
+  const time = Date.parse(text)
+  if (Number.isNaN(time)) throw new InvalidArgumentError('expected a time such as 2026-05-01T02:00:00Z.')
+  return time
+}
+
+async function change(id: string, event: ActorEvent, done: string, flags: SourceFlags): Promise<void> {
+  const { handled, snapshot } = await withApi(flags, api => askSchedule(api, id, event))
+  if (flags.json) return printJson({ handled, ...scheduleView(snapshot) })
+  printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
+}
+
+/** @throws NotStartedError if the schedule does not exist or was removed. */
+async function askSchedule(api: Api, id: string, event: ActorEvent): Promise<AskReply> {
+  const address: Address = addressOf(SCHEDULE_TYPE, id)
+  const reply = await api.ask({
+    address,
+    event,
+    until: event.type === 'RESUME' ? 'clock.waiting' : undefined,
+  })
+  if (isRemoved(reply.snapshot) && event.type !== 'REMOVE') throw new NotStartedError(address)
+  return reply
+}

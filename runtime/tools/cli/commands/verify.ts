@@ -1,0 +1,101 @@
+/** `perdure verify`: replays a journal with the current code, and reports differences. */
+import { Command } from 'commander'
+import { type Address, rootOf } from '../../../../actors/model/address.js'
+import type { Difference } from '../../../core/engine/ports/observer.js'
+import { type ClusterFlags, clusterNameOption } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printJson, printLine } from '../output/output.js'
+import { dataDirectory, withApi } from '../sources/source.js'
+
+interface Flags extends ClusterFlags {
+  readonly actors?: string
+  readonly quarantine?: boolean
+}
+
+export function verifyCommand(): Command {
+  const command = new Command('verify')
+    .summary('replay a journal and compare')
+    .description(
+      "Replay a journal, entry by entry, and compare the states and effects with the committed ones. Try the upgrade of each active actor of an older version, and name the finished activities that 'migrate' would run again.",
+    )
+    .argument('<dir>', 'the data directory of a runtime or of a demo')
+    .option(
+      '--actors <module>',
+      'a module, JavaScript or TypeScript, that exports the definitions; default: those of the demo',
+    )
+    .option(
+      '--quarantine',
+      'quarantine each actor that differs, through the runtime there or, with --nats, the cluster',
+    )
+    .option('--nats <url>', 'NATS servers of the cluster, for --quarantine')
+    .addOption(clusterNameOption())
+    .option('--json', 'print JSON instead of text')
+    .action(verify)
+  return withHelp(command, [
+    'verify ./data --actors ./orders.ts',
+    'verify ./data --actors ./orders.ts --quarantine',
+    'verify ./demo',
+  ])
+}
+
+async function verify(directory: string, flags: Flags): Promise<void> {
+  const { verifyDirectory } = await import('../sources/verified.js')
+  const report = await verifyDirectory(dataDirectory(directory), flags.actors)
+  const { actors, entries, digests, effects, edited, differences, upgrades = [], withoutCode } = report
+  if (differences.length > 0 || upgrades.some(({ failed }) => failed > 0)) process.exitCode = exitCodes.no
+  if (flags.quarantine === true) await quarantine(directory, flags, differences)
+  if (flags.json) return printJson(report)
+  for (const { actor, seq, agreedUntil, what } of differences)
+    printLine(
+      `${flags.quarantine ? 'quarantined: ' : ''}${actor} differs at entry ${seq} (agreed until ${agreedUntil}): ${what}`,
+    )
+  for (const { type, from, to, ready, busy, failed, failures, repeats = [] } of upgrades) {
+    for (const { what } of failures) printLine(what)
+    printLine(`migrate of ${type} from ${from} to ${to}: ${ready} ready, ${busy} busy, ${failed} failed`)
+    for (const { activity, isCertain, actors, actor } of repeats)
+      printLine(
+        `  ${activity} ${isCertain ? 'has finished and would' : 'may'} run again in ${actors} of them, such as ${actor}`,
+      )
+  }
+  for (const { type, from, to, ready, busy, failed, failures } of report.upgradesByReplay ?? []) {
+    printLine(
+      `upgrade of ${type} from ${from} to ${to} by replay: ${ready} ready, ${busy} busy, ${failed} refused`,
+    )
+    if (failures[0] !== undefined) printLine(`  ${failures[0].what}`)
+  }
+  for (const version of edited)
+    printLine(
+      `${version}: its functions have changed since it first ran; active actors use the changed functions`,
+    )
+  if (withoutCode !== undefined)
+    printLine(
+      `${withoutCode} ended actors were not replayed: the definitions do not include the code that they ran`,
+    )
+  if (report.incomplete !== undefined)
+    printLine(
+      `${report.incomplete.actors} actors lack the beginning of their history, which was not verified: the journal was started from a checkpoint, and begins at position ${report.incomplete.historyFrom}`,
+    )
+  if (effects.compared < effects.entries)
+    printLine(
+      `effects (activities, messages, timers) compared at ${effects.compared} of the ${effects.entries} entries that had any: earlier releases recorded them for a sample`,
+    )
+  printLine(
+    `${actors} actors, ${entries} entries, ${digests} digests compared: ${differences.length} differences`,
+  )
+}
+
+/** Quarantining a root includes its children, so each root is quarantined only once. */
+async function quarantine(
+  directory: string,
+  { actors: _, ...flags }: Flags,
+  differences: readonly Difference[],
+): Promise<void> {
+  const reasons = new Map<Address, string>()
+  for (const { actor, seq } of differences)
+    if (!reasons.has(rootOf(actor))) reasons.set(rootOf(actor), `verify: ${actor} differs at entry ${seq}`)
+  if (reasons.size === 0) return
+  await withApi({ ...flags, path: directory }, async api => {
+    for (const [address, reason] of reasons) await api.quarantine({ address, reason })
+  })
+}

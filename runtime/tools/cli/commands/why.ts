@@ -1,0 +1,34 @@
+/** `perdure why`: one sentence on why an actor waits. */
+import { Command } from 'commander'
+import { PerdureError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import { address } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+export function whyCommand(): Command {
+  const command = new Command('why')
+    .summary('why an actor waits, in one sentence')
+    .description(
+      'Say why an actor waits, following its children, the actors that it waits for, and queues. Works on a stopped runtime too.',
+    )
+    .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
+    .addOption(actorsOption())
+    .action(why)
+  return withHelp(withSourceOptions(command), ['why order/o-1', 'why order/o-1 --json | jq -r .kind'])
+}
+
+async function why(actor: Address, flags: SourceFlags): Promise<void> {
+  const view = await withApi(flags, api => api.why({ address: actor }))
+  if (view === undefined)
+    throw new PerdureError(
+      'NotFound',
+      `${actor} was never started: 'perdure list' shows the actors that exist`,
+      { actorId: actor },
+    )
+  if (flags.json) return printJson(view)
+  printLine(view.sentence)
+  if (view.actor !== actor) printError(`'perdure get ${view.actor}' shows more`)
+  if (view.isPartial) printError('not all of its children and linked actors were read')
+}

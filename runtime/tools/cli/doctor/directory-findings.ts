@@ -1,0 +1,273 @@
+/**
+ * The checks of `perdure doctor` for a data directory, whether its runtime is running or stopped. Files are read directly, so damage is found
+ * that a running runtime has not come across yet. Nothing is changed.
+ */
+
+import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
+import { join } from 'node:path'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Finding } from '../../../../actors/contract/system.js'
+import type { Description, Pause } from '../../../../actors/contract/views.js'
+import { PerdureError, SetupError, type SetupErrorCode } from '../../../../actors/errors/errors.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { Journal, ListFilter } from '../../../../actors/ports/journal.js'
+import { checkIntegrity, type JournalIntegrity, runToCompletion } from '../../../../journal/index.js'
+import { ControlConnection } from '../../../api/control/connection.js'
+import { runningHolder } from '../../../api/control/socket-path.js'
+import {
+  type ActorFigures,
+  actorFindings,
+  type Found,
+  groupFindingsOf,
+  NAMED_MAX,
+  named,
+  pauseFindings,
+  QUEUES,
+  REPLICA,
+  retryingIn,
+  versionFindings,
+} from '../../../api/verbs/system/findings.js'
+import { storedSystem } from '../../../api/verbs/system/shard-system.js'
+import { lettersExpireAt } from '../../../core/engine/maintenance/dead-letter-ages.js'
+import type { Bindings } from '../../../core/engine/step/bindings.js'
+import { checkDefinitions } from '../../../core/engine/verify/versions.js'
+import { MEMBER_FILE, readMemberFile, shardsIn } from '../../../core/shard/directory-mode.js'
+import { readPause } from '../../../core/shard/pause-file.js'
+import { SystemClock } from '../../../core/util/system-clock.js'
+import { typeView } from '../../../core/views/views.js'
+import { shardDirectory, shardsSetAside } from '../../../hosts/member/shards/shard-directory.js'
+import { formatTime } from '../output/text.js'
+import { bindingsOf, openReadOnly } from '../sources/offline.js'
+import { findRuntime } from '../sources/source.js'
+
+const RESTORE = "restore a backup into a new directory ('perdure restore')"
+const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
+  JournalTruncated: `${RESTORE}, or start with acceptLoss to continue without the lost commits`,
+  JournalCorrupt: RESTORE,
+  JournalTooNew: 'use the version of Perdure that wrote it',
+}
+
+/**
+ * @param actors a module with definitions, to compare instead of those of the running runtime.
+ * @throws SetupError `JournalMissing` when it is no data directory; as `definitionsOf`.
+ */
+export async function directoryFindings(path: string, actors: string | undefined): Promise<Finding[]> {
+  const isOfMember = shardsIn(path).length > 0 || existsSync(join(path, MEMBER_FILE))
+  const isEmbedded = existsSync(join(path, 'journal.db')) || !isOfMember
+  const bindings = actors === undefined ? undefined : await bindingsOf(actors)
+  const { finding, running } = await runtimeFinding(path)
+  const types = bindings?.types.map(type => typeView(bindings, type)) ?? running?.types
+  const ofActors = (journal: Journal) => [
+    ...actorFindings(actorFigures(journal)),
+    ...versionFindings(journal.counts(), types),
+    ...(bindings === undefined ? [] : definitionFindings(bindings, journal)),
+  ]
+  const checks = [
+    ...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []),
+    ...shardsIn(path).map(shard => checkShard(shard, path)),
+  ]
+  return [
+    finding,
+    ...pauseFindings(readPause(path)),
+    ...(isEmbedded && running !== undefined ? await liveFindings(path) : []),
+    ...(isOfMember ? memberFindings(path) : []),
+    diskFinding(path, checks),
+    ...checks.flatMap(({ findings }) => findings),
+    ...(isEmbedded && checks[0]?.integrity !== undefined ? await groupFindings(path) : []),
+  ]
+}
+
+/** What only the running runtime knows. */
+async function liveFindings(path: string): Promise<Finding[]> {
+  try {
+    const live = await findRuntime(path, new SystemClock())
+    const findings = (await live?.doctor().finally(() => live.close())) ?? []
+    return findings.filter(({ about }) => about === REPLICA || about === QUEUES)
+  } catch (error) {
+    return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
+  }
+}
+
+async function groupFindings(path: string): Promise<Finding[]> {
+  const journal = openReadOnly(path)
+  const system = storedSystem({
+    journal: () => journal,
+    now: () => new SystemClock().now(),
+    scan: async slices => runToCompletion(slices),
+  })
+  return groupFindingsOf({ system }).finally(() => journal.close())
+}
+
+async function runtimeFinding(path: string): Promise<{ finding: Finding; running?: Description }> {
+  const about = 'runtime'
+  const clock = new SystemClock()
+  const connection = new ControlConnection(path, clock, limits)
+  try {
+    const live = await findRuntime(path, clock)
+    if (live === undefined) return { finding: { about, verdict: 'note', found: withoutSocket(path) } }
+    const running = await live.describe().finally(() => live.close())
+    const found = `running, pid ${running.pid}, perdure ${running.perdure}`
+    const { status, body } = await connection.request({ method: 'GET', path: '/readyz', headers: {} })
+    if (status === 200) return { finding: { about, verdict: 'good', found }, running }
+    const { error } = JSON.parse(Buffer.from(body).toString()) as { error: { message: string } }
+    const advice = 'it is not accepting commands: check its log'
+    return {
+      finding: { about, verdict: 'bad', found: `${found}, not ready: ${error.message}`, advice },
+      running,
+    }
+  } catch (error) {
+    if (!(error instanceof PerdureError)) throw error
+    const advice = 'it may be blocked or stopping: check its log, and restart it if this persists'
+    return { finding: { about, verdict: 'bad', found: error.message, advice } }
+  } finally {
+    connection.close()
+  }
+}
+
+function withoutSocket(path: string): string {
+  const pid = runningHolder(path)?.pid
+  if (pid !== undefined) return `running, pid ${pid}, without a control socket`
+  return existsSync(join(path, 'holder.json'))
+    ? 'not running on this machine; it was killed, or is running on another machine'
+    : 'not running'
+}
+
+interface JournalCheck {
+  readonly findings: readonly Finding[]
+  /** Absent when the journal cannot be read. */
+  readonly integrity?: JournalIntegrity
+}
+
+function checkJournal(about: string, path: string, more: (journal: Journal) => Finding[]): JournalCheck {
+  try {
+    const journal = openReadOnly(path)
+    try {
+      const integrity = checkIntegrity(path)
+      const found = `intact up to position ${integrity.position}, ${formatBytes(journal.bytes())}`
+      const findings: Finding[] = [{ about, verdict: 'good', found }, ...recordFindings(about, integrity)]
+      return { findings: [...findings, ...more(journal)], integrity }
+    } finally {
+      journal.close()
+    }
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code === 'JournalMissing') throw error
+    const verdict = error.code === 'JournalTooOld' ? STORED_NAME.warning : 'bad'
+    return { findings: [{ about, verdict, found: error.message, advice: JOURNAL_ADVICE[error.code] }] }
+  }
+}
+
+function checkShard(shard: number, path: string): JournalCheck {
+  const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), () => [])
+  const advice = `stop the member and move shard-${shard} away: the shard is then read again from the cluster's log`
+  return { ...check, findings: check.findings.map(one => (one.verdict === 'bad' ? { ...one, advice } : one)) }
+}
+
+function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): Finding[] {
+  if (damagedRecords.length === 0) return []
+  return [
+    {
+      about: `records in the ${journal}`,
+      verdict: STORED_NAME.warning,
+      found: `damaged: ${named(damagedRecords.length, damagedRecords)}`,
+      advice: 'a damaged record is rebuilt from the history when its actor is next used. Check the disk',
+    },
+  ]
+}
+
+function memberFindings(path: string): Finding[] {
+  const aside = [...new Set(shardsSetAside(path))]
+  const advice = 'the log has replaced them: delete shard-N.set-aside-… once you no longer need their history'
+  const note: Finding = {
+    about: 'journals set aside',
+    verdict: 'note',
+    found: `of shards ${aside.join(', ')}`,
+    advice,
+  }
+  return aside.length === 0 ? memberFileFindings(path) : [...memberFileFindings(path), note]
+}
+
+function memberFileFindings(path: string): Finding[] {
+  const about = 'cluster'
+  try {
+    const file = readMemberFile(path)
+    const cluster = file?.cluster === undefined ? 'a cluster' : `'${file.name}' with id ${file.cluster}`
+    const advice = "these are one member's copies: check the cluster with 'perdure doctor --nats …'"
+    const copy = file?.settings?.[STORED_NAME.clusterPause] as { readonly pause?: Pause } | undefined
+    return [
+      { about, verdict: 'note', found: `a member of ${cluster}`, advice },
+      ...pauseFindings(copy?.pause),
+    ]
+  } catch (error) {
+    return [{ about, verdict: 'bad', found: toErrorValue(error).message }]
+  }
+}
+
+function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
+  const about = 'disk'
+  try {
+    accessSync(path, constants.W_OK)
+  } catch (error) {
+    const advice =
+      'a runtime started by this user cannot use it: check its owner, permissions and mount options'
+    return {
+      about,
+      verdict: STORED_NAME.warning,
+      found: `not writable: ${toErrorValue(error).message}`,
+      advice,
+    }
+  }
+  const needs = checks.flatMap(({ integrity }) => integrity ?? [])
+  const toCommit = needs.reduce((sum, one) => sum + one.bytesToContinue, 0)
+  const toCompact = needs.reduce((sum, one) => sum + one.bytesToCompact, 0)
+  const { bavail, bsize } = statfsSync(path)
+  return spaceFinding(bavail * bsize, { toCommit, toCompact })
+}
+
+/** All in bytes. */
+export function spaceFinding(
+  free: number,
+  { toCommit, toCompact }: { readonly toCommit: number; readonly toCompact: number },
+): Finding {
+  const about = 'disk'
+  const found = `${formatBytes(free)} free; commits need ${formatBytes(toCommit)}, compact and erase ${formatBytes(toCompact)}`
+  if (free >= toCompact) return { about, verdict: 'good', found }
+  const advice = `free at least ${formatBytes(toCompact - free)}, or move the directory to a larger disk`
+  return { about, verdict: free < toCommit ? 'bad' : STORED_NAME.warning, found, advice }
+}
+
+function actorFigures(journal: Journal): ActorFigures {
+  const found = (filter: ListFilter): Found => {
+    const count = journal.count(filter)
+    const first = count === 0 ? [] : journal.list({ ...filter, limit: NAMED_MAX })
+    return { count, first: first.map(({ address }) => address) }
+  }
+  const [letter] = journal.deadLetters(undefined, 1)
+  const slices = journal.problems(undefined)
+  let slice = slices.next()
+  while (!slice.done) slice = slices.next()
+  return {
+    problems: slice.value.problems,
+    deadLetters: letter && { count: journal.countDeadLetters(), oldest: formatTime(letter.at) },
+    lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),
+    quarantined: found({ roots: true, quarantined: true }),
+    retrying: retryingIn(slice.value.problems, found({ retrying: true })),
+    failed: found({ roots: true, status: 'error' }),
+  }
+}
+
+/** What a start with these definitions would refuse. */
+function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
+  try {
+    checkDefinitions(bindings, journal)
+    return []
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') throw error
+    const found = 'the runtime would refuse to start with them'
+    return [{ about: 'definitions', verdict: 'bad', found, advice: error.message }]
+  }
+}
+
+function formatBytes(bytes: number): string {
+  return `${bytes.toLocaleString('en')} bytes`
+}

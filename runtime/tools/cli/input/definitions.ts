@@ -1,0 +1,102 @@
+/**
+ * Loads the definitions that a user's module exports: JavaScript, or TypeScript through tsx.
+ *
+ * The module resolves 'xstate' and 'perdure' from its own folder. So that it may use another copy of Perdure, definitions
+ * are recognized by a symbol and not by their class.
+ */
+
+import { existsSync } from 'node:fs'
+import { extname, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import { behavior, type Definition } from '../../../../actors/model/definition.js'
+import { type Outbox, outboxStore } from '../../../addons/outbox/store.js'
+import type { Hooks } from '../../../core/engine/ports/hooks.js'
+
+const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
+const JAVASCRIPT = ['.js', '.mjs', '.cjs']
+
+/** Whether an argument is the path of a module, and not an actor or a type. */
+export function isModulePath(text: string): boolean {
+  return [...TYPESCRIPT, ...JAVASCRIPT].includes(extname(text)) || /^(\.{1,2})?\//.test(text)
+}
+
+/**
+ * All definitions that a module exports, without older versions that another definition lists as `previous`.
+ * @throws SetupError `InvalidDefinition` when it cannot be loaded or exports none.
+ */
+export async function definitionsOf(module: string): Promise<readonly Definition[]> {
+  const found = new Set(exportedValues(await load(module)).filter(isDefinition))
+  if (found.size === 0)
+    throw new SetupError(
+      'InvalidDefinition',
+      `${module} exports no actor definitions (from defineActor or workflow)`,
+      {
+        module,
+      },
+    )
+  const older = new Set([...found].flatMap(one => one[behavior].previous))
+  return [...found].filter(one => !older.has(one[behavior]))
+}
+
+/**
+ * The hooks that a module exports. `services` may be a function, so that commands that only need the definitions open
+ * no connections.
+ * @throws SetupError `InvalidDefinition` when that function throws.
+ */
+export async function exportedHooks(module: string): Promise<Hooks> {
+  const exported = await load(module)
+  const { services, aroundActivity, onActorError }: typeof exported = {
+    ...(exported.default as object),
+    ...exported,
+  }
+  try {
+    const made: unknown = await (typeof services === 'function' ? services() : services)
+    return { services: made, aroundActivity, onActorError } as Hooks
+  } catch (error) {
+    const message = `services() of ${module} failed: ${toErrorValue(error).message}`
+    throw new SetupError('InvalidDefinition', message, { module }, error)
+  }
+}
+
+/** Its export `outbox`, unless that is something else, such as a definition. */
+export async function exportedOutbox(module: string): Promise<Outbox | undefined> {
+  const exported = await load(module)
+  const outbox = (await (exported.outbox ?? Object(exported.default).outbox)) as Outbox | undefined
+  return outbox?.[outboxStore] && outbox
+}
+
+async function load(module: string): Promise<Record<string, unknown>> {
+  const path = resolve(module)
+  if (!existsSync(path))
+    throw new SetupError('InvalidDefinition', `${module} cannot be loaded: there is no file ${path}`, {
+      module,
+    })
+  try {
+    if (TYPESCRIPT.includes(extname(path))) await readTypeScript()
+    return await import(pathToFileURL(path).href)
+  } catch (error) {
+    const because = toErrorValue(error).message
+    throw new SetupError('InvalidDefinition', `${module} cannot be loaded: ${because}`, { module }, error)
+  }
+}
+
+/** Enables TypeScript for both module systems, since the file's package determines which one is used. */
+async function readTypeScript(): Promise<void> {
+  const [commonJs, modules] = await Promise.all([import('tsx/cjs/api'), import('tsx/esm/api')])
+  commonJs.register()
+  modules.register()
+}
+
+/** A CommonJS module may have its exports only under `default`. */
+function exportedValues(exported: Record<string, unknown>): unknown[] {
+  const { default: value } = exported
+  const inside =
+    typeof value === 'object' && value !== null && !isDefinition(value) ? Object.values(value) : []
+  return [...Object.values(exported), ...inside]
+}
+
+function isDefinition(value: unknown): value is Definition {
+  return typeof value === 'object' && value !== null && behavior in value
+}

@@ -1,0 +1,42 @@
+/** The file of `restore --erasures`: on each line an actor, or the record of an erasure as `perdure audit --erasures` prints it. */
+import { readFileSync } from 'node:fs'
+import type { AuditView } from '../../../../actors/contract/audit.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { AuditRecord } from '../../../../actors/model/audit.js'
+import { CALLER_CHANNELS } from '../../../../actors/model/caller.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { erasureRecord } from '../../../core/engine/commit/audit-records.js'
+import { assertErasable } from '../../../core/shard/erasure.js'
+import type { ErasureList } from '../../../hosts/backup/later-erasures.js'
+import { address } from './arguments.js'
+
+/** @throws SetupError `InvalidDefinition` */
+export function readErasureList(file: string, now: number): ErasureList {
+  const list = new Map<string, AuditRecord>()
+  const ofActor = (root: Address) => {
+    assertErasable(root)
+    return erasureRecord(root, { via: 'cli' }, now)
+  }
+  let place = file
+  try {
+    for (const [index, text] of readFileSync(file, 'utf8').split('\n').entries()) {
+      place = `line ${index + 1} of ${file}`
+      const line = text.trim()
+      if (line === '') continue
+      const record = line.startsWith('{') ? recordOf(JSON.parse(line)) : ofActor(address(line))
+      if (record.at >= (list.get(record.actor)?.at ?? record.at)) list.set(record.actor, record)
+    }
+  } catch (error) {
+    throw new SetupError('InvalidDefinition', `cannot read ${place}: ${(error as Error).message}`, { file })
+  }
+  return list
+}
+
+function recordOf({ at, operation, via, type, actorHash = '', caller, reason }: AuditView): AuditRecord {
+  const hasTexts = [type, actorHash, caller ?? '', reason ?? ''].every(text => typeof text === 'string')
+  const isErasure = operation === 'erase' && /^[0-9a-f]{32}$/.test(actorHash)
+  if (!isErasure || !hasTexts || !Number.isFinite(at) || !CALLER_CHANNELS.includes(via))
+    throw new Error("expected TYPE/KEY, or a line that 'perdure audit --erasures' printed")
+  return { at, operation, via, type, actor: actorHash, ...defined({ caller, reason }) }
+}

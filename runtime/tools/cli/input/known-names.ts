@@ -1,0 +1,83 @@
+/**
+ * Suggests existing events and states for an unknown name, from the result of `describe`.
+ */
+
+import type { Api, Input } from '../../../../actors/contract/contract.js'
+import type { TypeView } from '../../../../actors/contract/views.js'
+import { InvalidEventError } from '../../../../actors/errors/errors.js'
+import { type Address, parentOf, typeOf } from '../../../../actors/model/address.js'
+import { nearestFirst } from '../../../../actors/util/similar-names.js'
+
+const SUGGESTIONS_MAX = 8
+
+/** Explains why an event changed nothing: no state handles it, or only other states do. */
+export async function whyUnhandled(api: Api, actor: Address, event: string): Promise<string> {
+  const plain = `its state has no transition for ${event}`
+  const events = await eventsOf(api, actor)
+  if (events === undefined) return plain
+  if (!Object.hasOwn(events, event)) return noSuchEvent(actor, event, Object.keys(events))
+  const states = events[event]!
+  return states.length === 0 ? plain : `${plain} (states that have one: ${nearestNames('', states)})`
+}
+
+/** Explains that no state of the actor's type handles an event; undefined when one may. */
+export async function unknownEvent(api: Api, actor: Address, event: string): Promise<string | undefined> {
+  const events = await eventsOf(api, actor)
+  if (events === undefined || Object.hasOwn(events, event)) return undefined
+  return noSuchEvent(actor, event, Object.keys(events))
+}
+
+function noSuchEvent(actor: Address, event: string, events: readonly string[]): string {
+  return `'${typeOf(actor)}' has no event ${event}: it accepts ${nearestNames(event, events)}`
+}
+
+/** All events of the actor's type; undefined if they are not known. */
+async function eventsOf(api: Api, actor: Address): Promise<TypeView['events']> {
+  // The machine of a child is not described.
+  if (parentOf(actor) !== undefined) return undefined
+  const events = (await typesOf(api)).find(one => one.type === typeOf(actor))?.events
+  // The names of the events that a wildcard handles are unknown.
+  return Object.keys(events ?? {}).some(type => type.includes('*')) ? undefined : events
+}
+
+/** @throws InvalidEventError about `actor` if the runtime does not have the type */
+export async function assertKnownType(api: Api, actor: Address, type: string): Promise<void> {
+  const types = (await typesOf(api)).map(one => one.type)
+  if (!types.includes(type)) throw new InvalidEventError(actor, `a type of ${types.join(', ')}`, `'${type}'`)
+}
+
+/** Explains that the state or the tag of a filter does not exist in its type; undefined when both may exist. */
+export async function unknownFilter(
+  api: Api,
+  { type, state, tag }: Input<'count'>,
+): Promise<string | undefined> {
+  const ofState = state === undefined ? undefined : await unknownState(api, type, state)
+  return ofState ?? (tag === undefined ? undefined : unknownState(api, type, `#${tag}`))
+}
+
+async function unknownState(api: Api, type: string | undefined, state: string): Promise<string | undefined> {
+  const types = (await typesOf(api)).filter(one => type === undefined || one.type === type)
+  const names = new Set<string>()
+  for (const { states } of types) {
+    if (states === undefined) return undefined
+    for (const name of states) names.add(name)
+  }
+  if (types.length === 0 || names.has(state)) return undefined
+  const isTag = state.startsWith('#')
+  const whose = type === undefined ? 'no actor' : `no actor of type '${type}'`
+  const others = [...names]
+    .filter(name => name.startsWith('#') === isTag)
+    .map(name => (isTag ? name.slice(1) : name))
+  const asked = isTag ? state.slice(1) : state
+  return `${whose} can have the ${isTag ? 'tag' : 'state'} '${asked}': expected ${nearestNames(asked, others)}`
+}
+
+async function typesOf(api: Api): Promise<readonly TypeView[]> {
+  return (await api.describe()).types
+}
+
+function nearestNames(asked: string, names: readonly string[]): string {
+  const shown = nearestFirst(asked, names).slice(0, SUGGESTIONS_MAX)
+  const more = names.length - shown.length
+  return `${shown.join(', ') || 'none'}${more > 0 ? ` or ${more} others` : ''}`
+}

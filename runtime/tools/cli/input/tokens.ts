@@ -1,0 +1,125 @@
+/** The tokens of the command line's servers, as `NAME:ROLE:SECRET`, and the hook `authorize` that checks them. */
+
+import { hash, timingSafeEqual } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
+import type { Command } from 'commander'
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { ROLES, type Role } from '../../../../actors/contract/schema.js'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import type { AccessOptions } from '../../../api/http/access.js'
+import type { Listening } from '../output/local-server.js'
+import { nonEmpty } from './arguments.js'
+
+export interface AccessFlags {
+  readonly host?: string
+  /** The path of a file. */
+  readonly tokens?: string
+}
+
+const SECRET_CHARS_MIN = 16
+
+const GRANTS: Readonly<Record<Role, readonly Role[]>> = {
+  view: ['view'],
+  act: ['view', 'act'],
+  operate: ['view', 'act', 'operate'],
+  work: ['work'],
+}
+
+interface Token {
+  readonly name: string
+  readonly roles: readonly Role[]
+  readonly digest: Buffer
+}
+
+export function withAccessOptions(command: Command): Command {
+  return command
+    .option(
+      '--host <address>',
+      'listen there instead of 127.0.0.1; beyond this machine only with tokens',
+      nonEmpty,
+    )
+    .option(
+      '--tokens <file>',
+      'require tokens: lines of NAME:ROLE:SECRET; also read from PERDURE_TOKENS',
+      nonEmpty,
+    )
+}
+
+/** @throws SetupError for invalid tokens, and for a host beyond this machine without any */
+export function listeningOf(
+  { host, tokens: file }: AccessFlags,
+  env = process.env.PERDURE_TOKENS,
+): Listening {
+  const tokens = [
+    ...(env === undefined ? [] : tokensIn(env, 'PERDURE_TOKENS')),
+    ...(file === undefined ? [] : tokensIn(contentOf(file), file)),
+  ]
+  const repeated = tokens.find(
+    (one, index) => tokens.findIndex(other => other.digest.equals(one.digest)) < index,
+  )
+  if (repeated !== undefined)
+    refuse(`the token of '${repeated.name}' has the secret of another: give each its own`)
+  if (tokens.length > 0) return { host, authorize: authorizing(tokens) }
+  if (host !== undefined && !/^(localhost|127(\.\d{1,3}){3}|::1)$/.test(host))
+    refuse(
+      `--host ${host} would let other machines read, change and erase every actor: ` +
+        'set PERDURE_TOKENS to NAME:ROLE:SECRET, or pass a file of such lines with --tokens',
+    )
+  return { host }
+}
+
+function authorizing(tokens: readonly Token[]): AccessOptions['authorize'] {
+  return ({ headers }: IncomingMessage, { role }) => {
+    const given = digestOf(/^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? '')
+    // Digests have one length, and all are compared, so the time says nothing about a secret.
+    const [token] = tokens.filter(({ digest }) => timingSafeEqual(digest, given))
+    return token === undefined ? undefined : token.roles.includes(role) && token.name
+  }
+}
+
+function contentOf(file: string): string {
+  try {
+    return readFileSync(file, 'utf8')
+  } catch (error) {
+    return refuse(`--tokens: cannot read ${file} (${toErrorValue(error).code})`)
+  }
+}
+
+/** Messages name a token by its number, since any part of a malformed one may be the secret. */
+function tokensIn(text: string, source: string): Token[] {
+  const written = text
+    .replace(/^\s*#.*$/gm, '')
+    .split(/[\s,]+/)
+    .filter(one => one !== '')
+  if (written.length === 0)
+    refuse(`${source} has no token: write NAME:ROLE:SECRET, or remove it to allow every request`)
+  return written.map((one, index) => {
+    const what = `token ${index + 1} of ${source}`
+    const [, name, roles = '', secret = ''] = /^([^:]+):([^:]+):([!-~]+)$/.exec(one) ?? []
+    if (name === undefined)
+      refuse(`${what}: expected NAME:ROLE:SECRET, with a secret of printable ASCII characters`)
+    const granted = roles
+      .split('+')
+      .flatMap(role =>
+        Object.hasOwn(GRANTS, role)
+          ? GRANTS[role as Role]
+          : refuse(
+              `${what}: expected one of the roles ${ROLES.join(', ')} after the name, or several joined by '+'`,
+            ),
+      )
+    if (secret.length < SECRET_CHARS_MIN)
+      refuse(
+        `${what}: its secret has ${secret.length} characters, but needs ${SECRET_CHARS_MIN}: make one with 'openssl rand -hex 24'`,
+      )
+    return { name, roles: granted, digest: digestOf(secret) }
+  })
+}
+
+function digestOf(secret: string): Buffer {
+  return Buffer.from(hash('sha256', secret, 'hex'))
+}
+
+function refuse(message: string): never {
+  throw new SetupError('InvalidDefinition', message)
+}

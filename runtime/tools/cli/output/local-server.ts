@@ -1,0 +1,90 @@
+/** The HTTP servers of the command line: that of `--http`, and the console's. */
+
+import { once } from 'node:events'
+import type { IncomingMessage, RequestListener } from 'node:http'
+import type { AccessOptions } from '../../../api/http/access.js'
+import { HttpRefusal, replyError } from '../../../api/http/replies.js'
+import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '../../../core/util/node-http.js'
+
+/** How a server of the command line listens. */
+export interface Listening {
+  readonly host?: string | undefined
+  /** Absent without tokens. */
+  readonly authorize?: AccessOptions['authorize']
+}
+
+export const CONSOLE_PORT = 7373
+const CONSOLE_PORTS_TRIED = 20
+
+export interface HttpServer {
+  readonly url: string
+  /** Accepts no new connections; requests on open ones are still answered. */
+  stopAccepting(): void
+  /** Closes the remaining connections. */
+  close(): Promise<void>
+}
+
+/**
+ * Without a port, takes the first free one from `CONSOLE_PORT` on, so that a restart finds the same port again.
+ * @throws SetupError `PortTaken`
+ */
+export async function serveConsole(
+  listener: RequestListener,
+  flag: string,
+  port: number | undefined,
+  listening: Listening,
+): Promise<HttpServer> {
+  if (port !== undefined) return serveLocally(listener, flag, port, listening)
+  for (let tried = 0; tried < CONSOLE_PORTS_TRIED; tried++) {
+    const server = await serveLocally(listener, flag, CONSOLE_PORT + tried, listening).catch(() => undefined)
+    if (server !== undefined) return server
+  }
+  return serveLocally(listener, flag, 0, listening)
+}
+
+/**
+ * Serves on a local port. Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it,
+ * so without tokens, requests with another host or origin are refused.
+ * @param flag the option that names the port
+ * @throws SetupError `PortTaken` when the port cannot be opened.
+ */
+export async function serveLocally(
+  listener: RequestListener,
+  flag: string,
+  port: number,
+  { host = LOOPBACK, authorize }: Listening,
+): Promise<HttpServer> {
+  const server = http.createServer((request, response) => {
+    if (authorize !== undefined || isLocalRequest(request, host)) return listener(request, response)
+    const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
+      hosts: LOCAL_HOSTS,
+    })
+    replyError(request, response, refusal, () => {})
+  })
+  const bound = await listen(server, { host, port }, code => {
+    const isOfHost = /^(EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN)$/.test(code)
+    const advice = isOfHost
+      ? '--host must be an address of this machine'
+      : 'use another port, or 0 for a free one'
+    return `${flag}: cannot listen on ${host}:${port} (${code}); ${advice}`
+  })
+  const closed = once(server, 'close')
+  const stopAccepting = () => void server.close().closeIdleConnections()
+  return {
+    url: urlOf(host, bound.port),
+    stopAccepting,
+    close: async () => {
+      if (server.listening) stopAccepting()
+      server.closeAllConnections()
+      await closed
+    },
+  }
+}
+
+function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage, own: string): boolean {
+  return isLocalOrigin(`http://${host}`, own) && (origin === undefined || isLocalOrigin(origin, own))
+}
+
+function isLocalOrigin(origin: string, own: string): boolean {
+  return URL.canParse(origin) && [...LOCAL_HOSTS, own].includes(new URL(origin).hostname)
+}

@@ -1,0 +1,190 @@
+/**
+ * All output of the command line: lines and tables for people, JSON for programs, and errors. Text is shortened
+ * to the width of a terminal, but not in output to a file or another program.
+ *
+ * JSON has the format of the HTTP API, with tags for values that JSON lacks: `{"$date":"…"}` (actors/codec/codec.ts).
+ *
+ * Invariant: text from clients cannot send control characters to the terminal (visible-text.ts); only Perdure's own styles
+ * can.
+ */
+import Table from 'cli-table3'
+import stringWidth from 'string-width'
+import { toReplyJson } from '../../../../actors/codec/codec.js'
+import type { ActorView, AskReply } from '../../../../actors/contract/views.js'
+import { visible, visibleLines } from '../../../core/util/visible-text.js'
+import { cutJsonHelp, shellOf } from './json-help.js'
+
+const BOLD = ['\u001b[1m', '\u001b[22m'] as const
+
+export function printLine(text: string): void {
+  process.stdout.write(`${visible(text)}\n`)
+}
+
+/** Prints several lines, or text that ends with a line break. */
+export function printText(text: string): void {
+  process.stdout.write(visibleLines(text.endsWith('\n') ? text : `${text}\n`))
+}
+
+/** Prints an error to standard error. */
+export function printError(message: string): void {
+  process.stderr.write(`perdure: ${errorText(message)}`)
+}
+
+/** Indents the lines after the first, so that one message cannot look like two. */
+function errorText(message: string): string {
+  return `${visibleLines(message.trimEnd().replaceAll('\n', '\n  '))}\n`
+}
+
+/** Prints an error for programs: one line of JSON on standard error. */
+export function printErrorJson(json: string): void {
+  process.stderr.write(`${visible(json)}\n`)
+}
+
+/** Output functions for commander's own messages and argument errors. */
+export const commanderOutput = {
+  writeOut: (text: string) => void process.stdout.write(visibleLines(text)),
+  writeErr: (text: string) => void process.stderr.write(visibleLines(text)),
+  outputError: (text: string, write: (text: string) => void) => {
+    const help = /too many arguments/.test(text)
+      ? cutJsonHelp(process.argv.slice(2), shellOf(process.env, process.platform))
+      : undefined
+    write(errorText(help === undefined ? text : `${text.trimEnd()} ${help}`))
+  },
+}
+
+/** Prints one JSON document, or one line of many. Undefined fields are left out. */
+export function printJson(value: object): void {
+  printLine(toReplyJson(value))
+}
+
+/** Prints an actor's state, without the encoded bytes that only a client with the definition can read. */
+export function printView(view: ActorView): void {
+  printJson(readable(view))
+}
+
+/** Prints a reply that contains an actor's state. */
+export function printReply(reply: AskReply): void {
+  printJson({ ...reply, snapshot: readable(reply.snapshot) })
+}
+
+function readable({ state: _, ...view }: ActorView): object {
+  return view
+}
+
+/** By its heading, the cell of each column for an item. A column that is `false` is left out. */
+export type Columns<Item> = Readonly<Record<string, ((item: Item) => unknown) | false>>
+
+/** Columns that are named after the fields that they show. */
+export function fields<Name extends string>(
+  ...names: Name[]
+): Columns<{ readonly [Field in Name]?: unknown }> {
+  return Object.fromEntries(names.map(name => [name, item => item[name]]))
+}
+
+/**
+ * Prints a row for each item under a header, without borders, so that `grep` and `awk` can process them. Not wider than the terminal.
+ * @param right headings of the columns that are aligned to the right.
+ */
+export function printTable<Item>(
+  items: readonly Item[],
+  columns: Columns<Item>,
+  right: readonly string[] = [],
+): void {
+  const shown = Object.entries(columns).flatMap(([name, of]) => (of === false ? [] : { name, of }))
+  const rows = items.map(item => shown.map(({ of }) => cell(of(item))))
+  const [head = [], ...cells] = fitToWidth(
+    [shown.map(({ name }) => name.toUpperCase()), ...rows],
+    terminalColumns(),
+  )
+  const table = plainTable({
+    head: [...head],
+    colAligns: shown.map(({ name }) => (right.includes(name) ? 'right' : 'left')),
+  })
+  for (const row of cells) table.push([...row])
+  const [heading = '', ...lines] = trimmedRight(table.toString()).split('\n')
+  // Not escaped, since it has styles; it holds no text from clients.
+  process.stdout.write(
+    `${process.stdout.isTTY && process.stdout.hasColors() ? BOLD.join(heading) : heading}\n`,
+  )
+  if (lines.length > 0) printText(lines.join('\n'))
+}
+
+/** Prints names on the left and values on the right; a list takes one line for each item. */
+export function formatFields(fields: readonly (readonly [string, unknown])[]): string {
+  const table = plainTable()
+  table.push(...fields.filter(([, value]) => value !== undefined).map(([name, value]) => [name, cell(value)]))
+  return trimmedRight(table.toString())
+}
+
+const NO_BORDERS = Object.fromEntries(
+  [
+    ...['top', 'top-mid', 'top-left', 'top-right', 'bottom', 'bottom-mid', 'bottom-left', 'bottom-right'],
+    ...['left', 'left-mid', 'mid', 'mid-mid', 'right', 'right-mid', 'middle'],
+  ].map(name => [name, '']),
+)
+
+function plainTable(options?: Table.TableConstructorOptions): Table.Table {
+  const style = { 'padding-left': 0, 'padding-right': 2, head: [], border: [] }
+  return new Table({ ...options, chars: NO_BORDERS, style })
+}
+
+function cell(value: unknown): string {
+  if (value === undefined || value === null) return ''
+  if (typeof value === 'number') return value.toLocaleString('en')
+  if (Array.isArray(value)) return value.map(cell).join('\n')
+  return visible(String(value))
+}
+
+function trimmedRight(text: string): string {
+  return text
+    .split('\n')
+    .map(line => line.trimEnd())
+    .join('\n')
+}
+
+/** Minimum width of a column. */
+const COLUMN_MIN = 8
+/** Spaces between two columns. */
+const GAP = 2
+
+/** Made on first use, which takes 20 ms. */
+let segmenter: Intl.Segmenter | undefined
+
+/** The width of the terminal; infinite when the output is not a terminal. */
+export function terminalColumns(): number {
+  const { isTTY, columns } = process.stdout
+  return isTTY === true && columns > 0 ? columns : Number.POSITIVE_INFINITY
+}
+
+export function cut(text: string, columns: number): string {
+  if (columns === Number.POSITIVE_INFINITY || stringWidth(text) <= columns) return text
+  let kept = ''
+  let width = 1
+  segmenter ??= new Intl.Segmenter()
+  for (const { segment } of segmenter.segment(text)) {
+    width += stringWidth(segment)
+    if (width > columns) break
+    kept += segment
+  }
+  return `${kept}…`
+}
+
+/** Shortens a table to the available width: the widest columns first, and the first column, which identifies the row, last. */
+export function fitToWidth(
+  rows: readonly (readonly string[])[],
+  columns: number,
+): readonly (readonly string[])[] {
+  if (columns === Number.POSITIVE_INFINITY) return rows
+  const widths = (rows[0] ?? []).map((_, column) =>
+    rows.reduce((widest, row) => Math.max(widest, stringWidth(row[column] ?? '')), 0),
+  )
+  const missing = () => widths.reduce((sum, width) => sum + width + GAP, -GAP) - columns
+  while (missing() > 0) {
+    const [first = 0, ...others] = widths
+    const widest = Math.max(...others)
+    if (widest > COLUMN_MIN) widths[widths.lastIndexOf(widest)] = widest - 1
+    else if (first > COLUMN_MIN) widths[0] = first - 1
+    else break
+  }
+  return rows.map(row => row.map((text, column) => cut(text, widths[column] ?? columns)))
+}

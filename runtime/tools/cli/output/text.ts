@@ -1,0 +1,133 @@
+/**
+ * Formats actors' states, receipts, times and values as text.
+ */
+
+import { toJson, toReplyJson } from '../../../../actors/codec/codec.js'
+import type {
+  ActorView,
+  HeartbeatView,
+  PendingView,
+  QuarantineView,
+  ReceiptReply,
+  TimerView,
+} from '../../../../actors/contract/views.js'
+import { explained } from '../../../../actors/errors/wire-error.js'
+import type { Caller } from '../../../../actors/model/caller.js'
+import { stateLeaves } from '../../../core/views/views.js'
+import { formatFields, printJson, printLine } from './output.js'
+
+/** Maximum number of lines for each kind of pending work. */
+const LINES_MAX = 10
+
+const stateTexts: Readonly<Record<PendingView['state'], string>> = {
+  running: 'is running',
+  waiting: 'starts',
+  elsewhere: 'is running on an external worker,',
+  queued: 'is queued',
+  parked: 'has a result that could not be applied yet',
+}
+
+export function viewText(view: ActorView): string {
+  const { quarantine, tags, heartbeats = [], pending = [], timers = [], children = [] } = view
+  return formatFields([
+    ['actor', view.id],
+    ['state', formatState(view.value)],
+    ['status', view.status],
+    ['cancelled', view.cancelled],
+    ['terminated', view.terminated],
+    ['started by', view.startedBy],
+    ['quarantine', quarantine && quarantineText(quarantine)],
+    ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
+    ...firstLines('activity', pending, pendingText),
+    ...firstLines('timer', timers, timerText),
+    ...firstLines('child', children, String),
+    ['tags', tags.length === 0 ? undefined : tags.join(' ')],
+    ['version', view.version],
+    ['entry', `${view.seq}, at ${formatTime(view.at)}`],
+    ['context', pretty(view.context)],
+    ['output', pretty(view.output)],
+    ['error', pretty(view.error)],
+  ])
+}
+
+function quarantineText({ reason, since, held }: QuarantineView): string {
+  return `${reason}, since ${formatTime(since)}; ${held} commands are held until it is released`
+}
+
+/** Prints one line for each item, and the number of those left out. */
+function firstLines<Item>(
+  name: string,
+  items: readonly Item[],
+  text: (item: Item) => string,
+): [string, string][] {
+  const more = items.length - LINES_MAX
+  const lines = items.slice(0, LINES_MAX).map((one): [string, string] => [name, text(one)])
+  return more > 0 ? [...lines, ['', `and ${more.toLocaleString('en')} more: --json shows all`]] : lines
+}
+
+function pendingText({ id, src, task, state, attempt, attempts, dueAt, error }: PendingView): string {
+  const name = src === id ? src : `${src} (${id})`
+  const which = task === undefined ? name : `${name}[${task}]`
+  const of = attempts === undefined ? '' : ` of ${attempts}`
+  const due = dueAt === undefined ? '' : ` ${state === 'elsewhere' ? 'until' : 'at'} ${formatTime(dueAt)}`
+  const after = error === undefined ? '' : `, after ${error.name}: ${explained(error)}`
+  return `${which}, attempt ${attempt}${of} ${stateTexts[state]}${due}${after}`
+}
+
+function timerText({ id, event, dueAt, to }: TimerView): string {
+  const what = event === id ? event : `${event} (${id})`
+  const whom = to === undefined ? '' : ` for ${to}`
+  return `${what}${whom} ${dueAt === undefined ? 'failed: see its dead letter' : `at ${formatTime(dueAt)}`}`
+}
+
+function heartbeatText({ id, task, attempt, details }: HeartbeatView): string {
+  return `${task === undefined ? id : `${id}[${task}]`}, attempt ${attempt}: ${formatValue(details)}`
+}
+
+function pretty(value: unknown): readonly string[] | undefined {
+  return value === undefined ? undefined : JSON.stringify(JSON.parse(toReplyJson(value)), null, 2).split('\n')
+}
+
+/** A state value as the paths of its leaves: `charging`, `approval.waiting`, `payment.done shipping.open`. */
+export function formatState(value: unknown): string {
+  return stateLeaves(value).join(' ') || '-'
+}
+
+/** `2026-11-21 11:29:04Z`, or `-` without a time. */
+export function formatTime(at: number | undefined): string {
+  if (at === undefined || !Number.isFinite(at)) return '-'
+  return `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z`
+}
+
+/** A value as JSON in one line. */
+export function formatValue(value: unknown): string {
+  return value === undefined ? '' : toJson(value)
+}
+
+/** Prints the receipt of a command, after what has happened. */
+export function printReceipt(
+  receipt: ReceiptReply,
+  done: string,
+  { json }: { readonly json?: boolean },
+): void {
+  if (json) printJson(receipt)
+  else printLine(`${done}: ${receiptText(receipt)}`)
+}
+
+/** @param unhandled the reason why the event changed nothing, if so. */
+export function receiptText(
+  { id, position, durability, duplicate }: ReceiptReply,
+  unhandled?: string,
+): string {
+  const where = durability === 'disk' ? 'on the disk' : 'replicated'
+  if (unhandled !== undefined)
+    return `${id} ${duplicate ? 'is a duplicate, first applied' : `is ${where}`}, at position ${position}, and changed nothing: ${unhandled}`
+  if (duplicate)
+    return `${id} is a duplicate of the command at position ${position}: it was not applied again`
+  return `${id} is applied and ${where}, at position ${position}`
+}
+
+/** Such as `by ann (console)`. */
+export function formatCaller({ name, via }: Caller): string {
+  return name === undefined ? `by request (${via})` : `by ${name} (${via})`
+}

@@ -1,0 +1,40 @@
+/**
+ * Connects a command to a cluster as a client. Loaded only when needed: a command that reads a directory does not load the
+ * NATS client.
+ */
+
+import { limits } from '../../../../actors/limits/limits.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import { type ClusterTables, clusterOptionsOf, readTables } from '../../../../cluster/index.js'
+import { type ClusterApi, clusterApi } from '../../../api/nats/cluster-api.js'
+import { type ClusterAccess, openCluster } from '../../../api/nats/connect-cluster.js'
+import { mintCommandId } from '../../../core/util/command-id.js'
+import { SystemClock } from '../../../core/util/system-clock.js'
+import { clusterFindings } from '../../../hosts/member/doctor/cluster-findings.js'
+import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
+
+export interface ConnectedCluster extends ClusterAccess {
+  readonly api: ClusterApi
+  readonly clock: Clock
+  tables(): Promise<ClusterTables>
+}
+
+/** Default address of NATS. */
+const DEFAULT_SERVERS = 'nats://127.0.0.1:4222'
+
+/** Connection options from the command line. Credentials come from environment variables (NATS_USER, NATS_CREDS, …). */
+export function clusterOf(flags: ClusterFlags) {
+  const servers = serversOf(flags) ?? DEFAULT_SERVERS
+  const options = clusterOptionsOf({ ...process.env, NATS_URL: servers })!
+  const { clusterName: name } = flags
+  return name === undefined ? options : { ...options, name }
+}
+
+export async function connectTo(flags: ClusterFlags): Promise<ConnectedCluster> {
+  const clock = new SystemClock()
+  const access = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
+  const checkCluster = () => clusterFindings({ ...access, clock }, { cluster: clusterOf(flags) })
+  const api = clusterApi(access.client, { limits, mintId: mintCommandId, checkCluster })
+  const tables = () => readTables(access.connection, access.layout, () => clock.now())
+  return { ...access, clock, api, tables }
+}

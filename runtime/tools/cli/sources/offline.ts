@@ -1,0 +1,141 @@
+/**
+ * Opens a journal without a running runtime. Loaded only when needed, since a command that reaches a runtime starts faster
+ * without it.
+ */
+
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { callerOf } from '../../../../actors/contract/command-verbs.js'
+import type { Api } from '../../../../actors/contract/contract.js'
+import { InvalidEventError, SetupError, UnavailableError } from '../../../../actors/errors/errors.js'
+import { limits } from '../../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../../actors/model/address.js'
+import type { Caller } from '../../../../actors/model/caller.js'
+import type { Operation } from '../../../../actors/model/command.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { openJournal } from '../../../../journal/index.js'
+import { runningHolder } from '../../../api/control/socket-path.js'
+import { offlineApi } from '../../../api/verbs/offline-api.js'
+import { requestedPause } from '../../../api/verbs/pause-verbs.js'
+import { thisProcess } from '../../../compose.js'
+import { Bindings } from '../../../core/engine/step/bindings.js'
+import { bindHistories } from '../../../core/engine/verify/versions.js'
+import { admitReason } from '../../../core/handle/admission.js'
+import { commitOperation, eraseOffline } from '../../../core/shard/offline-operations.js'
+import { readPause, writePause } from '../../../core/shard/pause-file.js'
+import { mintCommandId } from '../../../core/util/command-id.js'
+import { packageVersion } from '../../../core/util/package-version.js'
+import { builtInDefinitions, offlineFeatures } from '../../../features/built-in.js'
+import { definitionsOf } from '../input/definitions.js'
+import { printError } from '../output/output.js'
+
+/** Returns the result of `use` for a journal. `module` may name the actors' definitions. */
+export async function withJournal<Result>(
+  path: string,
+  actors: string | undefined,
+  clock: Clock,
+  use: (api: Api) => Promise<Result>,
+): Promise<Result> {
+  const bindings = actors === undefined ? undefined : await bindingsOf(actors)
+  const journal = openReadOnly(path, clock)
+  try {
+    if (bindings !== undefined) bindHistories(bindings, journal)
+    const perdure = packageVersion()
+    const holderPid = runningHolder(path)?.pid
+    const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
+    return await use(holderPid === undefined ? { ...reads, ...offlineWrites(path, clock, journal) } : reads)
+  } finally {
+    journal.close()
+  }
+}
+
+/** The definitions of a module, and the built-in ones. @throws SetupError */
+export async function bindingsOf(module: string): Promise<Bindings> {
+  return new Bindings(await definitionsOf(module), { builtIn: builtInDefinitions() })
+}
+
+/** The verbs that change a journal without a runtime. */
+function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api> {
+  // The file is replaced, so nothing else may have it open.
+  const rewrite = <Result>(use: (journal: Journal) => Promise<Result>) => {
+    reader.close()
+    return withLockedJournal(path, clock, use)
+  }
+  const commit = async (target: Address, operation: Operation, caller: Caller | undefined) => {
+    if (parentOf(target) !== undefined)
+      throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
+    const command = {
+      kind: 'operator',
+      commandId: mintCommandId(),
+      target,
+      order: operation,
+      ...(caller && { caller }),
+    } as const
+    return withLockedJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
+  }
+  return {
+    quarantine: async ({ address, reason, caller }) =>
+      commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }, caller),
+    erase: request =>
+      rewrite(journal =>
+        eraseOffline(request.address, { journal, clock, limits, ...offlineFeatures() }, callerOf(request)),
+      ),
+    compact: () => rewrite(journal => journal.compact()),
+    pause: (request = {}) =>
+      withLockedJournal(path, clock, async () => {
+        writePause(path, requestedPause(request, clock.now()))
+        return { running: 0 }
+      }),
+    resume: () =>
+      withLockedJournal(path, clock, async () => {
+        const wasPaused = readPause(path) !== undefined
+        writePause(path, undefined)
+        return { wasPaused }
+      }),
+    release: request => commit(request.address, { type: 'release' }, callerOf(request)),
+  }
+}
+
+/** Returns the result of `use` for the journal opened for writing. @throws SetupError `DirectoryHeld` */
+async function withLockedJournal<Result>(
+  path: string,
+  clock: Clock,
+  use: (journal: Journal) => Promise<Result>,
+): Promise<Result> {
+  const holderFile = join(path, 'holder.json')
+  const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
+  const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })
+  try {
+    if (journal.logPosition === undefined) return await use(journal)
+    const why = `${path} is a copy of a cluster's log and cannot be changed directly: use --nats to send the command to the cluster`
+    throw new UnavailableError(why, undefined, false)
+  } finally {
+    journal.close()
+    // The next runtime learns from this file that the last one was killed.
+    if (killedHolder !== undefined && !existsSync(holderFile)) writeFileSync(holderFile, killedHolder)
+  }
+}
+
+/** Opens a journal for reading, whether a runtime is running or not. @throws SetupError */
+export function openReadOnly(path: string, clock?: Clock) {
+  try {
+    const onBackupNotNoted = ({ message }: Error): void =>
+      printError(`warning: the backup is complete, but the metrics do not show it: ${message}`)
+    return openJournal({ path, readOnly: true, clock, onBackupNotNoted })
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code !== 'JournalMissing') throw error
+    const shard = existsSync(path) ? readdirSync(path).find(name => /^shard-\d+$/.test(name)) : undefined
+    if (shard !== undefined)
+      throw new SetupError(
+        'JournalMissing',
+        `${path} is the directory of a cluster's member or backup: name one of its shards, such as ${join(path, shard)}`,
+        error.details,
+      )
+    throw new SetupError(
+      'JournalMissing',
+      `${error.message}: name the data directory with --path or PERDURE_PATH, or make one with 'perdure run <module> --path ${path}'`,
+      error.details,
+    )
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Replays a journal with the definitions of a module, or those of the demo.
+ */
+
+import { fileURLToPath } from 'node:url'
+import { SetupError } from '../../../../actors/errors/errors.js'
+import { limitsWith } from '../../../../actors/limits/limits.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import type { Bindings } from '../../../core/engine/step/bindings.js'
+import { tryUpgrades, type UpgradeTrial } from '../../../core/engine/verify/upgrade-trial.js'
+import { type VerifyReport, verifyJournal } from '../../../core/engine/verify/verify.js'
+import { assertVersioned, checkDefinitions } from '../../../core/engine/verify/versions.js'
+import { demoDefinitions } from '../../../core/util/demo-program.js'
+import { SystemClock } from '../../../core/util/system-clock.js'
+import { eventTimeLimits } from '../../../hosts/embedded/event-time.js'
+import { bindingsOf, openReadOnly } from './offline.js'
+
+export interface Verified extends VerifyReport {
+  /** Versions, such as `order@1`, whose functions have changed since the journal's actors started. */
+  readonly edited: readonly string[]
+  /** Absent when there is nothing to migrate. */
+  readonly upgrades?: readonly UpgradeTrial[]
+  /** Of workflows whose newest version has no `migrate`. They may be meant to finish on theirs, so a failure is no fault. */
+  readonly upgradesByReplay?: readonly UpgradeTrial[]
+}
+
+/**
+ * @throws SetupError for a module or a journal that cannot be read, or for definitions with which a runtime would not
+ * start.
+ */
+export async function verifyDirectory(path: string, module: string | undefined): Promise<Verified> {
+  const bindings = await bindingsOf(module ?? fileURLToPath(demoDefinitions))
+  const journal = openReadOnly(path)
+  try {
+    if (module === undefined) assertOfDemo(path, journal, bindings)
+    const edited = module === undefined ? [] : assertStartable(bindings, journal)
+    const limits = limitsWith(module === undefined ? eventTimeLimits : {})
+    const report = verifyJournal(journal, bindings, limits)
+    const deps = { journal, bindings, limits, now: new SystemClock().now() }
+    const upgrades = await tryUpgrades('migrate', deps)
+    const upgradesByReplay = await tryUpgrades('replay', deps)
+    return {
+      ...report,
+      edited,
+      ...(upgrades.length > 0 && { upgrades }),
+      ...(upgradesByReplay.length > 0 && { upgradesByReplay }),
+    }
+  } finally {
+    journal.close()
+  }
+}
+
+/**
+ * Refuses definitions with which a runtime would not start on that journal. Returns the versions whose functions have
+ * changed. @throws SetupError
+ */
+function assertStartable(bindings: Bindings, journal: Journal): readonly string[] {
+  if (process.env.NODE_ENV === 'production') assertVersioned(bindings)
+  return checkDefinitions(bindings, journal).map(({ type, version }) => `${type}@${version}`)
+}
+
+/** With definitions of other actors that have the same type names, every actor would differ. */
+function assertOfDemo(path: string, journal: Journal, bindings: Bindings): void {
+  const areKnown = journal.counts().every(({ type }) => bindings.all.some(one => one.type === type))
+  const isSame = bindings.all.every(
+    one => journal.fingerprint(one.type, one.version, one.fingerprint) === one.fingerprint,
+  )
+  if (areKnown && isSame) return
+  throw new SetupError(
+    'InvalidDefinition',
+    areKnown
+      ? `the journal in ${path} was written by the demo of another release: verify it with the release that ` +
+          'wrote it, or pass --actors with a module that exports its definitions'
+      : `the journal in ${path} was not written by the demo: pass --actors with a module that exports its definitions`,
+    { path },
+  )
+}

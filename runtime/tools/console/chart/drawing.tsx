@@ -1,0 +1,275 @@
+/** A graph with its layout, as SVG. */
+import type { ElkPoint } from 'elkjs/lib/elk-api.js'
+import { visible } from '../../../core/util/visible-text.js'
+import { formatDuration, now, plural } from '../ui/text.js'
+import { type Arrow, type Box, type Graph, labelsOf, type Trail } from './graph.js'
+import {
+  fitted,
+  headerHeight,
+  initialOf,
+  type Layout,
+  type Rect,
+  SIZES,
+  shownLabels,
+  shownLines,
+  widthOf,
+} from './layout.js'
+
+export interface StateCount {
+  readonly count: number
+  /** When the actor entered it that has been in it longest. */
+  readonly oldestAt?: number | undefined
+  readonly retrying?: number | undefined
+  /** Those that have failed in it, which `count` leaves out. */
+  readonly failed?: number | undefined
+}
+
+/** What a chart says about its states, besides their structure. */
+export interface Marks extends Trail {
+  readonly active: ReadonlySet<Box>
+  countOf(box: Box): StateCount | undefined
+  readonly href: ((path: string) => string) | undefined
+}
+
+interface DrawingProps {
+  readonly graph: Graph
+  readonly layout: Layout
+  readonly marks: Marks
+  readonly scale: number
+  readonly label: string
+}
+
+export function Drawing({ graph, layout, marks, scale, label }: DrawingProps) {
+  const { width, height, rects, routes } = layout
+  const isTaken = (arrow: Arrow) => arrow.links.some(link => marks.taken.has(link))
+  const boxes = (isLeaf: boolean) =>
+    graph.boxes
+      .filter(box => box.parent !== undefined && (box.children.length === 0) === isLeaf)
+      .map(box => <State key={box.id} box={box} rect={rects.get(box.id)!} marks={marks} />)
+  // Taken arrows come last, to lie above the others.
+  const arrows = graph.arrows.toSorted((a, b) => Number(isTaken(a)) - Number(isTaken(b)))
+  return (
+    // biome-ignore lint/a11y/useSemanticElements: it is a drawing that contains links
+    <svg
+      role="group"
+      aria-label={label}
+      viewBox={`0 0 ${width} ${height}`}
+      width={width * scale}
+      height={height * scale}
+    >
+      {boxes(false)}
+      {graph.boxes.map(box => {
+        const ids = initialOf(box)
+        const [dot, route] = [rects.get(ids.dot), routes.get(ids.arrow)]
+        const radius = SIZES.dot / 2
+        return (
+          dot &&
+          route && (
+            <g key={box.id} class="chart-arrow">
+              <Route points={route.points} />
+              <circle cx={dot.x + radius} cy={dot.y + radius} r={radius} />
+            </g>
+          )
+        )
+      })}
+      {arrows.map(arrow => (
+        <g key={arrow.id} class="chart-arrow" data-taken={isTaken(arrow) || undefined}>
+          <Route points={routes.get(arrow.id)?.points ?? []} />
+        </g>
+      ))}
+      {arrows.map(arrow => (
+        <Label key={arrow.id} arrow={arrow} rect={routes.get(arrow.id)?.label} isTaken={isTaken(arrow)} />
+      ))}
+      {boxes(true)}
+    </svg>
+  )
+}
+
+function State({ box, rect, marks }: { box: Box; rect: Rect; marks: Marks }) {
+  const { state, parent, children } = box
+  const count = marks.countOf(box)
+  const isActive = marks.active.has(box)
+  const link = count === undefined ? undefined : marks.href?.(state.path)
+  const name = [state.path, isActive && 'active', count && countText(count)].filter(Boolean).join(', ')
+  const details = box.lines.map(({ text, link }) =>
+    text[0] === '→' ? `${labelsOf(link!).join(', ')} ${text}` : text,
+  )
+  const attributes = {
+    class: 'chart-state',
+    'data-path': state.path,
+    'data-kind': children.length === 0 ? 'leaf' : parent?.state.type === 'parallel' ? 'region' : 'parent',
+    'data-active': isActive || undefined,
+    'data-visited': marks.visited.has(box) || undefined,
+    'data-occupied': count !== undefined || undefined,
+    'data-problem': count?.failed ? 'failed' : count?.retrying ? 'retrying' : undefined,
+  }
+  const content = (
+    <g transform={`translate(${rect.x} ${rect.y})`}>
+      <title>{[name, ...details].map(visible).join('\n')}</title>
+      {state.type === 'history' ? (
+        <History isDeep={state.isDeepHistory} />
+      ) : (
+        <Contents {...{ box, rect, marks, count }} />
+      )}
+    </g>
+  )
+  return link === undefined ? (
+    // biome-ignore lint/a11y/noInteractiveElementToNoninteractiveRole: a group of shapes is not interactive
+    <g role="img" aria-label={visible(name)} {...attributes}>
+      {content}
+    </g>
+  ) : (
+    <a href={link} {...attributes}>
+      {content}
+    </a>
+  )
+}
+
+export function countText(counts: StateCount): string {
+  const { count, oldestAt } = counts
+  return [
+    count > 0 && plural(count, 'actor'),
+    oldestAt !== undefined && `the oldest for ${ageOf(oldestAt)}`,
+    problemText(counts),
+  ]
+    .filter(Boolean)
+    .join(', ')
+}
+
+function problemText({ retrying, failed }: StateCount): string {
+  return Object.entries({ retrying, failed })
+    .flatMap(([name, count]) => (count ? `${shortCount(count)} ${name}` : []))
+    .join(', ')
+}
+
+export function ageOf(at: number, units: 1 | 2 = 1): string {
+  return formatDuration(Math.max(1_000, Math.round((now.value - at) / 1_000) * 1_000), units)
+}
+
+function History({ isDeep }: { isDeep: boolean | undefined }) {
+  const radius = SIZES.history / 2
+  return (
+    <>
+      <circle class="chart-frame" cx={radius} cy={radius} r={radius} />
+      <text class="chart-title" x={radius} y={radius} text-anchor="middle">
+        {isDeep ? 'H*' : 'H'}
+      </text>
+    </>
+  )
+}
+
+function Contents({
+  box,
+  rect,
+  marks,
+  count,
+}: {
+  box: Box
+  rect: Rect
+  marks: Marks
+  count?: StateCount | undefined
+}) {
+  const { width, height } = rect
+  const inner = width - 2 * SIZES.padding
+  const isFinal = box.state.type === 'final'
+  return (
+    <>
+      <rect class="chart-frame" width={width} height={height} rx={8} />
+      {isFinal && <rect class="chart-final" x={3} y={3} width={width - 6} height={height - 6} rx={5} />}
+      {box.children.length > 0 && <path class="chart-rule" d={`M0 ${headerHeight(box)}h${width}`} />}
+      <text class="chart-title" x={SIZES.padding} y={SIZES.title / 2}>
+        {fitted(box.state.key, 'title')}
+      </text>
+      {shownLines(box).map(({ text, link }, index) => (
+        <text
+          key={index}
+          class="chart-line"
+          data-taken={(link && marks.taken.has(link)) || undefined}
+          x={SIZES.padding}
+          y={SIZES.title + index * SIZES.line + 2}
+        >
+          {fitted(text, 'small', inner)}
+        </text>
+      ))}
+      {count && count.count > 0 && <Count {...count} right={width - 7} />}
+      {count && box.children.length === 0 && (
+        <Problems text={problemText(count)} right={width - 7} top={height - 5} />
+      )}
+    </>
+  )
+}
+
+const compact = new Intl.NumberFormat('en-US', { notation: 'compact' })
+
+function shortCount(count: number): string {
+  return count < 10_000 ? String(count) : compact.format(count)
+}
+
+/** On the lower edge of its state, so that the layout does not change during an incident. */
+function Problems({ text, right, top }: { text: string; right: number; top: number }) {
+  if (text === '') return null
+  const width = widthOf(text, 'small') + 14
+  return (
+    <g class="chart-problems">
+      <rect x={right - width} y={top} width={width} height={18} rx={9} />
+      <text x={right - width / 2} y={top + 9} text-anchor="middle">
+        {text}
+      </text>
+    </g>
+  )
+}
+
+function Count({ count, oldestAt, right }: StateCount & { right: number }) {
+  const text = `${shortCount(count)}${oldestAt === undefined ? '' : ` · ${ageOf(oldestAt)}`}`
+  const width = widthOf(text, 'small') + 14
+  return (
+    <g class="chart-count">
+      <rect x={right - width} y={7} width={width} height={18} rx={9} />
+      <text x={right - width / 2} y={SIZES.title / 2} text-anchor="middle">
+        {text}
+      </text>
+    </g>
+  )
+}
+
+function Label({ arrow, rect, isTaken }: { arrow: Arrow; rect: Rect | undefined; isTaken: boolean }) {
+  if (rect === undefined) return null
+  const describe = (link: Arrow['links'][number]) =>
+    visible(`${link.source.state.key} → ${link.target.state.key}: ${labelsOf(link).join(', ')}`)
+  return (
+    <g class="chart-label" data-taken={isTaken || undefined} transform={`translate(${rect.x} ${rect.y})`}>
+      <title>{arrow.links.map(describe).join('\n')}</title>
+      <rect width={rect.width} height={rect.height} rx={4} />
+      {shownLabels(arrow).map((text, index) => (
+        <text key={index} x={rect.width / 2} y={(index + 0.5) * SIZES.line + 1} text-anchor="middle">
+          {text}
+        </text>
+      ))}
+    </g>
+  )
+}
+
+const CORNER = 8
+
+/** A line with rounded corners, and a head at its end. */
+function Route({ points }: { points: readonly ElkPoint[] }) {
+  const [from, end] = points.slice(-2)
+  if (from === undefined || end === undefined) return null
+  const toward = (a: ElkPoint, b: ElkPoint) => {
+    const part = Math.min(0.5, CORNER / Math.hypot(b.x - a.x, b.y - a.y))
+    return `${a.x + (b.x - a.x) * part} ${a.y + (b.y - a.y) * part}`
+  }
+  const line = points.map((point, index) => {
+    const [before, after] = [points[index - 1], points[index + 1]]
+    if (before === undefined) return `M${point.x} ${point.y}`
+    if (after === undefined) return `L${toward(point, before)}`
+    return `L${toward(point, before)}Q${point.x} ${point.y} ${toward(point, after)}`
+  })
+  const angle = (Math.atan2(end.y - from.y, end.x - from.x) * 180) / Math.PI
+  return (
+    <>
+      <path d={line.join('')} />
+      <polygon points="0,0 -8,-4 -8,4" transform={`translate(${end.x} ${end.y}) rotate(${angle})`} />
+    </>
+  )
+}

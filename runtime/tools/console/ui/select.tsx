@@ -1,0 +1,66 @@
+/** Lists to choose from. */
+import type { ComponentChildren } from 'preact'
+import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
+import { visible } from '../../../core/util/visible-text.js'
+import { useDescription, useOwnTypes } from '../api/runtime.js'
+
+interface SelectProps {
+  readonly label: string
+  /** The text for no choice. Without it, there must be one. */
+  readonly none?: string
+  /** Values, or values with their texts. */
+  readonly options: readonly (string | readonly [value: string, text: string])[]
+  readonly value: string | undefined
+  onChange(value: string | undefined): void
+}
+
+/** A value that is not among the options, as from a link, is shown too. */
+export function Select({ label, none, options, value = '', onChange }: SelectProps) {
+  const texts = new Map(options.map(one => (typeof one === 'string' ? [one, one] : one)))
+  if (value !== '' && !texts.has(value)) texts.set(value, value)
+  return (
+    <select
+      aria-label={label}
+      value={value}
+      data-chosen={(none !== undefined && value !== '') || undefined}
+      onChange={event => onChange(event.currentTarget.value || undefined)}
+    >
+      {none !== undefined && <option value="">{none}</option>}
+      {[...texts].map(([option, text]) => (
+        <option key={option} value={option}>
+          {visible(text)}
+        </option>
+      ))}
+    </select>
+  )
+}
+
+export function TypeSelect(props: Pick<SelectProps, 'value' | 'onChange'>) {
+  return (
+    <Select
+      label="Type"
+      none={useOwnTypes() === undefined ? 'All types' : undefined}
+      options={useTypeNames()}
+      {...props}
+    />
+  )
+}
+
+/** The application's types that the caller may see, without the built-in ones. */
+export function useTypeNames(): string[] {
+  const types = useDescription().data?.types ?? []
+  const own = useOwnTypes()
+  return types
+    .map(({ type }) => type)
+    .filter(type => !type.startsWith(BUILT_IN_PREFIX) && (own?.includes(type) ?? true))
+}
+
+/** For a control that has its own accessible name. */
+export function Labeled({ label, children }: { label: string; children: ComponentChildren }) {
+  return (
+    <div class="field">
+      {label}
+      {children}
+    </div>
+  )
+}

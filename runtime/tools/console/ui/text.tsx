@@ -1,0 +1,118 @@
+/** Text that comes from users and their code: keys, names, messages. Numbers and times. */
+
+import { decodeToken } from '../../../../actors/model/address.js'
+import { visible, visibleLines } from '../../../core/util/visible-text.js'
+import { now, serverTime } from '../api/clock.js'
+import { href } from '../links.js'
+import { isUtc } from './preferences.js'
+
+/** A table makes its columns as wide as their longest words, up to this length. */
+const LONG_WORD = /\S{29}/
+
+/** Shows control and direction characters as escapes, and keeps right-to-left text from reordering what is beside it. */
+export function Text({ children, lines }: { children: string; lines?: boolean }) {
+  const text = lines ? visibleLines(children.replaceAll('\t', '  ')) : visible(children)
+  return <bdi class={`text${lines ? ' lines' : ''}${LONG_WORD.test(text) ? ' long' : ''}`}>{text}</bdi>
+}
+
+/** `order/o 1` for `order/o%201`. */
+export function addressText(address: string): string {
+  return address.split('/').map(decodeToken).join('/')
+}
+
+export function ActorLink({ address, children }: { address: string; children?: string }) {
+  return (
+    <a class="mono" href={href.actor(address)}>
+      <Text>{children ?? addressText(address)}</Text>
+    </a>
+  )
+}
+
+/** A part of a link as it was before it was percent-encoded; as it is if someone has typed it without encoding. */
+export function decoded(part: string): string {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    return part
+  }
+}
+
+/** A state value as paths: `paying.charging, shipping`. */
+export function stateText(value: unknown): string {
+  const paths = (one: unknown): string[] => {
+    if (typeof one !== 'object' || one === null) return one === undefined || one === null ? [] : [String(one)]
+    return Object.entries(one).flatMap(([key, inner]) => {
+      const below = paths(inner)
+      return below.length === 0 ? key : below.map(path => `${key}.${path}`)
+    })
+  }
+  return paths(value).join(', ')
+}
+
+export function formatCount(count: number): string {
+  return count.toLocaleString('en-US')
+}
+
+/** `1 actor`, `1,200 actors`. */
+export function plural(count: number, one: string, many = `${one}s`): string {
+  return `${formatCount(count)} ${count === 1 ? one : many}`
+}
+
+const UNITS = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1_000],
+] as const
+
+/** `250ms`, `1.5s`, `3m 20s`; with one unit, `3m`. */
+export function formatDuration(ms: number, units: 1 | 2 = 2): string {
+  if (ms < 1_000) return `${Math.round(ms)}ms`
+  if (ms < 10_000 && units === 2) return `${Number((ms / 1_000).toFixed(1))}s`
+  const at = UNITS.findIndex(([, size]) => ms >= size)
+  const [[name, size], next] = [UNITS[at]!, UNITS[at + 1]]
+  const rest = next === undefined || units === 1 ? 0 : Math.floor((ms % size) / next[1])
+  return `${Math.floor(ms / size)}${name}${rest === 0 ? '' : ` ${rest}${next![0]}`}`
+}
+
+const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'long' })
+
+export function formatTime(at: number): string {
+  if (Number.isNaN(new Date(at).getTime())) return String(at)
+  return isUtc.value ? wallTime(at).replace(/T(.{8}).*/, ' $1 UTC') : timeFormat.format(at)
+}
+
+/** `2026-03-01T09:00:00.000`, in the zone that the user has chosen. */
+export function wallTime(at: number): string {
+  const behindMs = isUtc.value ? 0 : new Date(at).getTimezoneOffset() * 60_000
+  return new Date(at - behindMs).toISOString().slice(0, -1)
+}
+
+/** `09:00:00` */
+export function formatClock(at: number): string {
+  return wallTime(at).slice(-12, -4)
+}
+
+export { now }
+
+/** `3m ago` or `in 3m`, with the exact time as its title. With UTC chosen, the exact time. */
+export function Ago({ at }: { at: number }) {
+  if (isUtc.value) return <Time at={at}>{formatTime(at)}</Time>
+  const ms = Math.max(now.value, serverTime()) - at
+  const length = formatDuration(Math.abs(ms), 1)
+  return <Time at={at}>{Math.abs(ms) < 2_000 ? 'just now' : ms > 0 ? `${length} ago` : `in ${length}`}</Time>
+}
+
+/** `in 3m 20s`, then `now`. */
+export function Countdown({ to }: { to: number }) {
+  const seconds = Math.ceil((to - Math.max(now.value, serverTime())) / 1_000)
+  return <Time at={to}>{seconds > 0 ? `in ${formatDuration(seconds * 1_000)}` : 'now'}</Time>
+}
+
+function Time({ at, children }: { at: number; children: string }) {
+  return (
+    <time dateTime={new Date(at).toJSON()} title={formatTime(at)}>
+      {children}
+    </time>
+  )
+}

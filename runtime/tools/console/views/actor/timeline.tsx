@@ -1,0 +1,300 @@
+/** The timeline: a row for each state, step, timer, child and event, beside a bar for each attempt. Only visible rows are rendered. */
+import './timeline.css'
+import { elementScroll, observeElementOffset, observeElementRect, Virtualizer } from '@tanstack/virtual-core'
+import type { RefObject } from 'preact'
+import { useId, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
+import type { TimelineAttempt, TimelineRow } from '../../../../../actors/contract/timeline.js'
+import { visible } from '../../../../core/util/visible-text.js'
+import { serverTime } from '../../api/clock.js'
+import { Button } from '../../ui/controls.js'
+import { Icon } from '../../ui/icon.js'
+import { Empty, Failed, Loading, Notice } from '../../ui/states.js'
+import { Countdown, formatClock, formatCount, formatDuration, formatTime, now, Text } from '../../ui/text.js'
+import { Card } from '../../ui/view.js'
+import { entryOf, KINDS, nameOf, OUTCOMES, outcomeOf, type Scale, scaleOf, summaryOf } from './rows.js'
+import { isOpen, type LoadedTimeline } from './use-timeline.js'
+
+const ROW_PIXELS = 36
+/** The newest attempts of a row that get a bar. */
+const BARS_MAX = 40
+const SUMMARY_PERCENT_MIN = 20
+
+interface Selection {
+  readonly rows: readonly TimelineRow[]
+  /** Index of the selected row; -1 without one. */
+  readonly selected: number
+  onSelect(seq: number, row: TimelineRow): void
+}
+
+export function TimelineCard({ loaded, ...selection }: { loaded: LoadedTimeline } & Selection) {
+  const { timeline, error, isPending, hasLater } = loaded
+  const [isLinear, setLinear] = useState(false)
+  if (timeline === undefined)
+    return <Card title="Timeline">{error === undefined ? <Loading /> : <Failed error={error} />}</Card>
+  const { after, to, firstSeq, incomplete } = timeline
+  const scaleChoice = (
+    <label
+      class="row small muted"
+      title="Otherwise long waits are shortened, so that short steps stay visible."
+    >
+      <input type="checkbox" checked={isLinear} onChange={event => setLinear(event.currentTarget.checked)} />
+      True to scale
+    </label>
+  )
+  return (
+    <Card title="Timeline" actions={scaleChoice} isFlush>
+      {error !== undefined && <TimelineNotice text={`This may be out of date: ${error.message}`} />}
+      {incomplete !== undefined && (
+        <TimelineNotice text={`Inputs and the start of first attempts are missing: ${incomplete}`} />
+      )}
+      {after > 0 && (
+        <div class="timeline-more row small muted">
+          {after >= firstSeq ? (
+            <Button isSmall onClick={() => isPending || loaded.loadEarlier()}>
+              Show earlier entries
+            </Button>
+          ) : (
+            'Earlier entries are no longer kept.'
+          )}
+          {to > after && `Entries ${formatCount(after + 1)} to ${formatCount(to)}`}
+        </div>
+      )}
+      {selection.rows.length === 0 ? (
+        <Empty title="Nothing happened in these entries" icon="clock">
+          Events, steps and timers appear here as they happen.
+        </Empty>
+      ) : (
+        <Rows after={after} isLinear={isLinear} isLive={!hasLater} {...selection} />
+      )}
+      {hasLater && (
+        <div class="timeline-more row">
+          <Button isSmall isPending={isPending} onClick={loaded.loadLater}>
+            Show later entries
+          </Button>
+          <Button isSmall variant="quiet" onClick={() => isPending || loaded.openEnd()}>
+            Go to the end
+          </Button>
+        </div>
+      )}
+    </Card>
+  )
+}
+
+function TimelineNotice({ text }: { text: string }) {
+  return (
+    <div class="timeline-more">
+      <Notice tone="warning">
+        <Text>{text}</Text>
+      </Notice>
+    </div>
+  )
+}
+
+/** Keeps the rows in place when earlier ones are added, and follows new ones while the list is at its end. */
+function useVirtualRows(list: RefObject<HTMLDivElement>, rows: readonly TimelineRow[], selected: number) {
+  const [, render] = useReducer<number, void>(count => count + 1, 0)
+  const options = {
+    count: rows.length,
+    getScrollElement: () => list.current,
+    estimateSize: () => ROW_PIXELS,
+    overscan: 2,
+    observeElementRect,
+    observeElementOffset,
+    scrollToFn: elementScroll,
+    onChange: () => render(),
+  }
+  const [virtualizer] = useState(() => new Virtualizer<HTMLDivElement, Element>(options))
+  virtualizer.setOptions(options)
+  useLayoutEffect(() => virtualizer._didMount(), [])
+  useLayoutEffect(() => virtualizer._willUpdate())
+  const before = useRef<readonly TimelineRow[]>([])
+  useLayoutEffect(() => {
+    const element = list.current!
+    const old = before.current
+    before.current = rows
+    const anchor = old.findIndex(({ seq }) => seq !== undefined)
+    const moved =
+      rows.findIndex(({ key, seq }) => key === old[anchor]?.key && seq === old[anchor]?.seq) - anchor
+    const wasAtEnd = element.scrollTop + element.clientHeight >= (old.length - 1) * ROW_PIXELS
+    if (moved > 0 && anchor !== -1) element.scrollTop = Math.max(0, moved - 3) * ROW_PIXELS
+    else if (moved < 0 || anchor === -1 || (wasAtEnd && selected === -1))
+      element.scrollTop = element.scrollHeight
+  }, [rows])
+  useLayoutEffect(() => {
+    if (selected === -1) return
+    const element = list.current!
+    const top = selected * ROW_PIXELS
+    element.scrollTop = Math.min(top, Math.max(element.scrollTop, top + ROW_PIXELS - element.clientHeight))
+  }, [rows[selected]?.key, rows[selected]?.endSeq ?? rows[selected]?.seq])
+  return virtualizer
+}
+
+const STEPS: Readonly<Record<string, number>> = {
+  ArrowUp: -1,
+  ArrowDown: 1,
+  PageUp: -10,
+  PageDown: 10,
+  Home: Number.NEGATIVE_INFINITY,
+  End: Number.POSITIVE_INFINITY,
+}
+
+function Rows(props: { after: number; isLinear: boolean; isLive: boolean } & Selection) {
+  const { rows, after, isLinear, isLive, selected, onSelect } = props
+  const list = useRef<HTMLDivElement>(null)
+  const id = useId()
+  const items = useVirtualRows(list, rows, selected).getVirtualItems()
+  const shown = items.flatMap(({ index }) => rows[index] ?? [])
+  const times = shown
+    .flatMap(row => [row, ...(row.attempts?.slice(-BARS_MAX) ?? [])])
+    .flatMap(({ startedAt, endedAt }) => [startedAt ?? [], endedAt ?? []].flat())
+  const latest = Math.max(0, ...times)
+  const end = isLive && shown.some(isOpen) ? Math.max(latest, now.value, serverTime()) : latest
+  const scale = scaleOf([...times, end], isLinear)
+  const select = (row: TimelineRow, seq = entryOf(row, after + 1)) => onSelect(seq, row)
+  const onKeyDown = (event: KeyboardEvent) => {
+    const step = STEPS[event.key]
+    if (step === undefined) return
+    event.preventDefault()
+    const from = selected !== -1 ? selected : step < 0 ? rows.length : -1
+    select(rows[Math.max(0, Math.min(rows.length - 1, from + step))]!)
+  }
+  return (
+    <div class="timeline" data-has-states={rows.some(({ kind }) => kind === 'state') || undefined}>
+      <Axis scale={scale} />
+      <div
+        ref={list}
+        class="timeline-rows"
+        role="listbox"
+        aria-label="Timeline"
+        aria-activedescendant={
+          items.some(({ index }) => index === selected) ? `${id}-${selected}` : undefined
+        }
+        tabIndex={0}
+        onKeyDown={onKeyDown}
+      >
+        <div style={{ height: `${rows.length * ROW_PIXELS}px` }}>
+          {items.map(({ index, start }) => (
+            // biome-ignore lint/a11y/useFocusableInteractive lint/a11y/useKeyWithClickEvents: the list has the focus and takes the keys
+            <div
+              key={index}
+              id={`${id}-${index}`}
+              class="timeline-row"
+              role="option"
+              aria-selected={index === selected}
+              aria-posinset={index + 1}
+              aria-setsize={rows.length}
+              data-kind={rows[index]!.kind}
+              data-tone={outcomeOf(rows[index]!).tone}
+              style={{ top: `${start}px`, height: `${ROW_PIXELS}px` }}
+              onClick={({ target }) =>
+                select(rows[index]!, Number((target as HTMLElement).dataset.seq) || undefined)
+              }
+            >
+              <Row row={rows[index]!} scale={scale} end={end} />
+            </div>
+          ))}
+        </div>
+      </div>
+    </div>
+  )
+}
+
+function Axis({ scale }: { scale: Scale }) {
+  const [first = 0] = scale.ticks
+  return (
+    <div class="timeline-axis" aria-hidden="true">
+      <span />
+      <span class="timeline-track">
+        {scale.ticks.map(at => (
+          <span key={at} style={{ left: `${scale.percentOf(at)}%` }} title={formatTime(at)}>
+            {at === first ? formatClock(at) : `+${formatDuration(at - first)}`}
+          </span>
+        ))}
+      </span>
+    </div>
+  )
+}
+
+function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number }) {
+  const { kind, attempts } = row
+  const count = attempts?.at(-1)?.attempt ?? 0
+  const { label } = outcomeOf(row)
+  const dot = kind === 'state' ? row.name.lastIndexOf('.') : -1
+  const within = dot === -1 ? row.invokedIn : row.name.slice(0, dot)
+  return (
+    <>
+      <span class="timeline-name" title={`${KINDS[kind].label} ${visible(nameOf(row))}: ${label}`}>
+        <Icon name={KINDS[kind].icon} />
+        <span class="visually-hidden">{KINDS[kind].label} </span>
+        <Text>{nameOf(row).slice(dot + 1)}</Text>
+        {within !== undefined && (
+          <span class="timeline-note">
+            in <Text>{within}</Text>
+          </span>
+        )}
+        {count > 1 && <span class="timeline-note">×{formatCount(count)}</span>}
+        <span class="visually-hidden">, {label}</span>
+      </span>
+      <Track row={row} scale={scale} end={end} />
+      <span class="timeline-length">
+        <Length row={row} end={end} />
+      </span>
+    </>
+  )
+}
+
+/** The summary goes to the side of the bars that has more space. */
+function Track({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number }) {
+  const { kind, attempts, seq, endSeq } = row
+  const isInstant = (seq !== undefined && seq === endSeq) || kind === 'end'
+  const edgesOf = (one: TimelineRow | TimelineAttempt) => {
+    const right = scale.percentOf(one.endedAt ?? end)
+    if (one.startedAt !== undefined) return [scale.percentOf(one.startedAt), right] as const
+    return [isOpen(one) ? 0 : right, right] as const
+  }
+  const place = ([left, right]: readonly [number, number]) => ({
+    left: `${left}%`,
+    width: `${right - left}%`,
+  })
+  const [left, right] = edgesOf(row)
+  const isBefore = left > 100 - right
+  const summary = Math.max(left, 100 - right) < SUMMARY_PERCENT_MIN ? '' : summaryOf(row)
+  return (
+    <span class="timeline-track">
+      <span
+        class={isInstant ? 'timeline-point' : kind === 'activity' ? 'timeline-span' : 'timeline-bar'}
+        data-open={isOpen(row) || undefined}
+        style={isInstant ? { left: `${left}%` } : place([left, right])}
+      />
+      {attempts?.slice(-BARS_MAX).map((one, index) => (
+        <span
+          key={index}
+          class="timeline-bar"
+          data-tone={OUTCOMES[one.status].tone}
+          data-open={isOpen(one) || undefined}
+          data-seq={one.endSeq ?? one.seq}
+          style={place(edgesOf(one))}
+          title={visible(`Attempt ${one.attempt}: ${one.error?.message ?? OUTCOMES[one.status].label}`)}
+        />
+      ))}
+      {summary !== '' && (
+        <span
+          class="timeline-summary"
+          data-before={isBefore || undefined}
+          style={place(isBefore ? [0, left] : [right, 100])}
+        >
+          <Text>{summary}</Text>
+        </span>
+      )}
+    </span>
+  )
+}
+
+function Length({ row, end }: { row: TimelineRow; end: number }) {
+  const { seq, endSeq, startedAt, endedAt = end, dueAt, status } = row
+  if (dueAt !== undefined && isOpen(row)) return <Countdown to={dueAt} />
+  if (status === 'unhandled' || status === 'unreceived' || status === 'held')
+    return <>{OUTCOMES[status].label.toLowerCase()}</>
+  if (startedAt === undefined || (seq !== undefined && seq === endSeq) || row.kind === 'end') return null
+  return <>{formatDuration(endedAt - startedAt)}</>
+}

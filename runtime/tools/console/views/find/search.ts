@@ -1,0 +1,88 @@
+/** Turns the link of the view Find, with the text of its box, into the filter of a list. */
+import type { Input } from '../../../../../actors/contract/contract.js'
+import type { AttributeValue, Where } from '../../../../../actors/model/attributes.js'
+import { withCondition } from '../../../../core/util/conditions.js'
+
+export type Filter = Omit<Input<'count'>, 'upTo'>
+
+export interface Search {
+  readonly filter: Filter
+  /** What is wrong with the text. That part is not in the filter. */
+  readonly problem?: string | undefined
+}
+
+const HOUR_MS = 3_600_000
+
+export const AGES: ReadonlyMap<string, { readonly text: string; readonly filter: Filter }> = new Map([
+  ['15m', { text: 'Last 15 minutes', filter: { newerThanMs: HOUR_MS / 4 } }],
+  ['1h', { text: 'Last hour', filter: { newerThanMs: HOUR_MS } }],
+  ['1d', { text: 'Last 24 hours', filter: { newerThanMs: 24 * HOUR_MS } }],
+  ['7d', { text: 'Last 7 days', filter: { newerThanMs: 168 * HOUR_MS } }],
+  ['over-1h', { text: 'Older than an hour', filter: { olderThanMs: HOUR_MS } }],
+  ['over-1d', { text: 'Older than a day', filter: { olderThanMs: 24 * HOUR_MS } }],
+  ['over-7d', { text: 'Older than 7 days', filter: { olderThanMs: 168 * HOUR_MS } }],
+  ['idle-1h', { text: 'Unchanged for an hour', filter: { idleMs: HOUR_MS } }],
+  ['idle-1d', { text: 'Unchanged for a day', filter: { idleMs: 24 * HOUR_MS } }],
+])
+
+/** Words are separated by spaces, except within double quotes and around a sign. */
+const WORD = /[^\s"<>=]+\s*(?:[<>]=?|=)\s*(?:"[^"]*"?|[^\s"]*)|"[^"]*"?|\S+/g
+
+export interface Word {
+  readonly text: string
+  readonly start: number
+  /** Of a condition. */
+  readonly attribute?: string | undefined
+  readonly sign?: string | undefined
+  /** Of a condition, or the beginning of a key; without its quotes. */
+  readonly value: string
+}
+
+export function wordsOf(text: string): Word[] {
+  return [...text.matchAll(WORD)].map(({ 0: word, index: start }) => {
+    const [, attribute, sign, value = word] = /^([^\s"<>=]+)\s*([<>]=?|=)\s*(.*)$/s.exec(word) ?? []
+    return { text: word, start, attribute, sign, value: value.replace(/^"([^"]*)"?$/, '$1') }
+  })
+}
+
+/** A value as it is typed. */
+export function quoted(value: AttributeValue): string {
+  return /^[^\s"<>=]+$/.test(String(value)) ? String(value) : `"${value}"`
+}
+
+/** @param types `order/o-1` is a type and a key if it begins with one of these. */
+export function searchOf(parameters: URLSearchParams, types: readonly string[]): Search {
+  const given = (name: string) => parameters.get(name) ?? undefined
+  let type = given('type')
+  let prefix: string | undefined
+  let where: Where | undefined
+  let problem: string | undefined
+  for (const { text, attribute, sign, value } of wordsOf(given('q') ?? '')) {
+    if (attribute === undefined && prefix !== undefined)
+      problem = `'${value}' is a second key. Put a key or a value with spaces in double quotes.`
+    else if (attribute === undefined) {
+      const named = types.find(one => text.startsWith(`${one}/`) && (type ?? one) === one)
+      type ??= named
+      prefix = named === undefined ? value : value.slice(named.length + 1)
+    } else if (text.trimEnd().endsWith(sign!) && value === '')
+      problem = `Add a value after '${text.trim()}', or put it in double quotes if it is a key.`
+    else
+      try {
+        where = withCondition(text.replace(/^([^"]*"[^"]*)$/, '$1"'), where)
+      } catch (error) {
+        problem = (error as Error).message
+      }
+  }
+  const filter: Filter = {
+    type,
+    prefix: prefix || undefined,
+    where,
+    state: given('state'),
+    status: given('status') as Filter['status'],
+    version: given('version'),
+    retrying: given('retrying') === 'true' || undefined,
+    quarantined: given('quarantined') === 'true' || undefined,
+    ...AGES.get(given('age') ?? '')?.filter,
+  }
+  return { filter, problem }
+}

@@ -1,0 +1,98 @@
+/** Runs the attempts of a run: disturbs the one that has its label, and knows which functions have not returned. */
+
+import { copyKnown } from '../../../../actors/codec/codec.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { ActivityCall, ActivityPolicy, ActivitySource } from '../../../../actors/model/logic.js'
+import { realTime } from '../virtual-clock.js'
+import { withOverrides } from '../with-overrides.js'
+import { isLostReply, type Points } from './points.js'
+import { briefly, type Trace } from './trace.js'
+
+const INJECTED = 'ExploreFailure'
+
+export interface AttemptsDeps {
+  readonly trace: Trace
+  readonly points: Points
+  /**
+   * Cancels the actor, and resolves once nothing more happens without the attempt.
+   * @param isAwaited whether the runtime still waits for the attempt
+   */
+  cancelDuring(actor: Address, isAwaited: () => boolean): Promise<void>
+}
+
+export class Attempts {
+  /** Whether an attempt is being held back. */
+  isHolding = false
+  readonly #deps: AttemptsDeps
+  /** The real times at which the running functions were called. The runtime does not know those whose attempts have ended. */
+  readonly #running = new Set<{ readonly since: number }>()
+  /** Limits know an activity by its policy, so each has one replacement. */
+  readonly #policies = new Map<ActivityPolicy, ActivityPolicy>()
+
+  constructor(deps: AttemptsDeps) {
+    this.#deps = deps
+  }
+
+  wrap(source: ActivitySource): ActivitySource {
+    const own = source.policy
+    const policy = this.#policies.get(own) ?? { ...own, nonRetryable: [...own.nonRetryable, INJECTED] }
+    this.#policies.set(own, policy)
+    return { ...source, policy, run: call => this.#attempt(source, call) }
+  }
+
+  /** Whether a function runs that was called within that real time. */
+  isRunningWithin(ms: number): boolean {
+    return [...this.#running].some(({ since }) => realTime.elapsed() - since < ms)
+  }
+
+  async #attempt(source: ActivitySource, call: ActivityCall): Promise<unknown> {
+    const { points, trace } = this.#deps
+    const disturbance = points.atAttempt(call, source.policy)
+    if (disturbance === undefined) return this.#call(source, call)
+    trace.note(`→ ${disturbance.description}`)
+    if (disturbance.kind === 'cancel') return this.#late(source, call, disturbance.actor)
+    if (disturbance.kind === 'repeat' || isLostReply(disturbance)) await this.#unheard(source, call)
+    if (disturbance.kind === 'fail')
+      throw Object.assign(new Error(`explore made '${call.activity}' fail`), { code: INJECTED })
+    return this.#call(source, call)
+  }
+
+  /** Runs the function as if its process died before the result, or the hand-off to `elsewhere`, was stored. */
+  #unheard(source: ActivitySource, call: ActivityCall): Promise<unknown> {
+    return new Promise(end => {
+      const elsewhere = () => new Promise<never>(() => end(undefined))
+      this.#call(source, withOverrides(call, { input: copyKnown(call.input), elsewhere })).then(end, end)
+    })
+  }
+
+  /** Like a request that is on its way when the cancellation comes, and arrives after everything that does not wait for it. */
+  async #late(source: ActivitySource, call: ActivityCall, canceled: Address): Promise<unknown> {
+    const isAwaited = () => source.policy.onStop === 'wait' || !call.signal.aborted
+    this.isHolding = true
+    try {
+      await this.#deps.cancelDuring(canceled, isAwaited)
+    } finally {
+      this.isHolding = false
+    }
+    if (!call.signal.aborted) return this.#call(source, call)
+    const late = new AbortController()
+    realTime.soon(() => late.abort(call.signal.reason))
+    return this.#call(source, call, { signal: late.signal })
+  }
+
+  async #call(source: ActivitySource, call: ActivityCall, changes?: Partial<ActivityCall>): Promise<unknown> {
+    const running = { since: realTime.elapsed() }
+    const elsewhere = () => {
+      this.#running.delete(running)
+      return call.elsewhere()
+    }
+    const input = call.input === undefined ? '' : briefly(call.input)
+    this.#deps.trace.note(`${call.actor.id} ran ${call.activity}(${input})`)
+    this.#running.add(running)
+    try {
+      return await source.run(withOverrides(call, { ...changes, elsewhere }))
+    } finally {
+      this.#running.delete(running)
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Crashes a runtime in the middle of a commit, and lets the scenario go on like a client in another process: its commands that have
+ * no reply are sent again under their ids, and its waits get the states that they have missed.
+ */
+
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { AppliedCommand } from '../../../../actors/ports/inbox.js'
+import { instanceAt } from '../../../core/engine/step/history.js'
+import type { SubmitUntil } from '../../../core/handle/send-order.js'
+import type { EmbeddedRuntime } from '../../../hosts/embedded/embedded-runtime.js'
+
+export class Crashes {
+  readonly #engine: EmbeddedRuntime
+  /** For each command without a reply, in their order, the function that sends it. */
+  readonly #unanswered = new Set<() => void>()
+
+  constructor(engine: EmbeddedRuntime) {
+    this.#engine = engine
+    const submit = engine.service.submit.bind(engine.service)
+    engine.service.submit = (command: Command, until?: SubmitUntil) =>
+      this.#resending(() => submit(command, until))
+  }
+
+  /** @param written the commit that is durable but was not dispatched, if any */
+  crash(written: Commit | undefined): void {
+    this.#engine.restart()
+    if (written !== undefined) this.#catchUp(written)
+    for (const send of this.#unanswered) send()
+  }
+
+  #resending(submit: () => Promise<AppliedCommand>): Promise<AppliedCommand> {
+    return new Promise((resolve, reject) => {
+      let latest: Promise<AppliedCommand>
+      const send = () => {
+        const sent = submit()
+        const settle = () => {
+          if (sent !== latest) return
+          this.#unanswered.delete(send)
+          sent.then(resolve, reject)
+        }
+        latest = sent
+        sent.then(settle, settle)
+      }
+      send()
+      this.#unanswered.add(send)
+    })
+  }
+
+  #catchUp({ entries, published }: Commit): void {
+    const { shard, bindings, service } = this.#engine
+    const { host, journal } = shard
+    for (const entry of entries) {
+      const { address, seq } = entry
+      const last = host.read(address)
+      const isLast = last === undefined || last.record.seq === seq
+      const instance = isLast ? last : instanceAt(address, seq, journal, bindings, service.limits)
+      if (instance !== undefined)
+        host.followers.dispatch({ entries: [entry], stepped: [instance], published: [] })
+    }
+    host.followers.dispatch({ entries: [], stepped: [], published })
+  }
+}

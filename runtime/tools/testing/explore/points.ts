@@ -1,0 +1,157 @@
+/**
+ * The points at which a run can be disturbed. Every run names its points as it passes them: an undisturbed run collects them, and
+ * a disturbed one acts at the point that has its label.
+ *
+ * Invariant: a label counts the entries or the attempts of one actor. So it means the same point however the steps of several actors
+ * are interleaved and grouped into commits.
+ */
+
+import { type Address, isBuiltIn } from '../../../../actors/model/address.js'
+import type { Commit, JournalEntry } from '../../../../actors/model/commit.js'
+import type { ActivityCall, ActivityPolicy } from '../../../../actors/model/logic.js'
+import { hasTask, type Task } from '../../../../actors/model/record.js'
+import type { Trace } from './trace.js'
+import type { Disturbance } from './types.js'
+
+const LOST_REPLY = 'lost-reply'
+
+export function isLostReply({ label }: Disturbance): boolean {
+  return label.startsWith(LOST_REPLY)
+}
+
+export class Points {
+  /** Those that the run has passed, and that deserve a run of their own. */
+  readonly passed: Disturbance[] = []
+  /** Those that it has passed on workers, whose functions cannot be disturbed from here. */
+  readonly onWorkers: Disturbance[] = []
+  /** Set once the run has reached its label. */
+  reached: Disturbance | undefined
+  readonly #label: string | undefined
+  readonly #trace: Trace
+  readonly #attempts = new Map<string, number>()
+  #isClosed = false
+
+  constructor(trace: Trace, label: string | undefined) {
+    this.#trace = trace
+    this.#label = label
+  }
+
+  /** What follows is not disturbed. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Whether the process is to crash before or after the commit is written. Call it before the trace has the commit. */
+  crashAt({ entries }: Commit): 'before' | 'after' | undefined {
+    return (['before', 'after'] as const).find(when => {
+      const points = entries.map((entry): Disturbance => {
+        const { address: actor, seq, position } = entry
+        const description = `a crash ${when} it was stored that ${this.#trace.describe(entry)}`
+        return { kind: 'crash', label: `crash-${when}:${actor}:${seq}`, description, actor, position }
+      })
+      return this.#pass(points, points.slice(0, 1)) !== undefined
+    })
+  }
+
+  /** The cancellation that is to follow the commit, if any. Call it once the trace has the commit. */
+  cancelAfter({ entries, records }: Commit): Disturbance | undefined {
+    const values = new Map(records.map(({ record, index }) => [record.address, index.value]))
+    const pointsOf = ({ address, seq, position }: JournalEntry) =>
+      this.#cancellations(address, `${seq}`, stateName(values.get(address)), position)
+    const ofUsers = entries.filter(({ address }) => !isBuiltIn(address))
+    // One point for each root, unless an attempt is about to begin below it, which has its own.
+    const covered = new Set(
+      records
+        .filter(({ record }) => hasTask(record.invocations, beginsHere))
+        .flatMap(({ record }) => this.#trace.rootsAbove(record.address)),
+    )
+    const waiting = ofUsers.filter(({ address }) => this.#trace.records.get(address)?.status === 'active')
+    const last = new Map(waiting.flatMap(pointsOf).map(point => [point.actor, point]))
+    return this.#pass(
+      ofUsers.flatMap(pointsOf),
+      [...last.values()].filter(({ actor }) => !covered.has(actor)),
+    )
+  }
+
+  /** What is to happen to an attempt that begins, if anything. */
+  atAttempt(call: ActivityCall, policy: ActivityPolicy): Disturbance | undefined {
+    const { activity } = call
+    const actor = call.actor.id
+    const { position } = this.#trace
+    const { number, repeat, fail, lostReply } = this.#nextAttempt(actor, activity)
+    const points = [
+      ...(policy.once ? [] : [repeat]),
+      ...(call.attempt === 1 && canFail(policy) ? [fail] : []),
+      ...(call.attempt === 1 && canRunOut(policy) ? [lostReply] : []),
+      ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(one => ({
+        ...one,
+        activity,
+      })),
+    ]
+    return this.#pass(points, points)
+  }
+
+  /** Notes the attempts that workers take. Call it before the trace has the commit. */
+  noteWorkers({ entries }: Commit): void {
+    for (const { address, command } of this.#isClosed ? [] : entries) {
+      if (command.kind !== 'operator' || command.order.type !== 'claim') continue
+      if (command.order.leaseMs === undefined) continue
+      const { repeat, fail } = this.#nextAttempt(address, this.#trace.nameOf(command.order.token))
+      this.onWorkers.push(repeat, fail)
+    }
+  }
+
+  #nextAttempt(actor: Address, activity: string) {
+    const { position } = this.#trace
+    const name = `${actor}:${activity}`
+    const number = (this.#attempts.get(name) ?? 0) + 1
+    this.#attempts.set(name, number)
+    const point = (kind: 'repeat' | 'fail', what: string, prefix: string = kind): Disturbance => {
+      const description = `\`${activity}\` of ${actor} ${what}`
+      return { kind, label: `${prefix}:${name}:${number}`, description, actor, activity, position }
+    }
+    return {
+      number,
+      repeat: point('repeat', 'ran twice'),
+      fail: point('fail', 'failed for good'),
+      lostReply: point('fail', 'took effect, but failed for good', LOST_REPLY),
+    }
+  }
+
+  #cancellations(address: Address, at: string, step: string, position: number): Disturbance[] {
+    return this.#trace.rootsAbove(address).map(actor => {
+      const [place, of] = actor === address ? ['', ''] : [`@${address}`, ` of ${address}`]
+      const description = `${actor} was canceled during \`${step}\`${of}`
+      return { kind: 'cancel', label: `cancel:${actor}${place}:${at}`, description, actor, position }
+    })
+  }
+
+  /** Returns the point that has the run's label. @param distinct those that stand for all others */
+  #pass(points: readonly Disturbance[], distinct: readonly Disturbance[]): Disturbance | undefined {
+    if (this.#isClosed || this.reached !== undefined) return undefined
+    this.reached = points.find(({ label }) => label === this.#label)
+    for (const point of distinct) this.passed.push(point)
+    return this.reached
+  }
+}
+
+function beginsHere({ state, lease }: Task): boolean {
+  return (state === 'ready' || state === 'started') && lease === undefined
+}
+
+function canRunOut({ attempts, overallMs, once }: ActivityPolicy): boolean {
+  return once || Number.isFinite(Math.min(attempts, overallMs))
+}
+
+function canFail(policy: ActivityPolicy): boolean {
+  const { nonRetryable, nonRetryableClasses = [] } = policy
+  return canRunOut(policy) || nonRetryable.length + nonRetryableClasses.length > 0
+}
+
+/** `unpaid`, `open.paying`, or `charge, receive`. */
+function stateName(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return typeof value === 'string' ? value : 'a step'
+  return Object.entries(value)
+    .map(([name, inner]) => (Object.keys(inner ?? {}).length === 0 ? name : `${name}.${stateName(inner)}`))
+    .join(', ')
+}

@@ -1,0 +1,48 @@
+/** The journal of a run. Creating and opening one costs more than most scenarios, so both are done as seldom as possible. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import type { Commit } from '../../../../actors/model/commit.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { journalFiles } from '../../../../journal/index.js'
+import { withOverrides } from '../with-overrides.js'
+
+/** The file of a journal without commits. */
+let emptyFile: Uint8Array | undefined
+
+export class RunJournal {
+  readonly #append: (journal: Journal, commit: Commit) => Promise<void>
+  #journal: Journal | undefined
+  #isNew = true
+  #isCrashing = false
+
+  constructor(append: (journal: Journal, commit: Commit) => Promise<void>) {
+    this.#append = append
+  }
+
+  open(directory: string, open: () => Journal): Journal {
+    if (this.#isNew) {
+      const file = journalFiles(directory).journal
+      if (emptyFile === undefined) open().close()
+      emptyFile ??= readFileSync(file)
+      writeFileSync(file, emptyFile)
+      this.#isNew = false
+    }
+    const journal = (this.#isCrashing && this.#journal) || open()
+    this.#journal = journal
+    return withOverrides(journal, {
+      wasKilled: this.#isCrashing,
+      append: commit => this.#append(journal, commit),
+      close: () => void (this.#isCrashing || journal.close()),
+    })
+  }
+
+  /** Keeps the journal open during `restart`. It holds only what is durable, so the new shard finds what it would after a kill. */
+  across(restart: () => void): void {
+    this.#isCrashing = true
+    try {
+      restart()
+    } finally {
+      this.#isCrashing = false
+    }
+  }
+}

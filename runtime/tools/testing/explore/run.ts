@@ -1,0 +1,224 @@
+/** One run of a scenario in a runtime of its own, with at most one disturbance. It always ends, with a failure or without. */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { PerdureError } from '../../../../actors/errors/errors.js'
+import { type Address, isBuiltIn } from '../../../../actors/model/address.js'
+import type { Commit } from '../../../../actors/model/commit.js'
+import { hasTask } from '../../../../actors/model/record.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { type TestRuntimeOptions, VirtualTimeRuntime } from '../test-runtime.js'
+import { realTime, SkippingClock } from '../virtual-clock.js'
+import { Attempts } from './attempts.js'
+import { Crashes } from './crashes.js'
+import { Points } from './points.js'
+import { RunJournal } from './run-journal.js'
+import { Trace } from './trace.js'
+import type { Exploration } from './types.js'
+
+/** A longer scenario would take too many runs. */
+const COMMITS_MAX = 2_000
+const IDLE_MS_MAX = 30_000
+/** Real time for which a wait continues when nothing is left to happen, after a failure or a cancellation. Many such waits are in vain. */
+const STALLED_MS = 100
+
+export interface RunOptions {
+  /** Absent: the run is not disturbed. */
+  readonly label?: string
+  /** Of the undisturbed run, if there was one. */
+  readonly usual?: Pick<Trace, 'commits'>
+  readonly timeoutMs: number | undefined
+}
+
+export interface RunFailure {
+  readonly message: string
+  readonly cause?: unknown
+}
+
+export class Run {
+  readonly trace = new Trace()
+  readonly points: Points
+  readonly #exploration: Exploration
+  readonly #options: RunOptions
+  readonly #runtime: VirtualTimeRuntime
+  readonly #attempts: Attempts
+  readonly #crashes: Crashes
+  readonly #journal = new RunJournal((journal, commit) => this.#append(journal, commit))
+  /** After that many commits, a disturbed run no longer waits for a state, since timers may follow each other without end. */
+  readonly #waitCommitsMax: number
+  #finalFailuresAtCrash = Number.POSITIVE_INFINITY
+  #phase: 'scenario' | 'work after the scenario' | 'check' = 'scenario'
+  #isOver = false
+  #abort: (failure: RunFailure) => void = () => {}
+  #cancelTimeout = () => {}
+
+  constructor(exploration: Exploration, runtimeOptions: TestRuntimeOptions, options: RunOptions) {
+    const { label, usual } = options
+    const { trace } = this
+    this.#exploration = exploration
+    this.#options = options
+    this.#waitCommitsMax = usual === undefined ? COMMITS_MAX : 2 * usual.commits + 200
+    this.points = new Points(trace, label)
+    this.#attempts = new Attempts({
+      trace,
+      points: this.points,
+      cancelDuring: async (actor, isAwaited) => {
+        await this.#cancel(actor)
+        await this.#untilQuiet(() => (isAwaited() ? 1 : 0))
+      },
+    })
+    this.#runtime = new VirtualTimeRuntime(
+      { ...runtimeOptions, skipTime: true },
+      {
+        activity: source => this.#attempts.wrap(source),
+        journal: (directory, open) => this.#journal.open(directory, open),
+        isBusy: () => this.#attempts.isHolding,
+        stalledMs: () => (this.#changesOutcome ? STALLED_MS : undefined),
+      },
+    )
+    this.#crashes = new Crashes(this.#runtime.engine)
+  }
+
+  async complete(): Promise<RunFailure | undefined> {
+    try {
+      return await new Promise<RunFailure | undefined>((resolve, reject) => {
+        this.#abort = resolve
+        this.#restartTimeout()
+        this.#perform().then(resolve, reject)
+      })
+    } finally {
+      this.#isOver = true
+      this.#cancelTimeout()
+      this.points.close()
+      // Unlike a stop, this also ends actors that step each other without end.
+      this.#runtime.engine.shard.host.kill()
+      await this.#runtime.stop()
+    }
+  }
+
+  async #perform(): Promise<RunFailure | undefined> {
+    let error: PerdureError | undefined
+    try {
+      await this.#exploration.scenario(this.#runtime)
+    } catch (cause) {
+      if (!(cause instanceof PerdureError && this.#changesOutcome))
+        return { message: `the scenario threw: ${toErrorValue(cause).message}`, cause }
+      error = cause
+    }
+    this.#phase = 'work after the scenario'
+    await this.#finishWork()
+    if (this.#isOver) return undefined
+    this.#phase = 'check'
+    this.points.close()
+    const disturbance = this.points.reached
+    try {
+      if ((await this.#exploration.check(this.#runtime, { disturbance, error })) === false)
+        return { message: 'the check returned false' }
+    } catch (cause) {
+      return { message: toErrorValue(cause).message, cause }
+    }
+    return undefined
+  }
+
+  /** A crash or a repetition must not show, except that a crash fails an activity that has no attempt left. */
+  get #changesOutcome(): boolean {
+    const kind = this.points.reached?.kind
+    return kind === 'fail' || kind === 'cancel' || this.trace.finalFailures > this.#finalFailuresAtCrash
+  }
+
+  /** Advances the clock only as far as retries, queues and the cleanup of canceled actors need. */
+  async #finishWork(): Promise<void> {
+    for (let alarms = 0; !this.#isOver; alarms++) {
+      const { commits } = this.trace
+      await this.#runtime.advance(0)
+      await this.#untilQuiet(() => Number.POSITIVE_INFINITY)
+      if (this.trace.commits > commits) continue
+      if (!this.#hasWork || alarms > 10 * COMMITS_MAX || !this.#runtime.clock.ring(Number.POSITIVE_INFINITY))
+        return
+    }
+  }
+
+  get #hasWork(): boolean {
+    const { host } = this.#runtime.engine.shard
+    return [...this.trace.records.values()].some(({ address, status, cancelled, invocations }) => {
+      if (status !== 'active' || isBuiltIn(address)) return false
+      if (hasTask(invocations, ({ state }) => state === 'waiting' || state === 'offered')) return true
+      // An actor with a `cancelEvent` may have decided to go on.
+      const mustEnd = cancelled !== undefined && host.read(address)?.binding.cancelEvent === undefined
+      return mustEnd && this.trace.commits < this.#waitCommitsMax
+    })
+  }
+
+  /** Waits until nothing is left to step, no function of an activity runs, and the runtime waits for at most that many attempts. */
+  async #untilQuiet(attemptsMax: () => number): Promise<void> {
+    const waitMs = this.#runtime.activityWaitMs
+    for (const since = realTime.elapsed(); !this.#isOver; ) {
+      const { host } = this.#runtime.engine.shard
+      await host.whenIdle()
+      await realTime.turn()
+      if (!host.isIdle || host.queues.isScanning) continue
+      const isAwaiting = host.runner.running > attemptsMax() && realTime.elapsed() - since < waitMs
+      if (!isAwaiting && !this.#attempts.isRunningWithin(waitMs)) return
+      await realTime.pause()
+    }
+  }
+
+  async #append(journal: Journal, commit: Commit): Promise<void> {
+    const crash = this.points.crashAt(commit)
+    if (crash === 'before') return this.#crash(undefined)
+    await journal.append(commit)
+    this.points.noteWorkers(commit)
+    this.trace.committed(commit)
+    this.#checkLength()
+    if (crash === 'after') return this.#crash(commit)
+    const cancellation = this.points.cancelAfter(commit)
+    if (cancellation === undefined) return
+    this.trace.note(`→ ${cancellation.description}`)
+    void this.#cancel(cancellation.actor)
+  }
+
+  /** Never resolves, as the process does not learn what became of the commit. */
+  #crash(written: Commit | undefined): Promise<never> {
+    realTime.soon(() => {
+      if (this.#isOver) return
+      this.trace.note(`→ ${this.points.reached?.description}`)
+      this.#finalFailuresAtCrash = this.trace.finalFailures
+      try {
+        this.#journal.across(() => this.#crashes.crash(written))
+      } catch (cause) {
+        this.#abort({ message: `the restart failed: ${toErrorValue(cause).message}`, cause })
+      }
+    })
+    return new Promise(() => {})
+  }
+
+  async #cancel(address: Address): Promise<void> {
+    const order = { type: 'cancel', reason: 'explore canceled it' } as const
+    const command = { kind: 'operator', commandId: 'explore', target: address, order } as const
+    // The trace shows a step that throws. An operator would be refused in the same way, as by a quarantine.
+    await this.#runtime.engine.service.submit(command).catch(() => {})
+  }
+
+  #checkLength(): void {
+    const { commits } = this.trace
+    const { clock } = this.#runtime
+    const isDisturbed = this.points.reached !== undefined
+    this.#restartTimeout()
+    if (commits > COMMITS_MAX + (isDisturbed ? this.#waitCommitsMax : 0))
+      this.#abort({
+        message: `the ${this.#phase} does not end: it is still going on after ${commits - 1} commits`,
+      })
+    else if (isDisturbed && commits >= this.#waitCommitsMax && clock instanceof SkippingClock)
+      clock.failWaits(`the state was not reached within ${commits} commits`)
+  }
+
+  #restartTimeout(): void {
+    this.#cancelTimeout()
+    if (this.#isOver) return
+    const { timeoutMs = IDLE_MS_MAX + this.#runtime.activityWaitMs } = this.#options
+    this.#cancelTimeout = realTime.after(timeoutMs, () =>
+      this.#abort({
+        message: `the ${this.#phase} does not end: nothing was committed for ${timeoutMs} ms of real time (timeoutMs)`,
+      }),
+    )
+  }
+}

@@ -1,0 +1,124 @@
+/** Downloads nats-server: a pinned official release, verified by its SHA-256, or the newest Debian build. */
+import { createHash } from 'node:crypto'
+import { mkdir, readdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { run } from './programs.js'
+
+const VERSION = '2.15.0'
+
+/** From the release's SHA256SUMS. Update them together with `VERSION`. */
+const SHA256: Readonly<Record<string, string>> = {
+  'linux-amd64': '5d2c51caca950333aba84911df7d377f826f3a59ec36061c6539105084f65c92',
+  'linux-arm64': 'cdc208f5a3f42963a52b6ab06ef65626bb870315dc936e26ba571780c6351112',
+  'darwin-amd64': '5bd8b59ca5bf93fab3da2c5843cf564cd6e2e291e22ae3b861746e7ebe259b95',
+  'darwin-arm64': 'e1c4e22d70bd44abfa0bcb3c16f7cf0c66f648c2e728c58924e8a1ce88913cc8',
+}
+
+export const releasesUrl = 'https://github.com/nats-io/nats-server/releases/download'
+
+const responseMsMax = 8_000
+const downloadMsMax = 180_000
+const archiveBytesMax = 100_000_000
+
+/**
+ * Downloads into `folder` and returns the binary's path.
+ * @throws if the download fails or its checksum differs.
+ */
+export async function fetchRelease(folder: string, releases: string): Promise<string> {
+  const platform = `${process.platform}-${process.arch === 'x64' ? 'amd64' : process.arch}`
+  const expected = SHA256[platform]
+  if (expected === undefined) throw new UnavailableError(`no official release is available for ${platform}`)
+  const name = `nats-server-v${VERSION}-${platform}`
+  const archive = await download(`${releases}/v${VERSION}/${name}.tar.gz`)
+  const found = createHash('sha256').update(archive).digest('hex')
+  if (found !== expected)
+    throw new UnavailableError(`${name}.tar.gz: expected SHA-256 ${expected}, found ${found}`)
+  const file = join(folder, 'archive.tar.gz')
+  await writeFile(file, archive)
+  await run('tar', ['-xzf', file, '-C', folder])
+  return join(folder, name, 'nats-server')
+}
+
+async function download(url: string): Promise<Uint8Array> {
+  const abort = new AbortController()
+  const timer = setTimeout(
+    () => abort.abort(new Error(`no response within ${responseMsMax} ms`)),
+    responseMsMax,
+  )
+  const response = await fetch(url, { signal: abort.signal }).finally(() => clearTimeout(timer))
+  const downloadTimer = setTimeout(
+    () => abort.abort(new Error(`download not finished within ${downloadMsMax} ms`)),
+    downloadMsMax,
+  )
+  try {
+    if (!response.ok) throw new UnavailableError(`${url}: HTTP ${response.status}`)
+    const length = Number(response.headers.get('content-length') ?? 0)
+    if (length > archiveBytesMax)
+      throw new UnavailableError(
+        `${url}: the archive has ${length} bytes, expected at most ${archiveBytesMax}`,
+      )
+    return new Uint8Array(await response.arrayBuffer())
+  } finally {
+    clearTimeout(downloadTimer)
+  }
+}
+
+const SUITE = 'sid'
+const mirrorsMax = 3
+
+/**
+ * Downloads the newest Debian build from this machine's apt mirror into `folder`, and returns the binary's path. apt's
+ * state is kept in that folder, and apt verifies signatures with its trusted keys.
+ * @throws if apt is missing or no mirror has the package.
+ */
+export async function fetchDebianBuild(folder: string): Promise<string> {
+  const sites = await mirrors()
+  let last: unknown
+  for (const [index, mirror] of sites.slice(0, mirrorsMax).entries()) {
+    try {
+      return await fromMirror(mirror, join(folder, `apt-${index}`))
+    } catch (error) {
+      last = error
+    }
+  }
+  // Mirror names may be private, so they are kept out of messages.
+  throw new UnavailableError(`download failed (apt mirrors found: ${sites.length}): ${aptError(last)}`)
+}
+
+async function mirrors(): Promise<string[]> {
+  const format = '$(SITE)\t$(CREATED_BY)'
+  const lines = (await run('apt-get', ['indextargets', '--format', format])).split('\n')
+  return [
+    ...new Set(lines.filter(line => line.endsWith('\tPackages')).map(line => line.split('\t', 1).join())),
+  ]
+}
+
+async function fromMirror(mirror: string, folder: string): Promise<string> {
+  for (const name of ['lists/partial', 'cache/archives/partial', 'unpacked'])
+    await mkdir(join(folder, name), { recursive: true })
+  const list = join(folder, 'sources.list')
+  await writeFile(list, `deb ${mirror} ${SUITE} main\n`)
+  const settings = [
+    `Dir::Etc::SourceList=${list}`,
+    'Dir::Etc::SourceParts=/dev/null',
+    `Dir::State::Lists=${join(folder, 'lists')}`,
+    `Dir::Cache=${join(folder, 'cache')}`,
+    'Acquire::Languages=none',
+    // As root, apt would download as an unprivileged user that cannot write here.
+    'APT::Sandbox::User=root',
+    'APT::Update::Error-Mode=any',
+  ].flatMap(setting => ['-o', setting])
+  await run('apt-get', [...settings, '-qq', 'update'])
+  await run('apt-get', [...settings, '-qq', 'download', 'nats-server'], folder)
+  const [file] = (await readdir(folder)).filter(name => name.endsWith('.deb'))
+  if (file === undefined) throw new UnavailableError('apt-get download produced no package file')
+  await run('dpkg-deb', ['-x', join(folder, file), join(folder, 'unpacked')])
+  return join(folder, 'unpacked', 'usr', 'sbin', 'nats-server')
+}
+
+function aptError(error: unknown): string {
+  const text = error instanceof Error ? error.message : String(error)
+  const line = text.split('\n').find(one => one.startsWith('E: ')) ?? text.split('\n', 1).join()
+  return line.replace(/\w+:\/\/\S+/g, '<mirror>').replace(/'[^']*\.[^']*'/g, '<mirror>')
+}

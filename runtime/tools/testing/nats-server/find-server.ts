@@ -1,0 +1,201 @@
+/**
+ * Finds a nats-server, or downloads one into the user's cache. Tries `$PERDURE_NATS_SERVER`, `PATH`, the cache, the
+ * official release, then the newest Debian build through apt. Installs nothing and writes only to the cache.
+ */
+
+import { chmod, mkdir, mkdtemp, open, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { fetchDebianBuild, fetchRelease, releasesUrl } from './download.js'
+import { run } from './programs.js'
+
+export interface FindOptions {
+  readonly env?: NodeJS.ProcessEnv
+  /** Base URL of the releases. */
+  readonly releases?: string
+  /** Called before a download, which may take a while. */
+  onFetch?(what: string): void
+}
+
+/** @throws UnavailableError that names what was tried. */
+export async function findNatsServer(options: FindOptions = {}): Promise<FoundServer> {
+  const env = options.env ?? process.env
+  const tried: string[] = []
+  const given = env.PERDURE_NATS_SERVER
+  if (given !== undefined && given !== '') return await serverGiven(given)
+
+  const installed = await serverOnPath(env.PATH ?? '', tried)
+  if (installed !== undefined) return installed
+
+  const cache = new BinaryCache(join(env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'perdure'))
+  const cached = await cache.newest()
+  if (cached !== undefined) return cached
+  tried.push(`${cache.folder}: no cached binary`)
+  const fetched = await cache.fill(folder => fetchServer(folder, tried, options))
+  if (fetched !== undefined) return fetched
+  throw new UnavailableError(
+    `no nats-server ${OLDEST} or newer was found; set PERDURE_NATS_SERVER to the path of one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
+  )
+}
+
+async function serverGiven(path: string): Promise<FoundServer> {
+  const found = await serverAt(path)
+  if (found !== undefined && isSupported(found)) return found
+  const what = found === undefined ? 'no working nats-server' : `version ${found.version}`
+  throw new UnavailableError(
+    `PERDURE_NATS_SERVER=${path}: expected a nats-server ${OLDEST} or newer, found ${what}`,
+  )
+}
+
+async function serverOnPath(path: string, tried: string[]): Promise<FoundServer | undefined> {
+  for (const folder of path.split(delimiter).filter(one => one !== '')) {
+    const found = await serverAt(join(folder, 'nats-server'))
+    if (found === undefined) continue
+    if (isSupported(found)) return found
+    tried.push(`${found.path}: version ${found.version} is too old`)
+  }
+  tried.push('nats-server on PATH: no supported version found')
+  return undefined
+}
+
+/** @returns the binary in `folder`, or undefined if all sources failed. */
+async function fetchServer(
+  folder: string,
+  tried: string[],
+  options: FindOptions,
+): Promise<string | undefined> {
+  const sources = [
+    { what: 'the official release', fetch: () => fetchRelease(folder, options.releases ?? releasesUrl) },
+    { what: 'the newest Debian build, by apt', fetch: () => fetchDebianBuild(folder) },
+  ]
+  for (const { what, fetch } of sources) {
+    options.onFetch?.(what)
+    try {
+      return await fetch()
+    } catch (error) {
+      tried.push(`${what}: ${reason(error)}`)
+    }
+  }
+  return undefined
+}
+
+function reason(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  const cause = error.cause instanceof Error ? ` (${error.cause.message})` : ''
+  return `${error.message.split('\n', 1).join()}${cause}`
+}
+
+const lockMsMax = 300_000
+const pollMs = 50
+
+/**
+ * The user's cache of nats-server binaries, one file per version: `nats-server-2.15.1`. A file gets its final name only
+ * when it is complete. One process downloads at a time; the others wait and use the result.
+ */
+export class BinaryCache {
+  readonly folder: string
+  readonly #lock: string
+
+  constructor(folder: string) {
+    this.folder = folder
+    this.#lock = join(folder, 'nats-server.lock')
+  }
+
+  async newest(): Promise<FoundServer | undefined> {
+    const names = await readdir(this.folder).catch(() => [])
+    const found: FoundServer[] = []
+    for (const name of names.filter(one => /^nats-server-\d[^/]*$/.test(one))) {
+      const server = await serverAt(join(this.folder, name))
+      if (server !== undefined && isSupported(server)) found.push(server)
+    }
+    return found.sort((a, b) => compareVersions(b.version, a.version))[0]
+  }
+
+  /**
+   * Caches the binary that `fetch` downloads into the given folder.
+   * @returns undefined if there is none, it does not run, or it is too old.
+   */
+  async fill(fetch: (folder: string) => Promise<string | undefined>): Promise<FoundServer | undefined> {
+    await mkdir(this.folder, { recursive: true })
+    await this.#acquireLock()
+    try {
+      const cached = await this.newest()
+      if (cached !== undefined) return cached
+      const folder = await mkdtemp(join(this.folder, 'fetching-'))
+      try {
+        const binary = await fetch(folder)
+        return binary === undefined ? undefined : await this.#install(binary)
+      } finally {
+        await rm(folder, { recursive: true, force: true })
+      }
+    } finally {
+      await rm(this.#lock, { force: true })
+    }
+  }
+
+  async #install(binary: string): Promise<FoundServer | undefined> {
+    await chmod(binary, 0o755)
+    const server = await serverAt(binary)
+    if (server === undefined || !isSupported(server)) return undefined
+    const path = join(this.folder, `nats-server-${server.version}`)
+    await rename(binary, path)
+    return { path, version: server.version }
+  }
+
+  async #acquireLock(): Promise<void> {
+    const until = Date.now() + lockMsMax
+    for (;;) {
+      try {
+        const file = await open(this.#lock, 'wx')
+        await file.writeFile(String(process.pid))
+        await file.close()
+        return
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+      }
+      if (!(await this.#isLocked())) await rm(this.#lock, { force: true })
+      else if (Date.now() > until)
+        throw new UnavailableError(`${this.#lock}: another process has held it for ${lockMsMax} ms`)
+      else await delay(pollMs)
+    }
+  }
+
+  /** Whether the lock's owner is alive. A lock that was just created has no pid yet. */
+  async #isLocked(): Promise<boolean> {
+    const text = await readFile(this.#lock, 'utf8').catch(() => '')
+    if (text === '') return true
+    try {
+      process.kill(Number(text), 0)
+      return true
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'EPERM'
+    }
+  }
+}
+
+/** The first version whose atomic publishes work. */
+const OLDEST = '2.12.1'
+
+export interface FoundServer {
+  readonly path: string
+  /** For example `2.15.1`. */
+  readonly version: string
+}
+
+/** @returns undefined if the program is missing or is not a nats-server. */
+async function serverAt(path: string): Promise<FoundServer | undefined> {
+  const output = await run(path, ['--version']).catch(() => '')
+  const version = /nats-server: v?(\d+\.\d+\.\d+\S*)/.exec(output)?.[1]
+  return version === undefined ? undefined : { path, version }
+}
+
+function isSupported({ version }: FoundServer): boolean {
+  return compareVersions(version, OLDEST) >= 0
+}
+
+/** Compares numerically and ignores suffixes such as `-RC.1`. */
+function compareVersions(a: string, b: string): number {
+  return a.replace(/-.*/, '').localeCompare(b.replace(/-.*/, ''), 'en', { numeric: true })
+}

@@ -1,0 +1,75 @@
+/** Replaces the activity functions of definitions for tests. Retries, deadlines and all other settings are kept. */
+
+import type { AnyActorLogic, InputFrom } from 'xstate'
+import { refuseOption } from '../../../actors/contract/queues.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
+import type { ActivityCall, ActivitySource, ActorLogic, Source } from '../../../actors/model/logic.js'
+import { wrapLogic } from '../../../machines/statechart/machine-of.js'
+import { activitiesOf, behaviorsOf, expectedOneOf } from '../../core/engine/step/activity-names.js'
+
+/** Keyed by the activity's name in its machine or workflow. */
+export type ActivityReplacements = Readonly<
+  Record<
+    string,
+    (call: Omit<ActivityCall, 'input'> & { readonly input: InputFrom<AnyActorLogic> }) => Promise<unknown>
+  >
+>
+
+export function activityNames(definitions: readonly Definition[]): ReadonlySet<string> {
+  return new Set(activitiesOf(behaviorsOf(definitions)).map(([name]) => name))
+}
+
+/** A replacement that replaces nothing would let the real activity run. @throws SetupError `InvalidDefinition` */
+export function assertReplaceable(activities: ActivityReplacements, names: ReadonlySet<string>): void {
+  for (const [name, run] of Object.entries(activities)) {
+    if (!names.has(name))
+      throw new SetupError(
+        'InvalidDefinition',
+        `activities.${name} replaces nothing, since no definition has an activity of that name: ${expectedOneOf(name, names)}`,
+        { activity: name, known: [...names] },
+      )
+    if (run !== undefined && typeof run !== 'function')
+      refuseOption(`activities.${name}`, 'a function, such as the first argument of activity()', typeof run)
+  }
+}
+
+export function withReplacement(
+  source: ActivitySource,
+  run: ActivityReplacements[string] | undefined,
+): ActivitySource {
+  return run === undefined ? source : { ...source, run }
+}
+
+type Replace = (source: ActivitySource, name: string) => ActivitySource
+
+/** Replaces every activity, also those of older versions and of children. */
+export function withActivities<Of extends Definition>(
+  definitions: readonly Of[],
+  replace: Replace,
+): readonly Of[] {
+  return definitions.map(definition => ({
+    ...definition,
+    [behavior]: replacedIn(definition[behavior], replace),
+  }))
+}
+
+function replacedIn(original: Behavior, replace: Replace): Behavior {
+  return {
+    ...original,
+    logic: logicWith(original.logic, replace),
+    previous: original.previous.map(older => replacedIn(older, replace)),
+  }
+}
+
+function logicWith(logic: ActorLogic, replace: Replace): ActorLogic {
+  return wrapLogic(logic, { source: src => sourceWith(logic.source(src), src, replace) })
+}
+
+function sourceWith(source: Source | undefined, name: string, replace: Replace): Source | undefined {
+  if (source?.kind === 'child') return { ...source, logic: logicWith(source.logic, replace) }
+  if (source?.kind === 'activity') return replace(source, name)
+  return source?.kind === 'each' && source.of.kind === 'activity'
+    ? { ...source, of: replace(source.of, name) }
+    : source
+}

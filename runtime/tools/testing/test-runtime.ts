@@ -1,0 +1,387 @@
+/**
+ * A runtime for tests. Time moves only with `advance` or `skipTime`, `crash` discards all memory and recovers from the journal on
+ * disk, and `calls` returns the arguments of activity calls.
+ */
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { inspect } from 'node:util'
+import { copyKnown, decode, encode } from '../../../actors/codec/codec.js'
+import { assertQueueSettings, type QueueSettings, refuseOption } from '../../../actors/contract/queues.js'
+import { InvalidEventError } from '../../../actors/errors/errors.js'
+import { type LimitOptions, type Limits, limitsWith } from '../../../actors/limits/limits.js'
+import { typeOf } from '../../../actors/model/address.js'
+import type { ActivitySource, Services } from '../../../actors/model/logic.js'
+import { A_DURATION, type Duration, toMs } from '../../../actors/options/duration.js'
+import { OptionNames, warnOnce } from '../../../actors/options/option-names.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { within } from '../../../actors/ports/timers.js'
+import { nearMiss } from '../../../actors/util/similar-names.js'
+import type { AnyDefinition } from '../../../machines/index.js'
+import type { PauseOptions } from '../../api/client/operations.js'
+import type { Runtime } from '../../api/client/types.js'
+import { sequentialIds, thisProcess } from '../../compose.js'
+import { graceMsOf, type StopOptions } from '../../core/engine/dispatch/grace.js'
+import { areBlobsInTransfer } from '../../core/engine/inbox/blobs.js'
+import { HOOK_NAMES, type Hooks, hooksOf } from '../../core/engine/ports/hooks.js'
+import { expectedOneOf, warnOfIgnoredOptions } from '../../core/engine/step/activity-names.js'
+import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
+import { openDataDirectory } from '../../core/shard/data-directory.js'
+import { type HostLogger, quietLogger } from '../../core/util/default-logger.js'
+import { assertSupportedPlatform } from '../../core/util/platform.js'
+import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
+import { EmbeddedRuntime } from '../../hosts/embedded/embedded-runtime.js'
+import {
+  type ActivityReplacements,
+  activityNames,
+  assertReplaceable,
+  withActivities,
+  withReplacement,
+} from './replaced-activities.js'
+import { SchemaClock } from './schema-clock.js'
+import { realTime, SkippingClock, VirtualClock } from './virtual-clock.js'
+
+/** A recorded call of an activity. */
+export interface TestCall<Input = unknown> {
+  readonly input: Input
+  readonly idempotencyKey: string
+  readonly attempt: number
+}
+
+export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
+  readonly actors: readonly AnyDefinition[]
+  /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
+  readonly now?: string
+  /** Advance the clock over timers and retry waits whenever the test waits in `output`, `waitFor`, `call` or for an `until`. Default: false. */
+  readonly skipTime?: boolean
+  /** Real time for which the clock stands still for each running attempt. After that, the attempt can time out. Default: 3 s. */
+  readonly activityWaitMs?: Duration
+  readonly limits?: LimitOptions
+  /**
+   * Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is
+   * refused.
+   */
+  readonly activities?: ActivityReplacements
+  /** As for `createRuntime`, but a test may leave out those that it does not use. */
+  readonly services?: Partial<Services>
+  /** As for `createRuntime`. */
+  readonly queues?: QueueSettings
+  /** As for `createRuntime`. */
+  readonly logger?: HostLogger
+}
+
+const TEST_RUNTIME_OPTIONS = new OptionNames<TestRuntimeOptions>(
+  'createTestRuntime',
+  {
+    actors: true,
+    activities: true,
+    now: true,
+    skipTime: true,
+    activityWaitMs: true,
+    limits: true,
+    queues: true,
+    logger: true,
+    ...HOOK_NAMES,
+  },
+  { unlisted: ['patienceMs', 'isFrozen'] },
+)
+
+export interface TestRuntime extends Runtime {
+  /** Advances virtual time. Timers fire in order, and activities can complete in between. */
+  advance(by: Duration): Promise<void>
+  /** Drops everything in memory and recovers from the journal. */
+  crash(): Promise<void>
+  /** All calls of the activity `src` so far, including those before a crash. */
+  calls<Input = unknown>(src: string): readonly TestCall<Input>[]
+}
+
+const ACTIVITY_WAIT_MS = 3_000
+/** The clock stands still for at most so many times that wait, since one activity may follow another without end. */
+const ACTIVITY_WAITS_MAX = 10
+
+export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
+  assertTestOptions(options)
+  return new VirtualTimeRuntime(options)
+}
+
+/** @throws SetupError `InvalidDefinition` */
+export function assertTestOptions(options: TestRuntimeOptions): void {
+  const logger = options.logger ?? quietLogger()
+  assertSupportedPlatform(logger)
+  TEST_RUNTIME_OPTIONS.assertForSetup(options, logger)
+  assertQueueSettings(options.queues)
+  if (typeof (options.skipTime ?? false) !== 'boolean')
+    refuseOption('skipTime', 'true or false', options.skipTime)
+  warnOfIgnoredOptions(options.actors, options.queues, logger)
+  assertReplaceable(options.activities ?? {}, activityNames(options.actors))
+}
+
+/** Additional options for the engine's own tests. */
+export interface VirtualTimeOptions extends TestRuntimeOptions {
+  /** The earlier name of `activityWaitMs`. */
+  readonly patienceMs?: number
+  /** Whether a step that mutates its arguments fails. Default: true. */
+  readonly isFrozen?: boolean
+}
+
+/** Where `explore` watches and disturbs a runtime. */
+interface Instruments {
+  activity(source: ActivitySource): ActivitySource
+  journal(directory: string, open: () => Journal): Journal
+  /** Whether the clock must stand still. */
+  isBusy(): boolean
+  /** Replaces the real time for which a wait continues when nothing is left to happen. */
+  stalledMs(): number | undefined
+}
+
+/** Exposes its engine and clock for the engine's own tests. */
+export class VirtualTimeRuntime implements TestRuntime {
+  readonly clock: VirtualClock
+  readonly engine: EmbeddedRuntime
+  readonly directory: string
+  readonly #calls: (TestCall & { readonly src: string })[] = []
+  readonly #givenUp = new Set<string>()
+  /** The journal's position at which workers have exceeded the wait for activities. */
+  #workersGivenUpAt: number | undefined
+  /** Alarms that `advance` has fired. */
+  #fired = 0
+  readonly activityWaitMs: number
+  readonly #activityNames: ReadonlySet<string>
+  readonly #instruments: Instruments | undefined
+  readonly #schemas: SchemaClock
+  readonly #logger: HostLogger
+  readonly actor: Runtime['actor']
+  readonly list: Runtime['list']
+  readonly batch: Runtime['batch']
+  readonly schedule: Runtime['schedule']
+  readonly schedules: Runtime['schedules']
+  readonly consumerGroup: Runtime['consumerGroup']
+  readonly count: Runtime['count']
+  readonly stats: Runtime['stats']
+  readonly backup: Runtime['backup']
+  readonly deadLetters: Runtime['deadLetters']
+  readonly attempt: Runtime['attempt']
+  readonly fetch: Runtime['fetch']
+
+  constructor(options: VirtualTimeOptions, instruments?: Instruments) {
+    this.#instruments = instruments
+    const startMs = Date.parse(options.now ?? '2026-01-01T00:00:00Z')
+    if (Number.isNaN(startMs))
+      throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
+    this.clock =
+      options.skipTime === true
+        ? new SkippingClock(startMs, () => this.#untilSkippable(), instruments?.stalledMs)
+        : new VirtualClock(startMs, realTime)
+    this.activityWaitMs = activityWaitMsOf(options)
+    this.#schemas = new SchemaClock(this.clock)
+    const { logger = quietLogger() } = options
+    const limits = limitsWith(options.limits, logger)
+    this.#logger = logger
+    this.#activityNames = activityNames(options.actors)
+    const replaced = (source: ActivitySource, name: string) => {
+      const own = withReplacement(source, options.activities?.[name])
+      return instruments?.activity(this.#noting(own)) ?? own
+    }
+    this.directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
+    this.engine = new EmbeddedRuntime({
+      actors: withActivities(options.actors, replaced).map(one => this.#schemas.attach(one)),
+      isFrozen: options.isFrozen ?? true,
+      clock: this.clock,
+      limits,
+      logger,
+      queues: options.queues,
+      hooks: hooksOf(options as Hooks),
+      mintId: sequentialIds('test'),
+      storeId: 'test',
+      openJournal: () => this.#openJournal(limits),
+      onAttempt: instruments === undefined ? request => this.#noteCall(request) : undefined,
+    })
+    this.actor = (definition, key) => this.engine.actor(this.#schemas.attach(definition), key)
+    this.list = this.engine.list.bind(this.engine)
+    this.batch = (id, definition, ...rest) => this.engine.batch(id, this.#schemas.attach(definition), ...rest)
+    this.schedule = (id, plan) =>
+      this.engine.schedule(id, plan && { ...plan, start: this.#schemas.attach(plan.start) })
+    this.schedules = this.engine.schedules.bind(this.engine)
+    this.consumerGroup = this.engine.consumerGroup.bind(this.engine)
+    this.count = this.engine.count.bind(this.engine)
+    this.stats = this.engine.stats.bind(this.engine)
+    this.backup = this.engine.backup.bind(this.engine)
+    this.deadLetters = this.engine.deadLetters
+    this.attempt = this.engine.attempt.bind(this.engine)
+    this.fetch = this.engine.fetch
+  }
+
+  async advance(by: Duration): Promise<void> {
+    const ms = toMs(by)
+    if (typeof ms !== 'number' || !Number.isFinite(ms))
+      throw new InvalidEventError('advance', A_DURATION, inspect(by))
+    const until = this.clock.now() + ms
+    await this.#untilIdle()
+    while (this.clock.ring(until)) {
+      this.#fired++
+      await this.#untilIdle()
+    }
+    this.clock.moveTo(until)
+    this.engine.shard.host.start()
+    await this.#untilIdle()
+  }
+
+  compact(): ReturnType<TestRuntime['compact']> {
+    return this.engine.compact()
+  }
+
+  pause(options?: PauseOptions): Promise<void> {
+    return this.engine.pause(options)
+  }
+
+  resume(): Promise<void> {
+    return this.engine.resume()
+  }
+
+  async crash(): Promise<void> {
+    this.engine.restart()
+    await this.engine.shard.host.whenIdle()
+  }
+
+  calls<Input>(src: string): readonly TestCall<Input>[] {
+    const calls = this.#calls.filter(call => call.src === src).map(({ src: _, ...call }) => call)
+    if (calls.length === 0 && !this.#activityNames.has(src)) this.#reportUnknown(src)
+    return calls as TestCall<Input>[]
+  }
+
+  get handler(): Runtime['handler'] {
+    return this.engine.handler
+  }
+
+  get console(): Runtime['console'] {
+    return this.engine.console
+  }
+
+  metrics(): Promise<string> {
+    return this.engine.metrics()
+  }
+
+  async stop(options?: StopOptions): Promise<void> {
+    const graceMs = graceMsOf(options, this.#logger)
+    if (this.clock instanceof SkippingClock) this.clock.stop()
+    // In real time, which is what activities wait for.
+    if (graceMs !== undefined) await within(realTime, graceMs, () => this.engine.shard.host.runner.drain())
+    await this.engine.groups.stop(0)
+    this.engine.shard.host.runner.abort('the test ends')
+    await this.engine.stop()
+    this.#schemas.close()
+    rmSync(this.directory, { recursive: true, force: true })
+  }
+
+  close(): Promise<void> {
+    return this.stop()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  #openJournal(limits: Limits): Journal {
+    const options = {
+      path: this.directory,
+      clock: this.clock,
+      limits,
+      logger: this.#logger,
+      holder: thisProcess(),
+    }
+    if (this.#instruments === undefined) return openDataDirectory(options)
+    // The many runs of `explore` do not wait for the disk: their crashes leave the operating system running.
+    return this.#instruments.journal(this.directory, () =>
+      openDataDirectory({ ...options, durability: 'normal' }),
+    )
+  }
+
+  /** An empty list for a misspelled name would pass a test that the activity never ran. */
+  #reportUnknown(activity: string): void {
+    const meant = nearMiss(activity, this.#activityNames)
+    if (meant !== undefined)
+      throw new InvalidEventError(
+        'calls',
+        'the name of an activity',
+        `'${activity}': did you mean '${meant}'?`,
+      )
+    const message = `calls: no definition has an activity '${activity}'`
+    warnOnce(
+      message,
+      `${message}: ${expectedOneOf(activity, this.#activityNames)}`,
+      { activity },
+      this.#logger,
+    )
+  }
+
+  #noteCall({ token, task, src, idempotencyKey }: AttemptRequest): void {
+    // Activities of built-in actors are not recorded.
+    if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
+    const input = decode(encode(task.input))
+    this.#calls.push({ src, input, idempotencyKey, attempt: token.attempt })
+  }
+
+  /** `explore` runs the function of an attempt twice or not at all, so it is the function that notes its calls. */
+  #noting(source: ActivitySource): ActivitySource {
+    return {
+      ...source,
+      run: call => {
+        const { activity: src, input, idempotencyKey, attempt } = call
+        this.#calls.push({ src, input: copyKnown(input), idempotencyKey, attempt })
+        return source.run(call)
+      },
+    }
+  }
+
+  /** As `#untilIdle`, and waits for workers as for running activities. */
+  async #untilSkippable(): Promise<void> {
+    for (let position = -1, since = 0; ; await realTime.pause()) {
+      await this.#untilIdle()
+      const { host, journal } = this.engine.shard
+      if (host.isOver || !host.queues.awaitsWorkers || journal.position === this.#workersGivenUpAt) return
+      if (journal.position !== position) [position, since] = [journal.position, realTime.elapsed()]
+      else if (realTime.elapsed() - since >= this.activityWaitMs) this.#workersGivenUpAt = position
+    }
+  }
+
+  /** Waits until nothing is left to step, and running attempts have ended or exceeded `activityWaitMs`. */
+  async #untilIdle(): Promise<void> {
+    let began = realTime.elapsed()
+    const firstSeen = new Map<string, number>()
+    for (;;) {
+      const { host } = this.engine.shard
+      const fired = this.#fired
+      await host.whenIdle()
+      await realTime.turn()
+      // If another `advance` has just fired an alarm, the host still seems idle.
+      if (host !== this.engine.shard.host || fired !== this.#fired) continue
+      if (host.isOver) return
+      if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
+      if (areBlobsInTransfer() || this.#instruments?.isBusy() === true) {
+        await realTime.pause()
+        began = realTime.elapsed()
+        firstSeen.clear()
+        continue
+      }
+      const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
+      if (running.length === 0) return
+      const now = realTime.elapsed()
+      const isTooLong = now - began >= ACTIVITY_WAITS_MAX * this.activityWaitMs
+      for (const key of running) {
+        const since = firstSeen.get(key) ?? now
+        firstSeen.set(key, since)
+        // The activities of a schedule wait for nothing but the runtime, so its ticks do not depend on the machine's speed.
+        if ((isTooLong || now - since >= this.activityWaitMs) && typeOf(key) !== SCHEDULE_TYPE)
+          this.#givenUp.add(key)
+      }
+      await realTime.pause()
+    }
+  }
+}
+
+function activityWaitMsOf({ activityWaitMs, patienceMs }: VirtualTimeOptions): number {
+  const ms: unknown = toMs(activityWaitMs ?? patienceMs ?? ACTIVITY_WAIT_MS)
+  return typeof ms === 'number' && ms >= 0 ? ms : refuseOption('activityWaitMs', A_DURATION, activityWaitMs)
+}

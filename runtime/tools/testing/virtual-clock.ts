@@ -1,0 +1,179 @@
+/**
+ * The clocks of the test runtime: one that the test advances, one that also advances while the test waits, and the real one
+ * that they run on.
+ */
+import timers from 'node:timers'
+import type { Clock } from '../../../actors/ports/clock.js'
+
+/** Fake timers that are installed already (vitest's and Jest's are @sinonjs/fake-timers) keep the original on their clock. */
+function original<Name extends 'setImmediate' | 'setTimeout' | 'clearTimeout'>(
+  name: Name,
+): (typeof timers)[Name] {
+  const current = timers[name]
+  const { clock } = current as { clock?: Record<string, (typeof timers)[Name]> }
+  return clock?.[`_${name}`] ?? current
+}
+
+const setRealImmediate = original('setImmediate')
+const setRealTimeout = original('setTimeout')
+const clearRealTimeout = original('clearTimeout')
+
+/** Real time, also while a test runner's fake timers are installed. */
+export const realTime = {
+  elapsed: (): number => process.uptime() * 1_000,
+  soon: (task: () => void): void => void setRealImmediate(task),
+  after(delayMs: number, task: () => void): () => void {
+    const timer = setRealTimeout(task, Math.min(delayMs, 2 ** 31 - 1))
+    return () => clearRealTimeout(timer)
+  },
+  turn: (): Promise<void> => new Promise(resolve => setRealImmediate(resolve)),
+  pause: (): Promise<void> => new Promise(resolve => setRealTimeout(resolve, 1)),
+}
+
+interface Alarm {
+  readonly at: number
+  readonly order: number
+  readonly task: () => void
+}
+
+/** A manually advanced clock. Only delays are virtual: `soon` uses the real event loop. */
+export class VirtualClock implements Clock {
+  #now: number
+  #order = 0
+  readonly #alarms = new Set<Alarm>()
+  readonly #real: Pick<Clock, 'soon'>
+
+  constructor(startMs: number, real: Pick<Clock, 'soon'>) {
+    this.#now = startMs
+    this.#real = real
+  }
+
+  now(): number {
+    return this.#now
+  }
+
+  elapsed(): number {
+    return this.#now
+  }
+
+  after(delayMs: number, task: () => void): () => void {
+    const alarm = { at: this.#now + Math.max(0, delayMs), order: this.#order++, task }
+    this.#alarms.add(alarm)
+    return () => {
+      this.#alarms.delete(alarm)
+    }
+  }
+
+  /** A worker waits for its poll before it stops, also while this clock stands still. */
+  forWorker(delayMs: number, task: () => void): () => void {
+    const cancel = () => {
+      for (const one of cancels) one()
+    }
+    const once = () => {
+      cancel()
+      task()
+    }
+    const cancels = [this.after(delayMs, once), realTime.after(delayMs, once)]
+    return cancel
+  }
+
+  soon(task: () => void): void {
+    this.#real.soon(task)
+  }
+
+  /** Advances to the next alarm at or before `until` and fires it. Returns false if there is none. */
+  ring(until: number): boolean {
+    let next: Alarm | undefined
+    for (const alarm of this.#alarms)
+      if (next === undefined || alarm.at < next.at || (alarm.at === next.at && alarm.order < next.order))
+        next = alarm
+    if (next === undefined || next.at > until) return false
+    this.#alarms.delete(next)
+    this.#now = Math.max(this.#now, next.at)
+    next.task()
+    return true
+  }
+
+  moveTo(atMs: number): void {
+    this.#now = Math.max(this.#now, atMs)
+  }
+}
+
+/** Real time for which a wait continues when nothing is left to happen, since the test may still send an event. */
+const STALLED_MS_MAX = 2_000
+
+interface Wait {
+  /** Real time at which its default timeout passes; undefined if the caller has given a timeout. */
+  readonly endsAt: number | undefined
+  readonly fail: (reason: string) => void
+}
+
+/**
+ * Advances to the next alarm whenever a caller waits for a state and the runtime is idle. A timeout that the caller gives is
+ * virtual time. A default one is real time, since it would otherwise end the wait before a longer timer.
+ */
+export class SkippingClock extends VirtualClock {
+  readonly #untilIdle: () => Promise<void>
+  readonly #stalledMs: (() => number | undefined) | undefined
+  readonly #waits = new Set<Wait>()
+  #soonTasks = 0
+  /** Real time of the runtime's last work. */
+  #busyAt = 0
+  #isSkipping = false
+  #isStopped = false
+
+  constructor(startMs: number, untilIdle: () => Promise<void>, stalledMs?: () => number | undefined) {
+    super(startMs, realTime)
+    this.#untilIdle = untilIdle
+    this.#stalledMs = stalledMs
+  }
+
+  override soon(task: () => void): void {
+    this.#soonTasks++
+    super.soon(() => {
+      this.#soonTasks--
+      this.#busyAt = realTime.elapsed()
+      task()
+    })
+  }
+
+  timeout(delayMs: number, fail: (reason?: string) => void, isDefault: boolean): () => void {
+    const wait = { endsAt: isDefault ? realTime.elapsed() + delayMs : undefined, fail }
+    const cancel = isDefault ? undefined : this.after(delayMs, fail)
+    this.#waits.add(wait)
+    this.#busyAt = realTime.elapsed()
+    if (!this.#isSkipping) void this.#skip()
+    return () => {
+      cancel?.()
+      this.#waits.delete(wait)
+    }
+  }
+
+  failWaits(reason: string): void {
+    for (const { fail } of this.#waits) fail(reason)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  get #isAwaited(): boolean {
+    return this.#waits.size > 0 && !this.#isStopped
+  }
+
+  async #skip(): Promise<void> {
+    this.#isSkipping = true
+    while (this.#isAwaited) {
+      await this.#untilIdle()
+      const now = realTime.elapsed()
+      // A wait may still be reading a history that has its state.
+      if (!this.#isAwaited || this.#soonTasks > 0) continue
+      for (const { endsAt, fail } of this.#waits)
+        if (endsAt !== undefined && endsAt <= now) fail('its default timeout has passed in real time')
+      if (this.#isAwaited && this.ring(Number.POSITIVE_INFINITY)) this.#busyAt = now
+      else if (now - this.#busyAt < (this.#stalledMs?.() ?? STALLED_MS_MAX)) await realTime.pause()
+      else this.failWaits('no timer or activity is left, so only an event could end it')
+    }
+    this.#isSkipping = false
+  }
+}

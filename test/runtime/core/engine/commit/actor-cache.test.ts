@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limits } from '../../../../../actors/limits/limits.js'
+import { ActorCache } from '../../../../../runtime/core/engine/commit/actor-cache.js'
+import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
+import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
+import { defineActor } from '../../../../../runtime/index.js'
+import { counterMachine } from '../../../../support/engine-counter.js'
+import { CommitMaker } from '../../../../support/journal-commits.js'
+import { MemoryJournal } from '../../../../support/memory-journal.js'
+
+const maker = new CommitMaker()
+const counter = defineActor({ machine: counterMachine, version: '1' })
+
+function sessionOf(address: string): ActorInstance {
+  const { record } = maker.make([{ address }]).records[0]!
+  const bindings = new Bindings([counter])
+  return { record, state: undefined, binding: bindings.find('counter', '1', [], address), weight: 0 }
+}
+
+test('when all cached actors are in use, an eviction examines only a few of them', () => {
+  const [activeActorsMax, evictionLooksMax] = [2_000, 32]
+  const asked = { ...limits, activeActorsMax, evictionLooksMax }
+  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked)
+  const lives = Array.from({ length: activeActorsMax }, (_, key) => sessionOf(`counter/${key}`))
+  for (const instance of lives) cache.put(instance, 0)
+  for (let now = 1; now <= 20; now++) {
+    // Mark all original actors as recently used.
+    for (const { record } of lives) cache.get(record.address, now)
+    const newcomer = sessionOf(`counter/new-${now}`)
+    const placed = looksOf(() => cache.put(newcomer, now))
+    assert.ok(placed <= evictionLooksMax + 1, `${placed} looks`)
+    assert.equal(cache.size, activeActorsMax)
+  }
+})
+
+test('shards of one process share the limit, and a cache above its capacity shrinks gradually', () => {
+  const asked = { ...limits, activeActorsMax: 400 }
+  let hosts = 1
+  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked, { hosts: () => hosts })
+  let actors = 0
+  const commit = () => {
+    cache.committed(sessionOf(`counter/${actors++}`), actors)
+    cache.sweep(actors)
+  }
+  while (actors < 500) commit()
+  assert.equal(cache.size, 400)
+  hosts = 4
+  for (let commits = 0; commits < 100; commits++) commit()
+  assert.ok(cache.size > 100 && cache.size < 310, `${cache.size}: little by little`)
+  for (let commits = 0; commits < 300; commits++) commit()
+  assert.equal(cache.size, 100)
+  assert.notEqual(cache.get('counter/899', actors), undefined, 'those used last stay')
+  hosts = 1
+  while (actors < 1_500) commit()
+  assert.equal(cache.size, 400)
+})
+
+/** Counts calls of `Map.set` during `work`: one for each actor that is inserted or moved. */
+function looksOf(work: () => void): number {
+  const { set } = Map.prototype
+  let times = 0
+  Map.prototype.set = function (...args) {
+    times++
+    return set.apply(this, args)
+  }
+  try {
+    work()
+  } finally {
+    Map.prototype.set = set
+  }
+  return times
+}

@@ -1,0 +1,115 @@
+/** How attributes get from a definition into the journal: at each step, and by backfill for idle actors. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, test } from 'node:test'
+import { type AnyDefinition, defineActor, type Runtime } from '../../../../../runtime/index.js'
+import { counterMachine } from '../../../../support/engine-counter.js'
+import { createRuntime } from '../../../../support/runtime-here.js'
+import { until } from '../../../../support/until.js'
+
+const ACTORS = 150
+const plain = defineActor({ machine: counterMachine, version: '1' })
+const searched = defineActor({
+  machine: counterMachine,
+  version: '1',
+  attributes: ({ context: { n, notes } }) => {
+    if (notes.includes('odd')) throw new RangeError('nothing to be said of it')
+    return { n, isBig: n > 100 }
+  },
+})
+
+let path: string
+beforeEach(() => {
+  path = mkdtempSync(join(tmpdir(), 'perdure-attributes-'))
+})
+afterEach(() => rmSync(path, { recursive: true, force: true }))
+
+const start = (actors: AnyDefinition): Promise<Runtime> =>
+  createRuntime({ actors: [actors], path, control: false })
+
+test('idle actors are backfilled when attributes are added, and again when they change', async () => {
+  const before = await start(plain)
+  for (let n = 0; n < ACTORS; n++) await before.actor(plain, `c-${n}`).start({ from: n })
+  await before.actor(plain, 'odd').start({ from: 101 })
+  await before.actor(plain, 'odd').send({ type: 'NOTE', text: 'odd' })
+  await before.stop()
+
+  const first = await start(searched)
+  await until(async () => (await first.count(searched, { where: { n: { gte: 0 } } })) === ACTORS || undefined)
+  assert.equal(await first.count(searched, { where: { isBig: true } }), ACTORS - 101)
+  const [one, ...more] = await listed(first.list(searched, { where: { n: { gt: 6, lt: 8 } } }))
+  assert.deepEqual([one?.key, one?.attributes, one?.seq, more.length], ['c-7', { n: 7, isBig: false }, 1, 0])
+  await first.stop()
+
+  const renamed = defineActor({
+    machine: counterMachine,
+    version: '1',
+    attributes: ({ context: { n } }) => ({ sum: n }),
+  })
+  const second = await start(renamed)
+  await until(
+    async () => (await second.count(renamed, { where: { sum: { gte: 0 } } })) === ACTORS + 1 || undefined,
+  )
+  await second.stop()
+})
+
+test('attributes follow the state, and an attributes function that throws fails that step', async () => {
+  const runtime = await start(searched)
+  const found = async (n: number) =>
+    (await listed(runtime.list(searched, { where: { n } }))).map(({ key }) => key)
+  const a = runtime.actor(searched, 'a')
+  await a.start({ from: 1 })
+  await runtime.actor(searched, 'b').start({ from: 1 })
+  assert.deepEqual(await found(1), ['a', 'b'])
+  await a.send({ type: 'ADD', n: 4 })
+  assert.deepEqual([await found(1), await found(5)], [['b'], ['a']])
+  await assert.rejects(a.send({ type: 'NOTE', text: 'odd' }), {
+    code: 'StepFailed',
+    message: /nothing to be said/,
+  })
+  assert.deepEqual((await a.getSnapshot())?.context, { n: 5, notes: [] })
+  await a.send({ type: 'ADD', n: 1 })
+  assert.deepEqual(await found(6), ['a'])
+  await runtime.stop()
+})
+
+test('a search warns while idle actors are not indexed', async () => {
+  const before = await start(plain)
+  await before.actor(plain, 'a').start({ from: 1 })
+  await before.stop()
+  const stoppedAt = Date.now()
+  await until(() => Date.now() > stoppedAt + 2 || undefined)
+  const warnings: string[] = []
+  const logger = { warn: (_: object, message: string) => void warnings.push(message), error() {} }
+  const limits = { settleAfterMs: 3_600_000 }
+  await using runtime = await createRuntime({ actors: [searched], path, control: false, logger, limits })
+  assert.equal(await runtime.count(searched, { where: { n: 1 } }), 0)
+  assert.match(warnings.join(), /still being indexed/)
+})
+
+test('idle actors are backfilled when only a helper of the function has changed', async () => {
+  for (const factor of [1, 2, 3]) {
+    const scaled = defineActor({
+      machine: counterMachine,
+      version: '1',
+      attributes: ({ context: { n } }) => ({ n: n * factor }),
+    })
+    await using runtime = await start(scaled)
+    if (factor === 1) await runtime.actor(scaled, 'a').start({ from: 1 })
+    await until(async () => (await runtime.count(scaled, { where: { n: factor } })) === 1 || undefined)
+    await runtime.actor(scaled, 'a').send({ type: 'UNHANDLED' } as never)
+    assert.equal(
+      await runtime.count(scaled, { where: { n: factor } }),
+      1,
+      'a step without a change keeps the index',
+    )
+  }
+})
+
+async function listed<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
+  const found: Row[] = []
+  for await (const row of rows) found.push(row)
+  return found
+}

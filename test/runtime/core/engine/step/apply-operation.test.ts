@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limits } from '../../../../../actors/limits/limits.js'
+import type { Command, MemberSession, Operation } from '../../../../../actors/model/command.js'
+import type { JournalEntry } from '../../../../../actors/model/commit.js'
+import { plainRecord } from '../../../../../actors/model/record.js'
+import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
+import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
+import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
+import { replay } from '../../../../../runtime/core/engine/step/history.js'
+import { workerOf } from '../../../../support/engine-worker.js'
+
+const target = 'worker/w'
+const at: MemberSession = { member: 'a', life: '1@today' }
+
+for (const [what, once, format, expected] of [
+  ['is repeated with the same number', false, 2, ['ready', 1, undefined]],
+  ['is counted while a member reads only format 1', false, 1, ['ready', 2, undefined]],
+  ['has an unknown outcome with `once`', true, 2, ['parked', 1, undefined]],
+] as const)
+  test(`a detached attempt that an orderly stop aborted ${what}`, () => {
+    const bindings = new Bindings([workerOf(() => new Promise(() => {}), { once })])
+    let instance: ActorInstance | undefined
+    const apply = (command: Command) => {
+      const position = (instance?.record.position ?? 0) + 1
+      const deps = { position, now: 0, limits, bindings, format, sendsMax: 10, sendsBytesMax: 1_000 }
+      const application = applyCommand(instance, command, deps)
+      if (application.kind !== 'applied') throw new Error(`expected a step, found ${application.kind}`)
+      const again = replay(instance, application.entry as JournalEntry, bindings, limits)
+      assert.deepEqual(again.kind === 'applied' && again.instance.record, application.instance.record)
+      instance = application.instance
+      return plainRecord(instance.record)
+    }
+    const order = (order: Operation) =>
+      apply({ kind: 'operator', commandId: order.type, sender: target, target, order })
+    const { invocations, incarnation } = apply({ kind: 'start', commandId: 's', target, input: {} })
+    const { id, epoch } = invocations[0]!
+    const token = { actor: target, incarnation, id, epoch, task: 0, attempt: 1 }
+    if (once) order({ type: 'attempt', token })
+    order({ type: 'away', at, running: [token] })
+    const { state, attempt, away } = order({ type: 'gone', at, isInOrder: true }).invocations[0]!.tasks[0]!
+    assert.deepEqual([state, attempt, away], expected)
+  })

@@ -1,0 +1,231 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { setup } from 'xstate'
+import { PerdureError } from '../../../../../actors/errors/errors.js'
+import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
+import { assertRunsReplay, type RunOwner } from '../../../../../runtime/core/engine/verify/code-trial.js'
+import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
+import type { EmbeddedRuntime } from '../../../../../runtime/hosts/embedded/embedded-runtime.js'
+import {
+  type AnyDefinition,
+  activity,
+  createRuntime,
+  defineActor,
+  each,
+  type Runtime,
+  type RuntimeOptions,
+  workflow,
+} from '../../../../../runtime/index.js'
+import { parcelWith, shipped, startParcels } from '../../../../support/parcels.js'
+import { createRuntime as createRuntimeHere } from '../../../../support/runtime-here.js'
+import { until } from '../../../../support/until.js'
+
+/** Runtimes on one directory, and what they log. */
+function directory(t: TestContext) {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-trial-'))
+  const runtimes: Runtime[] = []
+  t.after(async () => {
+    for (const runtime of runtimes) await runtime.stop()
+    rmSync(path, { recursive: true, force: true })
+  })
+  const logged: { message: string; runs?: { actor: string }[] }[] = []
+  const note = (fields: object, message: string) => logged.push({ ...fields, message })
+  const logger = { info: note, warn: note, error: note }
+  const starter = (create: typeof createRuntimeHere, base: Partial<RuntimeOptions>) => {
+    return async (one: AnyDefinition, options: Partial<RuntimeOptions> = {}) => {
+      runtimes.push(await create({ actors: [one], path, logger, verify: false, ...base, ...options }))
+      return runtimes.at(-1)!
+    }
+  }
+  return {
+    take: starter(createRuntime, { ifHeld: 'take' }),
+    start: starter(createRuntimeHere, {}),
+    logged,
+    named: () => logged.splice(0).flatMap(({ runs = [] }) => runs.map(({ actor }) => actor)),
+  }
+}
+
+/** Tries the code on a runtime, as a takeover does, and counts the requests. */
+async function tryOn(
+  runtime: Runtime,
+  one: AnyDefinition,
+  lacking: readonly string[] = [],
+  onRun = () => {},
+): Promise<number> {
+  let requests = 0
+  const owner = new Proxy((runtime as EmbeddedRuntime).api, {
+    get: (api, verb: 'list') => (input: object) => {
+      requests++
+      if (String(verb) === 'waitingRun') onRun()
+      return lacking.includes(verb)
+        ? Promise.reject(new PerdureError('NotFound', 'no route'))
+        : api[verb](input)
+    },
+  }) as RunOwner
+  const logger = { warn: (_: object, message: string) => assert.fail(message), error() {} }
+  // The time limit is no subject of these tests.
+  const clock = Object.assign(new SystemClock(), { after: () => () => {} })
+  await assertRunsReplay([owner], { bindings: new Bindings([one]), clock, logger })
+  return requests
+}
+
+test('a takeover that breaks waiting runs is refused, runs nothing, and leaves the old code serving', async t => {
+  const { take, logged } = directory(t)
+  const [before, after] = [parcelWith(['charge']), parcelWith(['mail', 'charge'])]
+  const old = await take(before.parcel)
+  await startParcels(old, before.parcel, ['a', 'b', 'c'])
+  logged.length = 0
+  await assert.rejects(take(after.parcel), {
+    code: 'InvalidDefinition',
+    message: /3 of 3 waiting runs.*\nparcel\/a, parcel\/b, parcel\/c: .*'charge.*'mail.*\n.*acceptBrokenRuns/,
+  })
+  assert.deepEqual([after.calls, logged], [[], []])
+  assert.deepEqual(await shipped(old, before.parcel, ['a', 'b', 'c']), ['a', 'b', 'c'])
+})
+
+test('a takeover with code that fits is accepted; with the same definitions nothing is replayed', async t => {
+  const { take, named } = directory(t)
+  const [before, after] = [parcelWith(['charge']), parcelWith(['charge'], ['mail'])]
+  await startParcels(await take(before.parcel), before.parcel, ['a'])
+  const begun = before.begun()
+  await take(before.parcel)
+  assert.equal(before.begun(), begun)
+  assert.deepEqual(await shipped(await take(after.parcel), after.parcel, ['a']), ['a'])
+  assert.deepEqual([after.calls, named()], [['mail'], []])
+})
+
+test('a forced takeover names its runs, which block no later deploy; it can be rolled back', async t => {
+  const { take, named } = directory(t)
+  const [first, second] = [parcelWith(['charge']).parcel, parcelWith(['mail', 'charge']).parcel]
+  await startParcels(await take(first), first, ['a', 'b', 'c'])
+  await startParcels(await take(second, { acceptBrokenRuns: true }), second, ['d'])
+  assert.deepEqual(named(), ['parcel/a', 'parcel/b', 'parcel/c'])
+
+  await take(parcelWith(['mail', 'charge'], ['mail']).parcel)
+  assert.deepEqual(named(), ['parcel/a', 'parcel/b', 'parcel/c'])
+  await assert.rejects(take(parcelWith(['mail', 'mail']).parcel), /1 of 4 waiting runs/)
+
+  const back = await take(first)
+  assert.deepEqual(named(), ['parcel/d'])
+  assert.deepEqual(await shipped(back, first, ['a', 'b', 'c']), ['a', 'b', 'c'])
+})
+
+test('a plain start names the runs that changed functions break, and replays nothing otherwise', async t => {
+  const { start, named } = directory(t)
+  const { parcel, begun } = parcelWith(['charge'])
+  let edits = 0
+  const edited = workflow({
+    type: 'parcel',
+    version: '1',
+    actors: { charge: activity(async () => {}), mail: activity(async () => {}) },
+    *run({ mail }) {
+      edits++
+      yield* mail()
+    },
+  })
+  const first = await start(parcel)
+  await startParcels(first, parcel, ['a', 'b'])
+  await first.stop()
+  await (await start(parcel)).stop()
+  assert.deepEqual([begun(), named()], [2, []])
+
+  await (await start(edited)).stop()
+  assert.deepEqual([edits, named()], [2, ['parcel/a', 'parcel/b']])
+  await (await start(edited)).stop()
+  assert.deepEqual([edits, named()], [2, []])
+})
+
+function shopWith(child: AnyDefinition) {
+  const machine = setup({ actors: { parcels: each(child as never) } }).createMachine({
+    id: 'shop',
+    invoke: { id: 'all', src: 'parcels', input: [1, 2] as never },
+  })
+  return defineActor({ machine, version: '1' })
+}
+
+for (const lacking of [[], ['waitingRun'], ['waitingRun', 'states', 'timeline']])
+  test(`workflows below a machine, and long runs, are tried; the owner lacks [${lacking}]`, async t => {
+    const { start } = directory(t)
+    const shop = shopWith(parcelWith(['charge']).parcel)
+    const long = parcelWith(Array(200).fill('charge')).parcel
+    const runtime = await start(shop, { actors: [shop, long] })
+    await runtime.actor(shop, 's').start(undefined as never)
+    await startParcels(runtime, long, ['long'])
+    const { api } = runtime as EmbeddedRuntime
+    for (const address of ['shop/s/all/0', 'shop/s/all/1'])
+      await until(async () => (await api.get({ address }))?.tags[0])
+
+    await tryOn(runtime, shopWith(parcelWith(['charge'], ['mail']).parcel), lacking)
+    await tryOn(runtime, parcelWith(Array(200).fill('charge')).parcel, lacking)
+    await assert.rejects(
+      tryOn(runtime, shopWith(parcelWith(['mail']).parcel), lacking),
+      /shop\/s\/all\/0, shop\/s\/all\/1: /,
+    )
+    await assert.rejects(
+      tryOn(runtime, parcelWith(Array(199).fill('charge')).parcel, lacking),
+      /parcel\/long: /,
+    )
+  })
+
+test('an owner of an earlier release shows by its timeline which runs were broken before', async t => {
+  const { start } = directory(t)
+  const [first, second] = [parcelWith(['charge']).parcel, parcelWith(['mail', 'charge']).parcel]
+  const old = await start(first)
+  await startParcels(old, first, ['a'])
+  await old.stop()
+  const runtime = await start(second)
+  await startParcels(runtime, second, ['b'])
+  await tryOn(runtime, parcelWith(['mail', 'charge']).parcel, ['waitingRun'])
+  await assert.rejects(tryOn(runtime, parcelWith([]).parcel, ['waitingRun']), /\nparcel\/b: /)
+})
+
+function claimWith(appeal: 'APPEAL' | 'SUE', version = '1', previous: AnyDefinition[] = []) {
+  return workflow({
+    type: 'claim',
+    version,
+    previous,
+    types: { events: {} as { type: 'DECIDE' | 'APPEAL' | 'SUE' } },
+    *run({ receive }, isRare: boolean) {
+      yield* receive(isRare ? appeal : 'DECIDE')
+    },
+  })
+}
+
+test('the sample is bounded, and covers a rare waiting point and a rare version', async t => {
+  const { start } = directory(t)
+  const old = await start(claimWith('APPEAL'))
+  await old.actor(claimWith('APPEAL'), 'old').start(true)
+  await old.stop()
+  const claim = claimWith('APPEAL', '2', [claimWith('APPEAL')])
+  const runtime = await start(claim)
+  await Promise.all(Array.from({ length: 2_000 }, (_, n) => runtime.actor(claim, `c${n}`).start(n === 1_111)))
+
+  assert.ok((await tryOn(runtime, claim)) < 500)
+  assert.ok((await tryOn(runtime, claim, ['count', 'states'])) < 500)
+  await assert.rejects(tryOn(runtime, claimWith('SUE', '2', [claimWith('APPEAL')])), /\nclaim\/c1111: /)
+  await assert.rejects(tryOn(runtime, claimWith('APPEAL', '2', [claimWith('SUE')])), /\nclaim\/old: /)
+})
+
+test('with more runs than the sample holds, only the code that fits most of them is accepted', async t => {
+  const { start } = directory(t)
+  const [most, few] = [claimWith('APPEAL'), claimWith('SUE')]
+  // Time passes between the deploys, and with each run that is tried.
+  let now = Date.now()
+  t.mock.method(SystemClock.prototype, 'now', () => now)
+  const tick = () => (now += 20)
+  for (const [claim, count] of [
+    [most, 1_500],
+    [few, 250],
+  ] as const) {
+    const runtime = await start(claim)
+    const keys = Array.from({ length: count }, (_, n) => `${count}-${n}`)
+    await Promise.all(keys.map(key => runtime.actor(claim, key).start(true)))
+    if (claim === few) await tryOn(runtime, most, [], tick)
+    await runtime.stop()
+    now += 100
+  }
+  await assert.rejects(tryOn(await start(most), few, [], tick), /\nclaim\/1500-/)
+})

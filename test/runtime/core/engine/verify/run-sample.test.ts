@@ -1,0 +1,25 @@
+/** The runs on which changed code is tried. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type SampledRun, sampleOf } from '../../../../../runtime/core/engine/verify/run-sample.js'
+import { engineFixture } from '../../../../support/engine-fixture.js'
+import { person } from '../../../../support/note-taker.js'
+
+const ACTORS = { type: 'person', version: '1', status: 'active', count: 20 } as const
+
+async function sampleWith(pageRowsMax: number, size: number): Promise<SampledRun[]> {
+  await using rt = await engineFixture([person], { pageRowsMax })
+  for (let at = 0; at < ACTORS.count; at++) {
+    await rt.actor(person, `p-${at}`).start(undefined)
+    await rt.advance(1_000)
+  }
+  const { api, clock } = rt.engine.service
+  const runs: SampledRun[] = []
+  for await (const run of sampleOf(api, ACTORS, size, clock)) runs.push(run)
+  return runs
+}
+
+for (const size of [16, 30])
+  test(`a sample of ${size} does not depend on the owner's pageRowsMax`, async () => {
+    assert.deepEqual(await sampleWith(3, size), await sampleWith(1_000, size))
+  })

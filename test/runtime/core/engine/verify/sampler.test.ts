@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { defineActor, type RuntimeOptions } from '../../../../../runtime/index.js'
+import { fickleDice } from '../../../../support/faulty-machines.js'
+import { createRuntime } from '../../../../support/runtime-here.js'
+import { until } from '../../../../support/until.js'
+
+let outside = 0
+const dice = defineActor({
+  machine: fickleDice(() => ++outside),
+  version: '1',
+  create: () => undefined,
+  snapshotEvery: 10,
+})
+
+async function running(t: TestContext, verify: RuntimeOptions['verify']) {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-sampler-'))
+  const logged: { actor?: string; seq?: number }[] = []
+  const runtime = await createRuntime({
+    actors: [dice],
+    path,
+    control: false,
+    metrics: true,
+    limits: { digestEvery: 1, verifyEveryMs: 5, verifyPercentMax: 100, verifyRestMsMax: 5_000 },
+    logger: { warn() {}, error: facts => void logged.push(facts) },
+    ...(verify === undefined ? {} : { verify }),
+  })
+  t.after(async () => {
+    await runtime.stop()
+    rmSync(path, { recursive: true, force: true })
+  })
+  const counted = async (name: string) =>
+    Number(new RegExp(`^${name}(?:{.*})? (\\d+)$`, 'm').exec(await runtime.metrics())?.[1] ?? 0)
+  return { runtime, logged, counted }
+}
+
+test('an actor whose replay differs is logged once with its entry and counted; others are not', async t => {
+  const { runtime, logged, counted } = await running(t, undefined)
+  const [honest, fickle] = [runtime.actor(dice, 'honest'), runtime.actor(dice, 'fickle')]
+  for (let n = 0; n < 30; n++) await honest.send({ type: 'PASS' })
+  await until(async () => (await counted('perdure_verified_entries_total')) > 0 || undefined)
+  assert.deepEqual(logged, [])
+  // Which of the committing actors is sampled is random, so keep sending until this one is.
+  let rolls = 0
+  await until(async () => {
+    await fickle.send({ type: 'ROLL' })
+    rolls++
+    return (await counted('perdure_verify_differences_total')) > 0 || undefined
+  })
+  const before = await counted('perdure_verified_entries_total')
+  await fickle.send({ type: 'ROLL' })
+  await until(async () => (await counted('perdure_verified_entries_total')) > before || undefined)
+  assert.deepEqual(
+    logged.map(({ actor }) => actor),
+    ['dice/fickle'],
+  )
+  // The first entry is the actor's start, and the last was sent after the difference was found.
+  const { seq = 0 } = logged[0]!
+  assert.ok(seq >= 2 && seq <= rolls + 1, `entry ${seq} of ${rolls + 2}`)
+})
+
+test('with `quarantine: true`, only the actor that differs is quarantined', async t => {
+  const { runtime, logged } = await running(t, { quarantine: true })
+  const [honest, fickle] = [runtime.actor(dice, 'honest'), runtime.actor(dice, 'fickle')]
+  await honest.send({ type: 'PASS' })
+  await until(async () =>
+    fickle.ask({ type: 'ROLL' }).then(
+      () => undefined,
+      (error: { details?: { quarantined?: string } }) =>
+        /^a sample of dice\/fickle differs at entry \d+$/.test(error.details?.quarantined ?? '') || undefined,
+    ),
+  )
+  await honest.send({ type: 'PASS' })
+  assert.equal(logged.length, 1)
+})
+
+test('with `verify: false`, nothing is replayed', async t => {
+  const { runtime, logged, counted } = await running(t, false)
+  const fickle = runtime.actor(dice, 'fickle')
+  for (let n = 0; n < 20; n++) await fickle.send({ type: 'ROLL' })
+  await new Promise(resolve => setTimeout(resolve, 50))
+  assert.deepEqual([logged, await counted('perdure_verified_entries_total')], [[], 0])
+})

@@ -1,0 +1,169 @@
+/** Behavior of an in-process client beyond the contract tests that all clients share. */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { assign, setup } from 'xstate'
+import { defineActor } from '../../../../runtime/index.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
+import { alarmMachine } from '../../../support/engine-alarm.js'
+import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
+import { engineFixture, historyOf, listeningLogger } from '../../../support/engine-fixture.js'
+
+const counter = defineActor({
+  machine: counterMachine,
+  version: '1',
+  create: () => ({ from: 0 }),
+  selectors: { at: (_, nowMs) => nowMs },
+})
+const add = (n: number): CounterEvent => ({ type: 'ADD', n })
+
+suite('an in-process actor handle', () => {
+  test('creates the actor once when started several times concurrently', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    const answers = await Promise.all([1, 2, 3].map(from => c.start({ from })))
+    assert.deepEqual(
+      answers.map(one => [one.created, one.snapshot.context.n]),
+      [
+        [true, 1],
+        [false, 1],
+        [false, 1],
+      ],
+    )
+  })
+
+  test('passes the time of the engine to selectors', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    await c.start({ from: 0 })
+    await rt.advance(1_234)
+    assert.equal(await c.select('at'), rt.clock.now())
+  })
+
+  test('delivers all events after on(), across a crash and despite a throwing listener', async () => {
+    const logger = listeningLogger()
+    await using rt = await engineFixture([counter], {}, logger)
+    const c = rt.actor(counter, 'c')
+    await c.send(add(1))
+    const heard: number[] = []
+    const subscription = c.on('ADDED', event => heard.push(event.n))
+    const broken = c.on('ADDED', () => {
+      throw new Error('a listener that throws harms nobody')
+    })
+    await c.send(add(2))
+    await rt.crash()
+    await c.send(add(3))
+    subscription.unsubscribe()
+    broken.unsubscribe()
+    await c.send(add(4))
+    assert.deepEqual(heard, [2, 3])
+    assert.deepEqual(logger.logged, ['a listener threw', 'a listener threw'])
+  })
+
+  test('logs the rejection of an async subscriber', async () => {
+    const logger = listeningLogger()
+    await using rt = await engineFixture([counter], {}, logger)
+    const c = rt.actor(counter, 'c')
+    await c.send(add(1))
+    c.subscribe(() => Promise.reject(new Error('a subscriber that rejects harms nobody')))
+    await c.send(add(2))
+    await c.getSnapshot()
+    assert.deepEqual(logger.logged, ['a listener threw'])
+  })
+
+  test('sends nothing when its signal is already aborted', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    await c.start({ from: 0 })
+    const reason = new Error('no more')
+    await assert.rejects(c.ask(add(1), { signal: AbortSignal.abort(reason) }), reason)
+    assert.equal((await historyOf(c)).length, 1)
+  })
+
+  test('rejects output() when the actor is terminated', async () => {
+    await using rt = await engineFixture([counter])
+    const c = rt.actor(counter, 'c')
+    await c.start({ from: 0 })
+    const never = assert.rejects(c.output(), { code: 'StepFailed', message: /counter\/c.*stopped/ })
+    await c.terminate('enough')
+    await never
+  })
+
+  test('gets replies to all commands that were accepted before a stop', async () => {
+    const rt = await engineFixture([counter], { commitCommandsMax: 7 })
+    const c = rt.actor(counter, 'c')
+    await c.start({ from: 0 })
+    const sent = Array.from({ length: 50 }, () => c.ask(add(1)))
+    await new Promise(setImmediate)
+    await rt.engine.stop()
+    const answers = await Promise.all(sent)
+    assert.equal(answers.at(-1)?.snapshot.context.n, 50)
+    await rt.stop()
+  })
+})
+
+test('mutating a snapshot does not affect the actor', async () => {
+  const machine = setup({
+    types: { context: {} as { items: number[] }, events: {} as { type: 'PUSH' } },
+  }).createMachine({
+    id: 'list',
+    context: { items: [] },
+    on: { PUSH: { actions: assign({ items: ({ context }) => [...context.items, context.items.length] }) } },
+  })
+  const list = defineActor({
+    machine,
+    version: '1',
+    selectors: { reversed: snapshot => snapshot.context.items.reverse() },
+  })
+  await using runtime = await createTestRuntime({ actors: [list] })
+  const actor = runtime.actor(list, 'a')
+  await actor.start(undefined)
+  await actor.send({ type: 'PUSH' })
+  const { snapshot } = await actor.ask({ type: 'PUSH' })
+  snapshot.context.items.push(99)
+  ;(await actor.getSnapshot())?.context.items.push(98)
+  assert.deepEqual(await actor.select('reversed'), [1, 0])
+  assert.deepEqual((await actor.getSnapshot())?.context.items, [0, 1])
+})
+
+test('mutating the tags of a snapshot affects neither the actor nor lists', async () => {
+  const lamp = defineActor({
+    machine: setup({ types: { tags: {} as 'lit' | 'broken', events: {} as { type: 'LOOK' } } }).createMachine(
+      {
+        id: 'lamp',
+        initial: 'on',
+        states: { on: { tags: ['lit'], on: { LOOK: {} } } },
+      },
+    ),
+    version: '1',
+    create: () => undefined,
+  })
+  await using rt = await engineFixture([lamp])
+  const l = rt.actor(lamp, 'l')
+  const { snapshot } = await l.ask({ type: 'LOOK' })
+  snapshot.tags.add('broken')
+  await l.send({ type: 'LOOK' })
+  assert.deepEqual([...((await l.getSnapshot())?.tags ?? [])], ['lit'])
+  for await (const { id } of rt.list(lamp, { tag: 'broken' })) assert.fail(id)
+})
+
+test('a timer step that throws rejects waitFor and output, but does not end subscriptions', async () => {
+  const alarm = defineActor({ machine: alarmMachine, version: '1' })
+  await using rt = await engineFixture([alarm])
+  const one = rt.actor(alarm, 'one')
+  await one.start(undefined)
+  const followed: unknown[] = []
+  one.subscribe(({ value }) => followed.push(value))
+  for (const type of ['AFTER', 'DELAYED'] as const) {
+    const waits = [one.waitFor('rung'), one.waitFor(({ value }) => value === 'rung'), one.output()]
+    const ended = Promise.allSettled(waits)
+    await one.send({ type })
+    await rt.advance(50)
+    for (const wait of await ended) {
+      assert.ok(wait.status === 'rejected')
+      assert.equal(wait.reason.code, 'StepFailed')
+      assert.match(wait.reason.cause.message, /no bell/)
+    }
+    await one.send({ type: 'RESET' })
+  }
+  assert.deepEqual(followed, ['set', 'set', 'off', 'waiting', 'waiting', 'off'])
+})
