@@ -9,8 +9,8 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { AttemptObserver, CommitObserver, Difference, Observer } from '../engine/ports/observer.js'
 import type { QueuedActivity } from '../engine/ports/queues.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { Application } from '../engine/step/application.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
+import type { StepResult } from '../engine/step/step-result.js'
 import type { HostLogger } from '../util/default-logger.js'
 import type { EngineMetrics } from './engine-metrics.js'
 import { StepCounts } from './step-counts.js'
@@ -85,14 +85,14 @@ class ObservedCommit implements CommitObserver {
     return carried
   }
 
-  stepped(command: Command, application: Application): void {
+  stepped(command: Command, stepResult: StepResult): void {
     const { metrics, tracing } = this.#deps
-    if (metrics !== undefined) this.#counts.note(command, application)
+    if (metrics !== undefined) this.#counts.note(command, stepResult)
     const span = this.#spans.get(command)
     if (span === undefined) return
     // Dropped commands did no step and need no span. A late result does, since work was done for it.
-    if (application.kind === 'dropped' && command.kind !== 'result') this.#spans.delete(command)
-    else tracing?.note(span, application)
+    if (stepResult.kind === 'dropped' && command.kind !== 'result') this.#spans.delete(command)
+    else tracing?.note(span, stepResult)
   }
 
   resumed(): void {

@@ -2,7 +2,7 @@
 import { typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { Application } from '../engine/step/application.js'
+import type { StepResult } from '../engine/step/step-result.js'
 
 export interface CommandCount {
   /** From the address; there may be no definition for it. */
@@ -38,15 +38,15 @@ export class StepCounts {
         : undefined
   }
 
-  note(command: Command, application: Application): void {
-    const outcome = application.kind === 'applied' ? application.entry.outcome : application.kind
+  note(command: Command, stepResult: StepResult): void {
+    const outcome = stepResult.kind === 'applied' ? stepResult.entry.outcome : stepResult.kind
     this.total++
     this.#count(command, outcome)
-    if (application.kind === 'applied' && application.unreceivedCount)
-      this.unreceived.push({ type: typeOf(command.target), count: application.unreceivedCount })
+    if (stepResult.kind === 'applied' && stepResult.unreceivedCount)
+      this.unreceived.push({ type: typeOf(command.target), count: stepResult.unreceivedCount })
     // A timer whose step has failed before is parked and has no due time any more.
-    if (application.kind !== 'applied' || this.#dueAt === undefined || !Number.isFinite(this.#dueAt)) return
-    this.#lateMs.push(application.entry.at - this.#dueAt)
+    if (stepResult.kind !== 'applied' || this.#dueAt === undefined || !Number.isFinite(this.#dueAt)) return
+    this.#lateMs.push(stepResult.entry.at - this.#dueAt)
     this.#dueAt = undefined
   }
 

@@ -42,8 +42,8 @@ import {
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { Application } from '../engine/step/application.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
+import type { StepResult } from '../engine/step/step-result.js'
 
 /** A span that has begun, and the context for whatever it causes. */
 export interface Traced {
@@ -105,8 +105,8 @@ export class Tracing {
   }
 
   /** Adds the result of a step to its span, which ends when the step is durable. */
-  note(span: Span, application: Application): void {
-    this.#safely(() => note(span, application))
+  note(span: Span, stepResult: StepResult): void {
+    this.#safely(() => note(span, stepResult))
   }
 
   end(span: Span): void {
@@ -268,13 +268,13 @@ function eventOf(command: Command): string {
   return command.kind === 'operator' ? `$${command.order.type}` : `$${command.kind}`
 }
 
-function note(span: Span, application: Application): void {
-  if (application.kind !== 'applied') {
-    span.setAttribute('perdure.outcome', application.kind)
-    if (application.kind === 'refused' || application.kind === 'startFailed') fail(span, application.error)
+function note(span: Span, stepResult: StepResult): void {
+  if (stepResult.kind !== 'applied') {
+    span.setAttribute('perdure.outcome', stepResult.kind)
+    if (stepResult.kind === 'refused' || stepResult.kind === 'startFailed') fail(span, stepResult.error)
     return
   }
-  const { outcome, seq, position, error } = application.entry
+  const { outcome, seq, position, error } = stepResult.entry
   span.setAttributes({ 'perdure.outcome': outcome, 'perdure.seq': seq, 'perdure.position': position })
   if (error !== undefined) fail(span, error)
 }

@@ -22,9 +22,9 @@ import { erasingCommit } from '../engine/maintenance/retention.js'
 import type { ShardFeatures } from '../engine/ports/shard-options.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
 import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
-import type { Application } from '../engine/step/application.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import type { StepResult } from '../engine/step/step-result.js'
 import { listedActor, withoutCode } from '../engine/step/without-code.js'
 import { assertErasable } from './erasure.js'
 
@@ -52,10 +52,10 @@ export async function commitOperation(operation: OperatorCommand, deps: OfflineD
   const awaitingOperations = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
   const operations: Command[] = [operation]
   for (const command of operations) {
-    const application = applyOffline(command, journal.position + entries.length + 1, deps)
-    if (application.kind === 'refused') throw application.error
-    if (application.kind !== 'applied') continue
-    const { instance, entry, sends } = application
+    const stepResult = applyOffline(command, journal.position + entries.length + 1, deps)
+    if (stepResult.kind === 'refused') throw stepResult.error
+    if (stepResult.kind !== 'applied') continue
+    const { instance, entry, sends } = stepResult
     const { attributes } = listedActor(journal, command.target)!
     entries.push(entry)
     records.push({
@@ -63,7 +63,7 @@ export async function commitOperation(operation: OperatorCommand, deps: OfflineD
       index: { ...indexOf(instance), attributes },
       persistSnapshot: false,
     })
-    for (const held of application.released) released.push({ ...held, unheard: true })
+    for (const held of stepResult.released) released.push({ ...held, unheard: true })
     // An operation for a child must not overtake an earlier one, such as its spawn.
     for (const sent of sends) (awaitingOperations.has(sent.target) ? pending : operations).push(sent)
   }
@@ -108,9 +108,9 @@ export async function commitErasures(
   )
   for (const command of operations) {
     if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
-    const application = applyOffline(command, journal.position + 1, deps)
-    if (application.kind !== 'applied') continue
-    for (const sent of application.sends)
+    const stepResult = applyOffline(command, journal.position + 1, deps)
+    if (stepResult.kind !== 'applied') continue
+    for (const sent of stepResult.sends)
       if (rootOf(sent.target) === rootOf(command.target)) operations.push(sent)
       else if (isKept(sent)) pending.push(sent)
   }
@@ -135,7 +135,7 @@ function eraseEventsOffline(roots: readonly Address[], deps: OfflineDeps & Offli
   return { bases, entries, records, settledLetters }
 }
 
-function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): Application {
+function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): StepResult {
   const before = readActor(command.target, journal)
   return applyCommand(before, command, {
     position,

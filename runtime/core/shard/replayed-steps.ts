@@ -7,10 +7,10 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { Applied } from '../engine/step/application.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { effectsDiffer, outsideEffectsOf } from '../engine/step/entry.js'
 import { entryFrom, replay } from '../engine/step/history.js'
+import type { Applied } from '../engine/step/step-result.js'
 
 export interface History {
   readonly journal: Journal
@@ -94,8 +94,8 @@ export async function* stepsBetween(
     if (instance === undefined && entry.position !== incarnation)
       throw new NotResumable(address, `its state before entry ${first} is not kept here`)
     const before = isStart ? undefined : instance
-    const application = replay(instance, entry, bindings, limits, journal)
-    const applied = application.kind === 'applied' ? application : undefined
+    const stepResult = replay(instance, entry, bindings, limits, journal)
+    const applied = stepResult.kind === 'applied' ? stepResult : undefined
     instance = applied?.instance ?? instance
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
@@ -129,12 +129,12 @@ function outsideOf(
   return { sent: (replayed && sentBy(replayed)) ?? unknown, published }
 }
 
-function sentBy({ sends, acts }: Applied): string | undefined {
+function sentBy({ sends, deferred }: Applied): string | undefined {
   const sent = sends.find(({ kind }) => kind === 'message' || kind === 'start')
   if (sent?.kind === 'message') return `'${sent.event.type}' was sent to ${sent.target}`
   if (sent !== undefined) return `it started ${sent.target}`
   // A custom action may do anything, and no history shows what.
-  const action = acts.find(act => 'run' in act)
+  const action = deferred.find(effect => 'run' in effect)
   return action && `the action '${action.name}' ran`
 }
 

@@ -323,10 +323,10 @@ async function* stepsOf(
   for await (const entry of entries(address, from?.record.seq ?? 0)) {
     if (instance === undefined && !isStartEntry(entry)) continue
     try {
-      const application = replay(instance, entry, bindings, limits, journal)
-      if (application.kind !== 'applied') continue
-      instance = application.instance
-      yield application
+      const stepResult = replay(instance, entry, bindings, limits, journal)
+      if (stepResult.kind !== 'applied') continue
+      instance = stepResult.instance
+      yield stepResult
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error
       instance = undefined

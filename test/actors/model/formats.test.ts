@@ -8,10 +8,10 @@ import { type Behavior, behavior, type Definition } from '../../../actors/model/
 import { CURRENT_FORMAT, mayUse, schemaFormats } from '../../../actors/model/formats.js'
 import { schemaVersion } from '../../../journal/index.js'
 import type { ActorInstance } from '../../../runtime/core/engine/step/actor-instance.js'
-import type { Application, Applied } from '../../../runtime/core/engine/step/application.js'
 import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { replay } from '../../../runtime/core/engine/step/history.js'
+import type { Applied, StepResult } from '../../../runtime/core/engine/step/step-result.js'
 import { defineActor } from '../../../runtime/index.js'
 import { counterMachine } from '../../support/engine-counter.js'
 
@@ -62,7 +62,7 @@ function step(before: ActorInstance | undefined, command: Command, format: numbe
   return appliedOf(applyCommand(before, command, deps))
 }
 
-function appliedOf(application: Application): Applied {
+function appliedOf(application: StepResult): Applied {
   assert.equal(application.kind, 'applied')
   return application as Applied
 }

@@ -14,10 +14,10 @@ import type {
 } from '../../../../actors/model/command.js'
 import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
 import { defined } from '../../../../actors/util/defined.js'
-import type { Application } from '../step/application.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
 import { repetition } from '../step/recent-commands.js'
+import type { StepResult } from '../step/step-result.js'
 import type { Extension, Steps } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
 import { orHeld, refusedBy } from './unapplied.js'
@@ -60,19 +60,18 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   }
   const command = stepper.observe({ ...original, redriven: letter.id })
   const stepped = stepAgain(command, stepper)
-  const application = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
-  if (application.kind === 'refused') {
-    open.observer?.stepped(command, application)
-    return { ok: false, error: application.error }
+  const stepResult = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
+  if (stepResult.kind === 'refused') {
+    open.observer?.stepped(command, stepResult)
+    return { ok: false, error: stepResult.error }
   }
   open.resolvedLetters.set(id, { id, how: 'redriven' })
   stepper.tookEffect(request)
-  stepper.record(application, command)
-  if (application.kind === 'startFailed')
-    return { ok: false, error: stepFailed(target, 1, application.error) }
-  if (application.kind === 'applied' && application.thrown !== undefined)
-    return { ok: false, error: stepFailed(target, application.entry.seq, application.thrown) }
-  const handled = application.kind === 'applied' && application.entry.outcome === 'applied'
+  stepper.record(stepResult, command)
+  if (stepResult.kind === 'startFailed') return { ok: false, error: stepFailed(target, 1, stepResult.error) }
+  if (stepResult.kind === 'applied' && stepResult.thrown !== undefined)
+    return { ok: false, error: stepFailed(target, stepResult.entry.seq, stepResult.thrown) }
+  const handled = stepResult.kind === 'applied' && stepResult.entry.outcome === 'applied'
   return { ok: true, letter: { commandId, position: open.position, handled } }
 }
 
@@ -83,7 +82,7 @@ function wasAppliedSince({ redriven: _, ...command }: Command, open: OpenCommit)
   return repeated?.kind === 'repeated' && repeated.recent.handled && repeated.recent.error === undefined
 }
 
-function stepAgain(command: Command, stepper: Steps): Application {
+function stepAgain(command: Command, stepper: Steps): StepResult {
   const token = awaitingToken(command)
   if (token === undefined) return stepper.step(command)
   try {

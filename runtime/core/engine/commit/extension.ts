@@ -11,7 +11,7 @@ import type { Delivery } from '../../../../actors/ports/inbox.js'
 import { invariant } from '../../../../actors/util/invariant.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import type { ActorInstance } from '../step/actor-instance.js'
-import type { Application } from '../step/application.js'
+import type { StepResult } from '../step/step-result.js'
 import type { OpenCommit } from './open-commit.js'
 
 export interface Extension {
@@ -113,8 +113,8 @@ export interface Steps {
   abandon(command: Command, error: ErrorValue): void
   prepare(command: Command): void
   observe(command: Command): Command
-  step(command: Command): Application
-  record(application: Application, command: Command): void
+  step(command: Command): StepResult
+  record(stepResult: StepResult, command: Command): void
   tookEffect(command: Command): void
 }
 

@@ -7,8 +7,8 @@ import type { Command, ResultCommand } from '../../../../actors/model/command.js
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { ActorErrorReport } from '../ports/hooks.js'
-import type { Applied, CustomAction, FailedAttempt } from '../step/application.js'
 import { policyOf } from '../step/lost-attempts.js'
+import type { Applied, CustomAction, FailedAttempt } from '../step/step-result.js'
 
 export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'> {
   readonly address: Address
@@ -30,11 +30,11 @@ export function startFailure(command: Command, error: ErrorValue): FailureReport
 }
 
 /** The failures of an activity whose result was stepped, and of the step itself. */
-export function stepFailures(command: Command, application: Applied): readonly FailureReport[] {
-  const { entry, thrown, endedIn } = application
+export function stepFailures(command: Command, stepResult: Applied): readonly FailureReport[] {
+  const { entry, thrown, endedIn } = stepResult
   // A command held in quarantine is reported when it is stepped.
   if (entry.outcome === 'held') return NONE
-  const ofActivity = command.kind === 'result' ? activityFailure(command, application) : undefined
+  const ofActivity = command.kind === 'result' ? activityFailure(command, stepResult) : undefined
   const error = thrown ?? endedIn
   if (error === undefined) return ofActivity === undefined ? NONE : [ofActivity]
   const { address, seq } = entry

@@ -34,10 +34,10 @@ import type { Taken } from '../inbox/command-sources.js'
 import type { CommitObserver } from '../ports/observer.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
-import type { Act, Applied, OlderIds, StepDeps, Writable } from '../step/application.js'
 import { rulesOf } from '../step/apply-operation.js'
 import { callerVersionFor } from '../step/create-actor.js'
 import { indexedIdsOf, olderIdsIn } from '../step/recent-commands.js'
+import type { Applied, DeferredEffect, OlderIds, StepDeps, Writable } from '../step/step-result.js'
 import type { FailureReport } from './failure-report.js'
 
 /** What a commit is built on: the durable state, or the state after the commit that is being written. */
@@ -122,7 +122,7 @@ export class OpenCommit {
 
   // What is only dispatched
   readonly replies: DueReply[] = []
-  readonly acts: Act[] = []
+  readonly deferred: DeferredEffect[] = []
   readonly failures: FailureReport[] = []
   /** The instance after each entry, for subscribers. */
   readonly stepped: ActorInstance[] = []
@@ -203,7 +203,7 @@ export class OpenCommit {
 
   /** Adds an entry with its effects. */
   add(applied: Applied): void {
-    const { instance, entry, sends, published, acts, outgoingBytes, deadLetter } = applied
+    const { instance, entry, sends, published, deferred, outgoingBytes, deadLetter } = applied
     const { address } = entry
     if (this.#changesCode(applied) || isSnapshotDue(instance)) this.#snapshots.add(address)
     const before = this.instances.get(address)
@@ -215,7 +215,7 @@ export class OpenCommit {
     this.stepped.push(instance)
     for (const send of sends) this.send(send)
     for (const event of published) this.published.push(event)
-    for (const act of acts) this.acts.push(act)
+    for (const effect of deferred) this.deferred.push(effect)
     if (applied.movedIds.length > 0) for (const id of indexedIdsOf(applied, this.now)) this.#ids.add(id)
     if (deadLetter !== undefined) this.deadLetters.push(deadLetter)
   }

@@ -13,10 +13,10 @@ import { droppingBaggage } from '../../../../actors/model/trace-context.js'
 import type { CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../step/actor-instance.js'
-import type { Application, Applied } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { implicitStartFor, NotStarted } from '../step/create-actor.js'
 import { repetition } from '../step/recent-commands.js'
+import type { Applied, StepResult } from '../step/step-result.js'
 import { withoutCondition } from './conditions.js'
 import { isDeadLetterCommand } from './dead-letters.js'
 import type { ExtensionsWith, Steps } from './extension.js'
@@ -132,29 +132,29 @@ export class Stepper implements Steps {
       this.isPostponed = true
       return
     }
-    const application = 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
+    const stepResult = 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
     const isCreated = open.position > position
-    const isHandled = application.kind === 'applied' && application.entry.outcome === 'applied'
+    const isHandled = stepResult.kind === 'applied' && stepResult.entry.outcome === 'applied'
     // A command that is held in quarantine keeps its condition, which is checked again at the release.
-    const toHold = application.kind === 'refused' && given.onlyIf ? given : command
-    const result = isHandled ? application : orHeld(open, application, toHold, delivery)
+    const toHold = stepResult.kind === 'refused' && given.onlyIf ? given : command
+    const result = isHandled ? stepResult : orHeld(open, stepResult, toHold, delivery)
     this.record(result, command, delivery, isCreated)
   }
 
   /** Applies a command for an extension. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
-  step(command: Command): Application {
+  step(command: Command): StepResult {
     const stepped = this.#stepOrReopen(command, undefined)
     return 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
   }
 
   /** If a message reopens an actor that has held events, only the start is applied, and those are returned. */
-  #stepOrReopen(command: Command, version: string | undefined): Application | { held: readonly Command[] } {
+  #stepOrReopen(command: Command, version: string | undefined): StepResult | { held: readonly Command[] } {
     const { open } = this
-    const application = this.#apply(
+    const stepResult = this.#apply(
       version !== undefined && command.kind === 'start' ? { ...command, version } : command,
     )
-    if (!(application instanceof NotStarted)) return application
-    const start = this.#startImplicitly(command, version) ?? application
+    if (!(stepResult instanceof NotStarted)) return stepResult
+    const start = this.#startImplicitly(command, version) ?? stepResult
     // The dead letter holds the original message, not the start derived from it.
     if (start.kind === 'startFailed') return { ...start, deadLetter: { ...start.deadLetter, command } }
     // A postponed message has reopened its actor already, and the held events have ended that again.
@@ -174,13 +174,13 @@ export class Stepper implements Steps {
     return { held: start.released }
   }
 
-  #stepAfter(held: readonly Command[], command: Command): Application {
+  #stepAfter(held: readonly Command[], command: Command): StepResult {
     this.#takeReleased(held)
     return this.#apply(command, { ...this.open.stepDeps(), isJustStarted: true })
   }
 
   /** Undefined if neither message nor definition provides an input. */
-  #startImplicitly(command: Command, version: string | undefined): Application | undefined {
+  #startImplicitly(command: Command, version: string | undefined): StepResult | undefined {
     try {
       const start = implicitStartFor(command, this.open.options, version)
       return start && this.#apply(start)
@@ -190,7 +190,7 @@ export class Stepper implements Steps {
   }
 
   /** @param started the actor after a start that is not recorded yet */
-  #apply(command: Command, deps = this.open.stepDeps(), started?: ActorInstance): Application {
+  #apply(command: Command, deps = this.open.stepDeps(), started?: ActorInstance): StepResult {
     try {
       const before = started ?? this.open.actor(command.target)
       if (before === undefined)
@@ -205,18 +205,18 @@ export class Stepper implements Steps {
   }
 
   /** Adds the result of a step to the commit, with its reply. @param isCreated whether the command has just started its actor */
-  record(application: Application, command: Command, delivery?: Delivery, isCreated = false): void {
+  record(stepResult: StepResult, command: Command, delivery?: Delivery, isCreated = false): void {
     const { open } = this
-    open.observer?.stepped(command, application)
-    if (application.kind !== 'applied') return recordUnapplied(open, application, command, delivery)
-    if (command.kind === 'result' || (application.thrown ?? application.endedIn) !== undefined)
-      open.failures.push(...stepFailures(command, application))
-    open.add(application)
-    const { entry } = application
+    open.observer?.stepped(command, stepResult)
+    if (stepResult.kind !== 'applied') return recordUnapplied(open, stepResult, command, delivery)
+    if (command.kind === 'result' || (stepResult.thrown ?? stepResult.endedIn) !== undefined)
+      open.failures.push(...stepFailures(command, stepResult))
+    open.add(stepResult)
+    const { entry } = stepResult
     if (entry.outcome !== 'held') this.tookEffect(entry.command, entry.seq)
-    if (delivery !== undefined) open.reply(delivery, appliedOutcome(application, isCreated))
-    if (this.released !== undefined) this.released.push(...application.released)
-    else this.#takeReleased(application.released)
+    if (delivery !== undefined) open.reply(delivery, appliedOutcome(stepResult, isCreated))
+    if (this.released !== undefined) this.released.push(...stepResult.released)
+    else this.#takeReleased(stepResult.released)
   }
 
   tookEffect(command: Command, seq?: number): void {
@@ -284,14 +284,14 @@ export class Stepper implements Steps {
     if (isDeadLetterCommand(given) || !this.#releaseIfHeld(given)) return
     this.prepare(given)
     const command = this.observe(withoutDeployFields(given))
-    let application: Application
+    let stepResult: StepResult
     try {
-      application = failCommand(open.actor(command.target), command, open.stepDeps(), error)
+      stepResult = failCommand(open.actor(command.target), command, open.stepDeps(), error)
     } catch (thrown) {
-      application = refusedBy(thrown, command.target)
+      stepResult = refusedBy(thrown, command.target)
     }
-    if (application.kind === 'refused' && command.sender === undefined) addDeadLetter(open, command, error)
-    this.record(application, command)
+    if (stepResult.kind === 'refused' && command.sender === undefined) addDeadLetter(open, command, error)
+    this.record(stepResult, command)
   }
 
   #inFormat(command: Command): Command {
@@ -310,8 +310,8 @@ export function withoutDeployFields(command: Command): Command {
  * The reply to an applied command.
  * @param isCreated whether the command created the actor
  */
-function appliedOutcome(application: Applied, isCreated: boolean): CommandOutcome {
-  const { entry, instance, thrown } = application
+function appliedOutcome(stepResult: Applied, isCreated: boolean): CommandOutcome {
+  const { entry, instance, thrown } = stepResult
   if (thrown !== undefined) return { ok: false, error: stepFailed(entry.address, entry.seq, thrown) }
   return {
     ok: true,

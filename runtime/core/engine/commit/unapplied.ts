@@ -21,25 +21,25 @@ import { carried } from '../../../../actors/model/trace-context.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
 import { required } from '../../../../actors/util/invariant.js'
 import { type ActorInstance, NO_STATE, snapshotOf, withState } from '../step/actor-instance.js'
-import type { Application, Applied, OlderIds } from '../step/application.js'
 import { rulesOf } from '../step/apply-operation.js'
 import { isActorCall } from '../step/callers.js'
 import { holdInstead, mayHold } from '../step/held-commands.js'
 import { findId } from '../step/recent-commands.js'
+import type { Applied, OlderIds, StepResult } from '../step/step-result.js'
 import { deadLetterFailure, isOfAction, startFailure, undeliveredFailure } from './failure-report.js'
 import type { OpenCommit } from './open-commit.js'
 import { earlierResult } from './repeated-calls.js'
 
 export function recordUnapplied(
   open: OpenCommit,
-  application: Exclude<Application, Applied>,
+  stepResult: Exclude<StepResult, Applied>,
   command: Command,
   delivery: Delivery | undefined,
 ): void {
   const { target } = command
-  switch (application.kind) {
+  switch (stepResult.kind) {
     case 'repeated': {
-      const { recent } = application
+      const { recent } = stepResult
       if (isActorCall(command))
         sendResult(open, command, 'repeated', earlierResult(open, command, recent.seq))
       if (delivery === undefined) return
@@ -54,12 +54,12 @@ export function recordUnapplied(
       if (delivery !== undefined) open.reply(delivery, replyToDropped(command, open.tryActor(target)))
       return
     case 'startFailed':
-      open.failures.push(startFailure(command, application.error))
-      open.deadLetters.push(application.deadLetter)
-      for (const send of application.sends) open.send(send)
-      return refuse(open, command, delivery, stepFailed(target, 1, application.error), false)
+      open.failures.push(startFailure(command, stepResult.error))
+      open.deadLetters.push(stepResult.deadLetter)
+      for (const send of stepResult.sends) open.send(send)
+      return refuse(open, command, delivery, stepFailed(target, 1, stepResult.error), false)
     case 'refused': {
-      const { error, needsNoLetter } = application
+      const { error, needsNoLetter } = stepResult
       // The sender of a call, or of an ask to a quarantined actor, gets the error and continues.
       const isAnswered =
         isActorCall(command) ||
@@ -116,25 +116,23 @@ export function addDeadLetter(open: OpenCommit, command: Command, error: ErrorVa
   open.deadLetters.push({ position: open.position, at: open.now, command, error })
 }
 
-/** The entry that holds the command in its actor's record, if that is quarantined or has failed. Otherwise the application as it is. */
+/** The entry that holds the command in its actor's record, if that is quarantined or has failed. Otherwise the result as it is. */
 export function orHeld(
   open: OpenCommit,
-  application: Application,
+  stepResult: StepResult,
   command: Command,
   delivery?: Delivery,
-): Application {
+): StepResult {
   const isIgnored =
-    application.kind === 'applied'
-      ? application.entry.outcome === 'unhandled'
-      : application.kind === 'dropped'
-  const isQuarantined = application.kind === 'refused' && application.error instanceof QuarantinedError
+    stepResult.kind === 'applied' ? stepResult.entry.outcome === 'unhandled' : stepResult.kind === 'dropped'
+  const isQuarantined = stepResult.kind === 'refused' && stepResult.error instanceof QuarantinedError
   const before = isIgnored || isQuarantined ? open.tryActor(command.target) : undefined
-  if (before === undefined || (isIgnored && !mayHold(before.record))) return application
-  return holdInstead(application, before, command, delivery, open.stepDeps())
+  if (before === undefined || (isIgnored && !mayHold(before.record))) return stepResult
+  return holdInstead(stepResult, before, command, delivery, open.stepDeps())
 }
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
-export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
+export function refusedBy(error: unknown, address: Address): Extract<StepResult, { kind: 'refused' }> {
   const refusal =
     error instanceof PerdureError ? error : new UnavailableError(toErrorValue(error).message, address, false)
   return { kind: 'refused', error: refusal }

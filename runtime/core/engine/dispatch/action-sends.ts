@@ -30,7 +30,7 @@ import { isInWindow, isReservedType } from '../../../../machines/index.js'
 import { actionCommandId, actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import type { CustomAction } from '../step/application.js'
+import type { CustomAction } from '../step/step-result.js'
 
 const running = new AsyncLocalStorage<Sender>()
 senders.ofAction = () => running.getStore()
@@ -63,14 +63,15 @@ export class ActionSends {
   }
 
   /** Call before the replies of a durable commit. Sends the earlier replies that have waited for its commands. */
-  begin({ taken, acts }: OpenCommit): void {
+  begin({ taken, deferred }: OpenCommit): void {
     if (this.#queued.size > 0)
       for (const { command } of taken) {
         const replies = this.#queued.get(command)?.replies
         this.#queued.delete(command)
         if (replies !== undefined && --replies.open === 0) release(replies)
       }
-    for (const act of acts) if ('run' in act) this.#replies.set(rootOf(act.address), { open: 1, waiting: [] })
+    for (const effect of deferred)
+      if ('run' in effect) this.#replies.set(rootOf(effect.address), { open: 1, waiting: [] })
   }
 
   /** The delivery to reply through. */

@@ -17,8 +17,8 @@ import type { Extension, Host } from '../commit/extension.js'
 import { actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { DueReply, OpenCommit } from '../commit/open-commit.js'
 import { snapshotOf, withState } from '../step/actor-instance.js'
-import type { Act } from '../step/application.js'
 import { instanceAt } from '../step/history.js'
+import type { DeferredEffect } from '../step/step-result.js'
 import { ActionSends } from './action-sends.js'
 import type { ActivityRunner, RunnerOptions } from './activity-runner.js'
 import { WaitingReplies } from './waiting-replies.js'
@@ -57,7 +57,7 @@ export class Dispatcher {
     for (const due of durable.replies) this.#reply(due)
     for (const extension of this.#extensions) extension.dispatch?.(durable)
     for (const failure of durable.failures) this.#report(failure)
-    for (const act of durable.acts) this.#act(act)
+    for (const effect of durable.deferred) this.#runDeferred(effect)
     this.#actionSends.finish()
     this.#poolWarning.check()
     for (const instance of durable.instances.values())
@@ -109,10 +109,10 @@ export class Dispatcher {
   }
 
   /** Runs a custom action, or writes a workflow's log line. Best effort: an error is reported and has no other effect. */
-  #act(act: Act): void {
-    const { address } = act
-    const name = 'line' in act ? 'log' : act.name
-    const run = () => ('line' in act ? this.#log(address, act.line) : this.#actionSends.run(act))
+  #runDeferred(effect: DeferredEffect): void {
+    const { address } = effect
+    const name = 'line' in effect ? 'log' : effect.name
+    const run = () => ('line' in effect ? this.#log(address, effect.line) : this.#actionSends.run(effect))
     callSafely(run, thrown => this.#report(actionFailure(address, name, toTracedError(thrown))))
   }
 

@@ -276,9 +276,9 @@ export function erasingCommit(open: OpenCommit, bases: ActorRecord[]): ErasingCo
       if (before === undefined || base === undefined) return false
       // The entry is needed also while the actor is quarantined.
       const apply = base.quarantine === undefined ? applyCommand : hold
-      const application = apply(revive(base, before.binding), command, open.stepDeps())
-      invariant(application.kind === 'applied', 'the command of an erasure makes an entry')
-      open.add(application)
+      const stepResult = apply(revive(base, before.binding), command, open.stepDeps())
+      invariant(stepResult.kind === 'applied', 'the command of an erasure makes an entry')
+      open.add(stepResult)
       bases.push(base)
       return true
     },

@@ -9,8 +9,8 @@ import type { Address } from '../../../../actors/model/address.js'
 import type { Command, Outcome } from '../../../../actors/model/command.js'
 import type { Commit } from '../../../../actors/model/commit.js'
 import type { ActorInstance } from '../step/actor-instance.js'
-import type { Application } from '../step/application.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
+import type { StepResult } from '../step/step-result.js'
 import type { QueuedActivity } from './queues.js'
 
 export interface Observer {
@@ -30,7 +30,7 @@ export interface CommitObserver {
   /** A command is about to be stepped. Returns the command to step and store. */
   stepping(command: Command, before: ActorInstance | undefined): Command
   /** The result of a step. Also for an actor's creation by a message, for which `stepping` was not called. */
-  stepped(command: Command, application: Application): void
+  stepped(command: Command, stepResult: StepResult): void
   /** No more commands for now, until `resumed`. */
   paused(): void
   resumed(): void

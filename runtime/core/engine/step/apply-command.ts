@@ -26,7 +26,6 @@ import { isInstance } from '../../../../actors/model/record.js'
 import { required } from '../../../../actors/util/invariant.js'
 import { isReservedType, runDeterministically } from '../../../../machines/index.js'
 import { type ActorInstance, copiedSnapshot, DELAYED } from './actor-instance.js'
-import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, startLogic, stepLogic } from './apply-effects.js'
 import { duringQuarantine, isExternalCancel, operationSubject, rulesOf } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
@@ -39,14 +38,15 @@ import { checkRecordSize } from './full-record.js'
 import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
+import type { Applied, StepDeps, StepResult } from './step-result.js'
 import { isTimerSet } from './timer-command.js'
 import { reportUnreceived } from './unreceived-events.js'
 import { restartUpgrader } from './upgrade-at-restart.js'
 
-const DROPPED: Application = { kind: 'dropped' }
+const DROPPED: StepResult = { kind: 'dropped' }
 
 /** @param before the actor at the command's target, if there is one */
-export function applyCommand(before: ActorInstance | undefined, sent: Command, deps: StepDeps): Application {
+export function applyCommand(before: ActorInstance | undefined, sent: Command, deps: StepDeps): StepResult {
   if (deps.format < FORMAT_OF.wholeValues && !hasLegacyValues())
     return withLegacyValues(applyCommand, before, sent, deps)
 
@@ -104,7 +104,7 @@ function subject(
   before: ActorInstance | undefined,
   command: Command,
   deps: StepDeps,
-): ActorInstance | Application {
+): ActorInstance | StepResult {
   const actor = addressee(before, command, deps)
   if ('kind' in actor || actor.record.quarantine === undefined) return actor
   return duringQuarantine(actor, command, actor.record.quarantine.reason)
@@ -115,7 +115,7 @@ function addressee(
   before: ActorInstance | undefined,
   command: Command,
   deps: StepDeps,
-): ActorInstance | Application {
+): ActorInstance | StepResult {
   switch (command.kind) {
     case 'start':
       return startSubject(before, command, deps)
@@ -135,7 +135,7 @@ function messageSubject(
   before: ActorInstance | undefined,
   { target, start, instance, ask }: MessageCommand,
   deps: StepDeps,
-): ActorInstance | Application {
+): ActorInstance | StepResult {
   const mayStart = start !== undefined && !deps.isReplay && !deps.isJustStarted
   // A message with `instance` was for an earlier actor, and no sender waits for it.
   if (before === undefined || (mayStart && mayReopen(before.record, deps)))
@@ -366,7 +366,7 @@ function applyRevision(
   before: ActorInstance | undefined,
   command: OperatorCommand,
   deps: StepDeps,
-): Application {
+): StepResult {
   try {
     const revised = rulesOf(command.order).revise?.({ before, command, deps, perform })
     if (revised === undefined) return { kind: 'existing' }
@@ -391,7 +391,7 @@ export function failCommand(
   command: Command,
   deps: StepDeps,
   error: ErrorValue,
-): Application {
+): StepResult {
   const repeated = before && repetition(before, command, deps.olderId)
   if (repeated !== undefined) return repeated
   const actor = subject(before, command, deps)

@@ -24,10 +24,10 @@ import { carried } from '../../../../actors/model/trace-context.js'
 import { appended } from '../../../../actors/util/appended.js'
 import { required } from '../../../../actors/util/invariant.js'
 import { itemIn, itemsOf, withItem, withoutItem } from '../../../../actors/util/shared-list.js'
-import type { Writable } from './application.js'
 import { type Draft, log, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
 import { ask, cancelLinked, isCancelled, passedReason, startLinked } from './linked-actors.js'
 import { taskSource } from './policies.js'
+import type { Writable } from './step-result.js'
 
 export function startLogic(draft: Draft, input: unknown): void {
   const { logic } = draft.binding
@@ -118,7 +118,15 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
     }
     case 'act': {
       const { name, run } = effect
-      draft.acts = appended(draft.acts, { address, incarnation, seq, at, trace: draft.trace, name, run })
+      draft.deferred = appended(draft.deferred, {
+        address,
+        incarnation,
+        seq,
+        at,
+        trace: draft.trace,
+        name,
+        run,
+      })
       return
     }
     case 'upgrade':

@@ -17,7 +17,6 @@ import { type ActorRecord, isRetrying } from '../../../../actors/model/record.js
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { runDeterministically } from '../../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
-import type { Application, StepDeps } from './application.js'
 import { applyStep, reportTerminated, startLogic, stepLogic, stopAll } from './apply-effects.js'
 import { prepareResume, resume } from './apply-resume.js'
 import { fork, reset, upgrade } from './apply-revision.js'
@@ -26,6 +25,7 @@ import { NotStarted, newChild } from './create-actor.js'
 import { type Draft, sendOperation } from './draft.js'
 import { isStillFull } from './full-record.js'
 import type { Revised, Revision } from './restored-work.js'
+import type { StepDeps, StepResult } from './step-result.js'
 
 interface Rules<Of = Operation> {
   /** Whether it would change an active actor. If not, or if the actor has ended, it is dropped and leaves no entry. Default: it would. */
@@ -139,7 +139,7 @@ export function operationSubject(
   before: ActorInstance | undefined,
   { target, order: operation }: OperatorCommand,
   deps: StepDeps,
-): ActorInstance | Application {
+): ActorInstance | StepResult {
   if (operation.type === 'spawn') return newChild(before, target, operation, deps)
   if (before?.record.status === 'active')
     return rulesOf(operation).affects?.(before.record, operation, deps) === false
@@ -155,7 +155,7 @@ export function duringQuarantine(
   actor: ActorInstance,
   command: Command,
   reason: string,
-): ActorInstance | Application {
+): ActorInstance | StepResult {
   const operation = command.kind === 'operator' ? command.order : undefined
   const rule = operation && rulesOf(operation).inQuarantine
   const runsCleanUp = operation?.type === 'stop' && operation.cleansUp && isCancellable(actor.binding)

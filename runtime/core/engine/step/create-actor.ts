@@ -11,8 +11,8 @@ import { implicitStartIdOf } from '../../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import { type ActorInstance, type Binding, NO_STATE } from './actor-instance.js'
-import type { Application, StepDeps, Writable } from './application.js'
 import type { Bindings } from './bindings.js'
+import type { StepDeps, StepResult, Writable } from './step-result.js'
 
 /**
  * The start command to apply before this one, whose target does not exist. Undefined when the command must be
@@ -48,7 +48,7 @@ export function startSubject(
   before: ActorInstance | undefined,
   command: StartCommand,
   deps: StepDeps,
-): ActorInstance | Application {
+): ActorInstance | StepResult {
   const { target, link, isDetached } = command
   if (before !== undefined && !deps.isReplay && !mayReopen(before.record, deps)) {
     const { address, status } = before.record

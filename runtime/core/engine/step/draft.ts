@@ -34,8 +34,8 @@ import { required } from '../../../../actors/util/invariant.js'
 import { withItem } from '../../../../actors/util/shared-list.js'
 import { seedWithActor } from '../../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
-import type { Act, Applied, FailedAttempt, MovedId, StepDeps, Writable } from './application.js'
 import { Decisions } from './entry.js'
+import type { Applied, DeferredEffect, FailedAttempt, MovedId, StepDeps, Writable } from './step-result.js'
 
 /** See upgrade-at-restart.ts. */
 export interface RestartUpgrader extends NonNullable<StepContext['upgrader']> {
@@ -74,7 +74,7 @@ export class Draft {
   // What follows from the step, as in `Applied`. Most steps have few kinds, so each list is allocated when it gets its first item.
   sends: readonly Command[] = NONE
   published: readonly PublishedEvent[] = NONE
-  acts: readonly Act[] = NONE
+  deferred: readonly DeferredEffect[] = NONE
   released: readonly Command[] = NONE
   movedIds: readonly MovedId[] = NONE
   failedAttempt: FailedAttempt | undefined
@@ -243,7 +243,7 @@ export class Draft {
       entry: this.decisions.addTo(entry),
       sends: this.sends,
       published: this.published,
-      acts: this.acts,
+      deferred: this.deferred,
       outgoingBytes: this.outgoingBytes,
       released: this.released,
       movedIds: this.movedIds,
@@ -324,7 +324,7 @@ export function seedOf(incarnation: number, seq: number): number {
 }
 
 export function log(draft: Draft, line: LogLine): void {
-  draft.acts = appended(draft.acts, { address: draft.record.address, line })
+  draft.deferred = appended(draft.deferred, { address: draft.record.address, line })
 }
 
 /** The id for the next command that the step sends; the same in every replay. */

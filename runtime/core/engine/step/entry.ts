@@ -15,10 +15,10 @@ import { appended } from '../../../../actors/util/appended.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { inputHash } from '../../../../machines/index.js'
 import { type Binding, isDelayedEvent } from './actor-instance.js'
-import type { StepDeps, Writable } from './application.js'
 import { HASH_CHARS, keyHashesOf } from './key-hashes.js'
 import { hasLegacyDigest, legacyDigest, legacyEffectsMax } from './legacy.js'
 import { pickValues, taskSource, withValues } from './policies.js'
+import type { StepDeps, Writable } from './step-result.js'
 
 const NONE: readonly never[] = []
 

@@ -9,11 +9,11 @@ import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import { carried } from '../../../../actors/model/trace-context.js'
 import { isWorkflowMistake } from '../../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
-import type { Application, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
 import { Draft, sendResult, timeOf } from './draft.js'
 import { isUnfinishedCleanUp } from './full-record.js'
 import { remember } from './recent-commands.js'
+import type { StepDeps, StepResult } from './step-result.js'
 
 /**
  * The state stays as it was, the entry holds the error, and the command becomes a dead letter. A failed timer or
@@ -26,7 +26,7 @@ export function failed(
   deps: StepDeps,
   thrown: TracedErrorValue,
   at = timeOf(actor.record, command, deps),
-): Application {
+): StepResult {
   // Only the entry holds the stack.
   const { stack: _, ...error } = thrown
   const deadLetter: DeadLetter = { position: deps.position, at, command: withoutStack(command), error }
@@ -61,7 +61,7 @@ export function failedStart(
   deadLetter: DeadLetter,
   thrown: TracedErrorValue,
   parent: InvocationToken | undefined,
-): Application {
+): StepResult {
   const address = command.target
   const { error, position } = deadLetter
   const sends: Command[] = []

@@ -14,8 +14,8 @@ import type { Command } from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import { recordBytesOf } from './actor-instance.js'
-import type { StepDeps } from './application.js'
 import { type Draft, log, RESERVE_BYTES_MIN, sendOperation } from './draft.js'
+import type { StepDeps } from './step-result.js'
 
 const RESERVE_SHARE = 0.25
 const HALF_FULL =

@@ -24,12 +24,12 @@ import { type ActorRecord, isInstance } from '../../../../actors/model/record.js
 import { wasStoppedByWaiter } from '../../../../actors/model/revision.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
 import type { ActorInstance } from './actor-instance.js'
-import type { Application, Applied, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
 import { Draft } from './draft.js'
 import { failedStart } from './failed-step.js'
 import { checkHeldSize } from './full-record.js'
 import { commandHash } from './recent-commands.js'
+import type { Applied, StepDeps, StepResult } from './step-result.js'
 
 /** Undefined for a command that the engine or an actor has sent. */
 type Sender = Pick<Delivery, 'wantsNoReply' | 'holdIfFailed'> | undefined
@@ -53,7 +53,7 @@ export function hold(before: ActorInstance, command: Command, deps: StepDeps): A
 }
 
 /** If there is no room for the next child, its start fails, since its parent waits for it. @throws TooLargeError for a message */
-export function holdForSuccessor(before: ActorInstance, command: Command, deps: StepDeps): Application {
+export function holdForSuccessor(before: ActorInstance, command: Command, deps: StepDeps): StepResult {
   try {
     return hold(before, command, deps)
   } catch (thrown) {
@@ -66,28 +66,28 @@ export function holdForSuccessor(before: ActorInstance, command: Command, deps: 
 
 /**
  * For a command that was refused because of a quarantine, or that has had no effect: the entry that holds it, if the actor does that.
- * @param application what applies otherwise
+ * @param stepResult what applies otherwise
  */
 export function holdInstead(
-  application: Application,
+  stepResult: StepResult,
   before: ActorInstance,
   command: Command,
   sender: Sender,
   deps: StepDeps,
-): Application {
+): StepResult {
   const { record } = before
   const waits = sender !== undefined && sender.wantsNoReply !== true
   const isAsk = command.kind === 'message' && command.ask !== undefined
-  if (application.kind === 'refused') {
+  if (stepResult.kind === 'refused') {
     const isHeld = record.quarantine !== undefined && (command.kind === 'result' || !(waits || isAsk))
-    return (isHeld ? holdIfRoom(before, command, deps) : undefined) ?? application
+    return (isHeld ? holdIfRoom(before, command, deps) : undefined) ?? stepResult
   }
-  if (!mayHold(record) || deps.format < FORMAT_OF.undeliveredCommands) return application
+  if (!mayHold(record) || deps.format < FORMAT_OF.undeliveredCommands) return stepResult
   const isEvent = command.kind === 'message' && !isAsk && record.status === 'error'
-  if (!isEvent && !isEndRequest(command)) return application
+  if (!isEvent && !isEndRequest(command)) return stepResult
   const repeated = repetitionOfHeld(record, command)
   if (repeated !== undefined) return repeated
-  if (isEvent && ((waits && sender.holdIfFailed !== true) || command.isCall === true)) return application
+  if (isEvent && ((waits && sender.holdIfFailed !== true) || command.isCall === true)) return stepResult
   return holdIfRoom(before, command, deps) ?? noRoom(record)
 }
 
@@ -115,7 +115,7 @@ function isEndRequest(command: Command): boolean {
   return request !== undefined && command.sender === undefined && request.reason !== ERASED
 }
 
-function repetitionOfHeld(record: ActorRecord, command: Command): Application | undefined {
+function repetitionOfHeld(record: ActorRecord, command: Command): StepResult | undefined {
   const { address, seq, position, at, undelivered } = record
   const { commandId } = command
   const same = undelivered?.find(one => one.commandId === commandId && one.sender === command.sender)
@@ -126,7 +126,7 @@ function repetitionOfHeld(record: ActorRecord, command: Command): Application | 
     : { kind: 'refused', error: new IdConflictError(address, commandId) }
 }
 
-function noRoom({ address: actorId, undelivered = [] }: ActorRecord): Application {
+function noRoom({ address: actorId, undelivered = [] }: ActorRecord): StepResult {
   const message =
     `${actorId} has failed, and has no room for more than the ${undelivered.length} commands that it holds: ` +
     'retry or reset it, then send this one again'

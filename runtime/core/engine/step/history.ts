@@ -14,13 +14,13 @@ import type { RestorePoint, StartInput } from '../../../../actors/model/revision
 import type { Journal } from '../../../../actors/ports/journal.js'
 import { required } from '../../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from './actor-instance.js'
-import type { Application, StepDeps } from './application.js'
 import { applyCommand } from './apply-command.js'
 import type { Bindings } from './bindings.js'
 import { coversState } from './entry.js'
 import { failed } from './failed-step.js'
 import { hold } from './held-commands.js'
 import { withStartVersion } from './legacy.js'
+import type { StepDeps, StepResult } from './step-result.js'
 
 /**
  * Replays a journal entry. A failed step is not run again, since its result is known. Limits that could fail a step
@@ -33,7 +33,7 @@ export function replay(
   bindings: Bindings,
   limits: Limits,
   journal?: Pick<Journal, 'read'>,
-): Application {
+): StepResult {
   const entry = journal === undefined ? stored : withStartVersion(stored, journal)
   const deps: StepDeps = {
     position: entry.position,
@@ -220,8 +220,8 @@ export function instanceAfter(
   { journal, bindings, limits }: FoldDeps,
 ): ActorInstance | undefined {
   if (before === undefined && entry.seq > 1 && !isStartEntry(entry)) return undefined
-  const application = replay(before, entry, bindings, limits, journal)
-  return application.kind === 'applied' ? application.instance : before
+  const stepResult = replay(before, entry, bindings, limits, journal)
+  return stepResult.kind === 'applied' ? stepResult.instance : before
 }
 
 export function isStartEntry(entry: JournalEntry): boolean {

@@ -27,11 +27,11 @@ import type { Journal } from '../../../../actors/ports/journal.js'
 import { appended } from '../../../../actors/util/appended.js'
 import { BoundedMap } from '../../../../actors/util/bounded-map.js'
 import type { ActorInstance } from './actor-instance.js'
-import type { Application, Applied, OlderIds } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
 import { isActorCall } from './callers.js'
 import type { Draft } from './draft.js'
 import { parsedAsThen } from './legacy.js'
+import type { Applied, OlderIds, StepResult } from './step-result.js'
 
 /** Cached hashes of events that have only a type, and the length of such a type. */
 const CACHED_HASHES_MAX = 1_024
@@ -198,7 +198,7 @@ export function repetition(
   before: ActorInstance,
   command: Command,
   olderId?: OlderIds,
-): Application | undefined {
+): StepResult | undefined {
   const isInternal = command.sender !== undefined && !isActorCall(command)
   if (isInternal || command.redriven !== undefined || !isFromOutside(command)) return undefined
   const recent = findId(before.record, command.commandId, olderId)

@@ -13,10 +13,10 @@ import type { RestorePoint, ResumePoint } from '../../../../actors/model/revisio
 import { required } from '../../../../actors/util/invariant.js'
 import type { Relocated } from '../../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
-import type { StepDeps } from './application.js'
 import { addInvocation, applyEffects, beginTask, startState } from './apply-effects.js'
 import type { Draft } from './draft.js'
 import { taskSource } from './policies.js'
+import type { StepDeps } from './step-result.js'
 
 /** The arguments of `revise`, for an operation that replaces the state of an actor. */
 export interface Revision<Of = Operation> {

@@ -9,8 +9,8 @@ import type { JournalEntry } from '../../../../actors/model/commit.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import { isDelayedEvent } from './actor-instance.js'
-import type { Writable } from './application.js'
 import { type Draft, log } from './draft.js'
+import type { Writable } from './step-result.js'
 
 /** Of the events that an entry holds whole. Of the others it holds the type. */
 const ENTRY_BYTES_MAX = 64 * 1024

@@ -14,9 +14,9 @@ import type { NextRun } from '../../../../actors/model/logic.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { required } from '../../../../actors/util/invariant.js'
 import type { Binding } from './actor-instance.js'
-import type { StepDeps } from './application.js'
 import { type Draft, log, type RestartUpgrader } from './draft.js'
 import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from './reparse.js'
+import type { StepDeps } from './step-result.js'
 
 /** Undefined if the actor stays on its version in this step. A child has the version of its root, and a start the one that it names. */
 export function restartUpgrader(draft: Draft): RestartUpgrader | undefined {

@@ -127,7 +127,7 @@ function upgraded(before: ActorInstance, { journal, bindings, limits, now }: Tri
   const { version } = bindings.current(typeOf(target))
   const start = startOf(before.record, journal)
   const operation = { type: 'upgrade', version, ...(start && { start }) } as const
-  const application = applyCommand(
+  const stepResult = applyCommand(
     { ...before, record: { ...before.record, recent: [] } },
     { kind: 'operator', commandId: 'trial', target, order: operation },
     {
@@ -140,8 +140,8 @@ function upgraded(before: ActorInstance, { journal, bindings, limits, now }: Tri
       sendsBytesMax: limits.pendingBytesMax,
     },
   )
-  if (application.kind === 'refused') throw application.error
-  return application.kind === 'applied' ? application.instance : before
+  if (stepResult.kind === 'refused') throw stepResult.error
+  return stepResult.kind === 'applied' ? stepResult.instance : before
 }
 
 function repeatsAfter(before: ActorInstance, { record, state, binding }: ActorInstance): RepeatedSteps {

@@ -13,10 +13,10 @@ import type { Journal, ListedActor, StoredRecord } from '../../../../actors/port
 import { inputHash } from '../../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
-import type { Applied } from '../step/application.js'
 import type { Bindings } from '../step/bindings.js'
 import { coversEffects, coversState, digestDifference } from '../step/entry.js'
 import { entriesOf, isStartEntry, lastEntryLost, replay, versionBegunBy } from '../step/history.js'
+import type { Applied } from '../step/step-result.js'
 
 const REPLAYS_MAX = 5
 
@@ -178,19 +178,19 @@ export class VerifyingReplay {
     try {
       if (this.#skips(entry)) return undefined
       if (this.#instance === undefined && entry.seq > 1) this.#instance = baseBefore(entry, journal, bindings)
-      const application = replay(this.#instance, entry, bindings, limits, journal)
-      if (application.kind !== 'applied')
-        return this.#differs(entry.seq, `the command is ${application.kind} now, and was ${entry.outcome}`)
-      const what = difference(entry, application.entry)
+      const stepResult = replay(this.#instance, entry, bindings, limits, journal)
+      if (stepResult.kind !== 'applied')
+        return this.#differs(entry.seq, `the command is ${stepResult.kind} now, and was ${entry.outcome}`)
+      const what = difference(entry, stepResult.entry)
       if (what !== undefined) return this.#differs(entry.seq, what)
-      const hadEffects = hasEffects(application, this.#instance)
+      const hadEffects = hasEffects(stepResult, this.#instance)
       if (hadEffects) this.effects++
       if (hadEffects && coversEffects(entry)) this.effectsCompared++
       if (coversState(entry)) {
         this.digests++
         this.#agreedUntil = entry.seq
       }
-      this.#instance = application.instance
+      this.#instance = stepResult.instance
       return undefined
     } catch (error) {
       return this.#differs(entry.seq, toErrorValue(error).message)
@@ -282,11 +282,13 @@ function recordDigest({ record, state, binding }: ActorInstance, idsMax: number)
 
 /** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
 function hasEffects(
-  { instance: { record }, sends, published, acts }: Applied,
+  { instance: { record }, sends, published, deferred }: Applied,
   before: ActorInstance | undefined,
 ): boolean {
   const { epoch, timer } = before?.record ?? { epoch: 0, timer: 0 }
-  return sends.length + published.length + acts.length > 0 || record.epoch !== epoch || record.timer !== timer
+  return (
+    sends.length + published.length + deferred.length > 0 || record.epoch !== epoch || record.timer !== timer
+  )
 }
 
 /** An entry has a state value only if it changed. */

@@ -5,11 +5,11 @@ import { test } from 'node:test'
 import { limits } from '../../../../../actors/limits/limits.js'
 import { FORMAT_OF } from '../../../../../actors/model/formats.js'
 import { itemsOf } from '../../../../../actors/util/shared-list.js'
-import type { Application } from '../../../../../runtime/core/engine/step/application.js'
 import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
 import { idempotencyKeyOf } from '../../../../../runtime/core/engine/step/attempt-commands.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { replay } from '../../../../../runtime/core/engine/step/history.js'
+import type { StepResult } from '../../../../../runtime/core/engine/step/step-result.js'
 import { activity, createWorker, workflow } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { BackupFixture, report } from '../../../../support/bank.js'
@@ -142,7 +142,7 @@ function started(format: number) {
   return application
 }
 
-function keyAfter(application: Application): string {
+function keyAfter(application: StepResult): string {
   assert.equal(application.kind, 'applied')
   const { record } = application.instance
   return idempotencyKeyOf(record, itemsOf(record.invocations)[0]!, 0)

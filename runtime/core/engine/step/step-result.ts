@@ -40,7 +40,7 @@ export interface StepDeps {
 }
 
 /** A custom action or a log line of a workflow, to be run or written once after the commit. */
-export type Act = CustomAction | { readonly address: Address; readonly line: LogLine }
+export type DeferredEffect = CustomAction | { readonly address: Address; readonly line: LogLine }
 
 /** The events that it sends take their ids, time and trace from these fields of its step. */
 export interface CustomAction extends Pick<ActorRecord, 'address' | 'incarnation' | 'seq' | 'at'> {
@@ -68,7 +68,7 @@ export interface Applied {
   readonly entry: JournalEntry
   readonly sends: readonly Command[]
   readonly published: readonly PublishedEvent[]
-  readonly acts: readonly Act[]
+  readonly deferred: readonly DeferredEffect[]
   /** Bytes of all that the step sends and publishes. */
   readonly outgoingBytes: number
   /** Commands that the actor has held, to be applied before any other command (held-commands.ts). */
@@ -84,7 +84,7 @@ export interface Applied {
   readonly unreceivedCount?: number
 }
 
-export type Application =
+export type StepResult =
   | Applied
   /** The actor remembers this command id; `recent` holds the first outcome. */
   | { readonly kind: 'repeated'; readonly recent: RecentCommand }
