@@ -1,10 +1,10 @@
 /**
  * Bundles the package into `dist/bundle`: `perdure`, `perdure/testing`, `perdure/agents`, the command line and the
  * programs it starts. Startup then loads a fifth of the files. Shared modules go into chunks, so a process loads each
- * once; dependencies stay external. Types are bundled from tsc's output in `dist`, so they refer to no package that is
- * only used internally.
+ * once; dependencies stay external. With `--types` it also bundles the declarations that `tsc` has written to `dist`, so
+ * they refer to no package that is only used internally.
  *
- * Does nothing if no source has changed since the last run.
+ * It compiles changed sources first (compile.mjs), and bundles the code only if one has changed since the last run.
  */
 import {
   existsSync,
@@ -22,6 +22,7 @@ import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
 import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
+import { compile } from './compile.mjs'
 
 const OUT = 'dist/bundle'
 const PROGRAMS = {
@@ -52,6 +53,7 @@ const SOURCES = [
   'runtime',
   'examples',
   'package.json',
+  'tsconfig.json',
   'bundle.mjs',
   'bundle-console.mjs',
 ]
@@ -68,7 +70,9 @@ const NO_SOURCE =
 
 process.chdir(dirname(fileURLToPath(import.meta.url)))
 writeScope()
+compile()
 if (!isFresh()) await bundle()
+if (process.argv.includes('--types')) await bundleTypes()
 
 /** Makes `perdure` resolve to the compiled files within `dist`, so that tests and examples load one copy. */
 function writeScope() {
@@ -118,16 +122,15 @@ async function bundle() {
   const made = [
     ...Object.keys(metafile.outputs).map(path => basename(path)),
     ...Object.values(THREADS).map(name => `${name}.map`),
-    ...(await bundleTypes()),
     LICENSES,
     THREAD_LICENSES,
   ]
-  for (const name of readdirSync(OUT)) if (!made.includes(name)) rmSync(join(OUT, name))
+  for (const name of readdirSync(OUT))
+    if (!made.includes(name) && !name.endsWith('.d.ts')) rmSync(join(OUT, name))
   writeFileSync(MARK, '')
   utimesSync(MARK, begun, begun)
 }
 
-/** Returns the names of the files written. */
 async function bundleTypes() {
   const types = await rolldown({
     input: {
@@ -144,7 +147,9 @@ async function bundleTypes() {
   })
   const { output } = await types.write({ dir: OUT, chunkFileNames: 'types-[hash].d.ts' })
   await types.close()
-  return output.map(({ fileName }) => fileName)
+  const made = output.map(({ fileName }) => fileName)
+  for (const name of readdirSync(OUT))
+    if (!made.includes(name) && name.endsWith('.d.ts')) rmSync(join(OUT, name))
 }
 
 /** A named import that another release of XState lacks would fail before any code runs, and so before the check of its version. */

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 
-const BUILD_MARKS = ['../../.tsbuildinfo', '../../bundle/.made'].map(path => new URL(path, import.meta.url))
+const BUILD_MARKS = ['../../.compiled.json', '../../bundle/.made'].map(path => new URL(path, import.meta.url))
 /** Native modules, and packages of which a process must have one copy. */
 const EXTERNAL = ['better-sqlite3', 'msgpackr-extract', 'tsx', 'xstate', 'ai']
 /** Node writes its compile cache only at a normal exit, and these programs are killed. */
