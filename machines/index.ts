@@ -20,6 +20,8 @@ export { calls } from './define/calls.js'
 export {
   type DefinitionOptions,
   defineActor,
+  defineMachine,
+  defineStore,
   type MachineDefinition,
   type StoreDefinition,
 } from './define/define-actor.js'
@@ -30,7 +32,7 @@ export { outlineChanges, stateHashOf } from './define/outline.js'
 export { endedSnapshot, type ReadableState, readableState } from './define/readable-state.js'
 export { isEdited } from './define/source-profile.js'
 export { type StateNames, stateNames } from './define/state-names.js'
-export { workflow } from './define/workflow.js'
+export { defineWorkflow, workflow } from './define/workflow.js'
 export { type ActivityArguments, activity, NO_SERVICES } from './invoke/activity.js'
 export {
   type ActivityOptions,

@@ -32,7 +32,19 @@ export type {
   WorkflowSteps as Steps,
   WorkflowSteps,
 } from '../machines/index.js'
-export { activity, asks, calls, defineActor, each, ref, starts, workflow } from '../machines/index.js'
+export {
+  activity,
+  asks,
+  calls,
+  defineActor,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  each,
+  ref,
+  starts,
+  workflow,
+} from '../machines/index.js'
 export { createWorker, type Worker, type WorkerOptions } from './addons/worker/create-worker.js'
 export type { AttemptHandle, Backup, DeadLetter, DeadLetters, PauseOptions } from './api/client/operations.js'
 export type { Client, EventTimeRuntime, Runtime } from './api/client/types.js'

@@ -13,7 +13,7 @@ import type { Attributes } from './attributes.js'
 import type { AuditRecord } from './audit.js'
 import type { ActorEvent, Command, ReparsedValues } from './command.js'
 import type { IndexedId } from './command-id.js'
-import type { Capacity } from './formats.js'
+import type { Capacity, Edition } from './formats.js'
 import type { Policies } from './logic.js'
 import type { ActorRecord, RecordLists } from './record.js'
 
@@ -98,6 +98,8 @@ export interface JournalEntry {
   readonly upgrade?: RestartUpgrade
   /** For an entry that ends a workflow: the events that it had not received. Beyond 64 KiB in all, only their types. */
   readonly unreceived?: readonly ActorEvent[]
+  /** The edition by which the step ran, if the step depends on it. Absent: 1. */
+  readonly edition?: Edition
 }
 
 export interface RestartUpgrade {

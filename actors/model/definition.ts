@@ -5,6 +5,7 @@
 
 import type { WarningLogger } from '../options/option-names.js'
 import type { ActorEvent } from './command.js'
+import type { Edition } from './formats.js'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -26,6 +27,7 @@ export type Outline = string | { readonly [name: string]: Outline }
 export interface Behavior {
   readonly type: string
   readonly kind: 'machine' | 'store' | 'workflow'
+  readonly edition: Edition
   /** The given version, or the fingerprint. */
   readonly version: string
   /** Whether a version was given. */

@@ -13,7 +13,7 @@
  */
 
 /** The format that this release writes. */
-export const CURRENT_FORMAT = 6
+export const CURRENT_FORMAT = 7
 
 /**
  * The format from which each feature may be written. What older members ignore, refuse or keep as it is needs no name here, and is written at once:
@@ -178,6 +178,9 @@ export const FORMAT_OF = {
   compressedCommits: 6,
   /** Events that are only in their commit, and omission notices (cluster/log/omissions.ts). */
   unexportedEvents: 6,
+
+  /** `JournalEntry.edition`, and everything that only a step of edition 2 writes. */
+  editions: 7,
 } as const
 
 export const FIRST_FORMAT = 1
@@ -188,10 +191,21 @@ export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT
 /** By the format that a cluster writes: the schema that its journals keep, so that a member can go back to the release of that format. */
 export const DOWNGRADE_SCHEMAS: Readonly<Record<number, number>> = { 4: 11, 5: 12 }
 
+/**
+ * The set of defaults that a definition has. Edition 1 is that of `defineActor`, `workflow` and `agent`, on which released programs rely.
+ * Edition 2 is that of `defineMachine`, `defineStore`, `defineWorkflow` and `defineAgent`.
+ */
+export type Edition = 1 | 2
+
 /** Decides during a step what may be written. */
 export interface FormatGate {
   /** Whether all readers of the step know that format. A true result is recorded in the entry. */
   mayUse(format: number): boolean
+  /**
+   * The edition by which the step runs: that of the actor's definition, or 1 until the whole cluster reads editions. The entry of a step that
+   * has asked records the answer, so its replay does not depend on the present definition.
+   */
+  edition?(): Edition
   /** Whether a workflow adopts a change of its code in this step. A replay makes the recorded decision. */
   adoptsChange(change: string): boolean
   /** What the step may begin within the limits. Undefined: anything. In a replay it is what was recorded. */
@@ -206,4 +220,9 @@ export type Capacity = readonly [invocations: number, children: number, timers: 
 /** For a step of a logic. Outside of the engine everything may be used. */
 export function mayUse(context: { readonly formats?: FormatGate }, format: number): boolean {
   return context.formats === undefined || context.formats.mayUse(format)
+}
+
+/** For a step of a logic. Outside of the engine it is 1. */
+export function editionOf(context: { readonly formats?: FormatGate }): Edition {
+  return context.formats?.edition?.() ?? 1
 }

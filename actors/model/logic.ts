@@ -7,7 +7,7 @@ import type { SplitBytes, StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, PerdureError, TracedErrorValue } from '../errors/errors.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
 import type { ActorEvent } from './command.js'
-import type { FormatGate } from './formats.js'
+import type { Edition, FormatGate } from './formats.js'
 import type { Logger } from './logger.js'
 
 /** What a step reacts to. */
@@ -256,6 +256,8 @@ export interface ChildSource {
   /** That of the child's definition. */
   readonly cancelEvent?: CancelEvent | undefined
   readonly parser?: Parser | undefined
+  /** Absent for a machine without a definition, which has the edition of its parent. */
+  readonly edition?: Edition | undefined
 }
 
 /** What a schema returns for a value, or why it refuses the value. */

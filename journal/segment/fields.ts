@@ -105,6 +105,7 @@ export const entryFields = fields<JournalEntry>()(
   'keyHashes',
   'upgrade',
   'unreceived',
+  'edition',
 )
 export const publishedFields = fields<PublishedEvent>()(
   'address',

@@ -275,7 +275,15 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
 /** Equivalent to `lengthOf`, without lookups by name. */
 function entryLength(entry: JournalEntry): number {
   const { value, error, digest, format, patches, policies, generation, capacity, keyHashes } = entry
-  const rare = patches ?? policies ?? generation ?? capacity ?? keyHashes ?? entry.upgrade ?? entry.unreceived
+  const rare =
+    patches ??
+    policies ??
+    generation ??
+    capacity ??
+    keyHashes ??
+    entry.upgrade ??
+    entry.unreceived ??
+    entry.edition
   if (rare !== undefined) return lengthOf(entryFields, entry)
   if (format !== undefined) return VALUE_AT + 4
   if (digest !== undefined) return VALUE_AT + 3

@@ -11,6 +11,7 @@ import { createMachine } from 'xstate'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Behavior, behavior, type Migration } from '../../actors/model/definition.js'
+import type { Edition } from '../../actors/model/formats.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type {
   ActivityCall,
@@ -76,7 +77,7 @@ const STATES = {
  * attempt, and can use it as an idempotency key.
  * @throws SetupError `InvalidDefinition`
  */
-export function agent<
+export function defineAgent<
   Tools extends ToolSet = Record<never, never>,
   Output extends OutputInterface = OutputInterface<string, string>,
   CallOptions = never,
@@ -84,14 +85,21 @@ export function agent<
   settings: ScopedSettings<Tools, Output, CallOptions>,
 ): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>>
 /** For settings whose tools are a type parameter. */
-export function agent<
+export function defineAgent<
   Tools extends ToolSet = Record<never, never>,
   Output extends OutputInterface = OutputInterface<string, string>,
   CallOptions = never,
 >(
   settings: AgentSettings<Tools, Output, CallOptions>,
 ): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>>
-export function agent(settings: object): AnyDefinition {
+export function defineAgent(settings: object): AnyDefinition {
+  return agentDefinition(settings, 2)
+}
+
+/** @deprecated Use `defineAgent`. It takes the same settings, and has safer defaults. */
+export const agent: typeof defineAgent = (settings: object) => agentDefinition(settings, 1) as never
+
+function agentDefinition(settings: object, edition: Edition): AnyDefinition {
   const checked = checkedSettings(settings as Settings)
   const { type, actors = {} } = checked
   const subAgents = new Set(
@@ -106,6 +114,7 @@ export function agent(settings: object): AnyDefinition {
   })
   const own: Behavior = {
     ...base[behavior],
+    edition,
     logic,
     migration: agentMigration,
     create: () => undefined,
@@ -121,7 +130,11 @@ export function agent(settings: object): AnyDefinition {
       newFieldsProblem(event, checked) ??
       optionsProblem(checked, event.options),
   }
-  const machine = tagged({ ...base.machine }, { kind: 'child', logic }, sourceStructure(base.machine)!)
+  const machine = tagged(
+    { ...base.machine },
+    { kind: 'child', logic, edition },
+    sourceStructure(base.machine)!,
+  )
   return { ...base, machine, [behavior]: own } as never
 }
 

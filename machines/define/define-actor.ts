@@ -31,6 +31,7 @@ import {
   behavior,
   type Outline,
 } from '../../actors/model/definition.js'
+import type { Edition } from '../../actors/model/formats.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
@@ -244,10 +245,10 @@ const STORE_OPTIONS = new OptionNames<AnyStoreConfig>(
 )
 
 /**
- * A definition of an actor type.
+ * An XState machine as a type of persistent actor.
  * @throws SetupError `InvalidDefinition`, naming machine and state, for what could not run or be restored.
  */
-export function defineActor<
+export function defineMachine<
   Machine extends AnyStateMachine,
   const Named extends Selectors<Machine> = None,
   Found extends DeclaredAttributes = None,
@@ -273,7 +274,15 @@ export function defineActor<
   SchemaType<InputSchema, 'output', unknown>,
   Type | (string & {})
 >
-export function defineActor<
+export function defineMachine(given: object): unknown {
+  return actorDefinition(given, 2)
+}
+
+/**
+ * An `@xstate/store` as a type of persistent actor.
+ * @throws SetupError `InvalidDefinition`
+ */
+export function defineStore<
   Context extends StoreContext,
   const Events extends EventPayloadMap,
   EmittedSchemas extends StandardSchemaMap | undefined = undefined,
@@ -317,7 +326,7 @@ export function defineActor<
   SchemaType<InputSchema, 'output', unknown>,
   Type | (string & {})
 >
-export function defineActor<
+export function defineStore<
   Context extends StoreContext,
   Events extends EventPayloadMap,
   Emitted extends EventObject,
@@ -347,13 +356,21 @@ export function defineActor<
   unknown,
   Type | (string & {})
 >
-export function defineActor(given: object): unknown {
+export function defineStore(given: object): unknown {
+  return actorDefinition(given, 2)
+}
+
+/** @deprecated Use `defineMachine` or `defineStore`. They take the same options, and have safer defaults. */
+export const defineActor: typeof defineMachine & typeof defineStore = (given: object) =>
+  actorDefinition(given, 1) as never
+
+function actorDefinition(given: object, edition: Edition): AnyDefinition {
   ACTOR_OPTIONS.assertForSetup(given)
   const definition = given as UncheckedOptions
   const { machine, store } = definition
   const type = definition.type ?? machine?.config?.id ?? ''
   checkOptions(type, definition)
-  if (machine !== undefined) return machineDefinition(type, definition, machine)
+  if (machine !== undefined) return machineDefinition(type, definition, machine, edition)
   if (isStoreConfig(store)) STORE_OPTIONS.assertForSetup(store)
   checkStore(type, store)
   const logic = storeLogic(store as AnyStore | StoreShape) as ActorLogic
@@ -366,7 +383,7 @@ export function defineActor(given: object): unknown {
     type,
     definition,
     storeActorLogic(logic, parser),
-    { logic, parser, storeEvents, readsInput: takesArgument(structure.context) },
+    { logic, edition, parser, storeEvents, readsInput: takesArgument(structure.context) },
     structure,
   )
 }
@@ -375,18 +392,24 @@ function machineDefinition(
   type: string,
   definition: UncheckedOptions,
   machine: AnyStateMachine,
+  edition: Edition,
 ): AnyDefinition {
   checkMachine(machine)
   checkSchemaTypes(type, definition, machine.events)
   const parts = {
     ...executed(machine, definition.executor),
+    edition,
     readsInput: takesArgument(machine.config.context),
   }
   const schemas = parserOf(definition)
   if (schemas === undefined) return createDefinition('machine', type, definition, machine, parts, machine)
   const parser = { ...schemas, isOfMachine: true }
   // The definition's `machine` has the senders' types, so it must bring the schemas along when it is invoked.
-  const parsing = tagged(Object.create(machine), { kind: 'child', logic: parts.logic, parser }, machine)
+  const parsing = tagged(
+    Object.create(machine),
+    { kind: 'child', logic: parts.logic, parser, edition },
+    machine,
+  )
   return createDefinition('machine', type, definition, parsing, { ...parts, parser }, machine)
 }
 
@@ -433,7 +456,7 @@ export function createDefinition(
   definition: DefinitionOptions<never, EventObject> &
     Pick<UncheckedOptions, 'selectors' | 'attributes' | 'migrate' | 'input'>,
   machine: AnyDefinition['machine'],
-  executed: Executed,
+  executed: Executed & Pick<Behavior, 'edition'>,
   structure: unknown,
 ): AnyDefinition {
   const {

@@ -5,6 +5,7 @@ import { type AnyActorLogic, createMachine, type EventObject, type MachineContex
 import { SetupError } from '../../actors/errors/errors.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import { behavior } from '../../actors/model/definition.js'
+import type { Edition } from '../../actors/model/formats.js'
 import type { ActorLogic, CancelEvent, ChildSource, Parser, Source } from '../../actors/model/logic.js'
 import { OptionNames, suggestion } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
@@ -177,7 +178,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
  * needs `yield*`.
  * @throws SetupError `InvalidDefinition`
  */
-export function workflow<
+export function defineWorkflow<
   const Actors extends WorkflowActors = None,
   Input = void,
   Output = void,
@@ -220,10 +221,14 @@ export function workflow<
   SchemaType<InputSchema, 'output', unknown>,
   Type | (string & {})
 > {
-  return workflowDefinition(options as UncheckedOptions) as never
+  return workflowDefinition(options as UncheckedOptions, 2) as never
 }
 
-function workflowDefinition(options: UncheckedOptions): AnyDefinition {
+/** @deprecated Use `defineWorkflow`. It takes the same options, and has safer defaults. */
+export const workflow: typeof defineWorkflow = options =>
+  workflowDefinition(options as UncheckedOptions, 1) as never
+
+function workflowDefinition(options: UncheckedOptions, edition: Edition): AnyDefinition {
   WORKFLOW_OPTIONS.assertForSetup(options)
   const { type, actors = {}, addedActors = [], context = {}, accepts, replies, changedInput, run } = options
   checkOptions(type, options, 'workflow')
@@ -248,10 +253,10 @@ function workflowDefinition(options: UncheckedOptions): AnyDefinition {
     options,
     machineOf(
       type,
-      { kind: 'child', logic, parser, cancelEvent: options.cancelEvent as CancelEvent },
+      { kind: 'child', logic, edition, parser, cancelEvent: options.cancelEvent as CancelEvent },
       structure,
     ),
-    { logic, parser, readsInput: run.length > 1 },
+    { logic, edition, parser, readsInput: run.length > 1 },
     structure,
   )
 }
@@ -310,7 +315,13 @@ function workflowParser(options: UncheckedOptions): Parser | undefined {
 function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefinition): Source {
   const defined = (actor as Partial<AnyDefinition> | undefined)?.[behavior]
   if (defined !== undefined)
-    return { kind: 'child', logic: defined.logic, cancelEvent: defined.cancelEvent, parser: defined.parser }
+    return {
+      kind: 'child',
+      logic: defined.logic,
+      cancelEvent: defined.cancelEvent,
+      parser: defined.parser,
+      edition: defined.edition,
+    }
   if (typeof actor !== 'object' || actor === null)
     throw new SetupError(
       'InvalidDefinition',

@@ -233,13 +233,14 @@ export class Bindings {
 
   #bind(
     root: Behavior,
-    { logic, cancelEvent, parser }: Omit<ChildSource, 'kind'>,
+    { logic, cancelEvent, parser, edition = root.edition }: Omit<ChildSource, 'kind'>,
     srcs: readonly string[],
   ): Binding {
     const { generation, originalPolicies } = this.stateOf(root.type, root.version) ?? {}
     return {
       behavior: root,
       logic: this.#isFrozen ? frozenLogic(logic) : logic,
+      edition,
       cancelEvent,
       parser,
       generation,
@@ -269,7 +270,7 @@ function childSource(root: Behavior, srcs: readonly string[], address: string): 
         address,
         false,
       )
-    found = source
+    found = { ...source, edition: source.edition ?? found.edition }
   }
   return found
 }

@@ -90,7 +90,7 @@ export class Draft {
     this.deps = deps
     this.trace = command.trace
     this.record = nextRecord(before, deps.position, at)
-    this.decisions = new Decisions(deps, this.record)
+    this.decisions = new Decisions(deps, this)
     this.state = before.state
     this.binding = before.binding
     this.#weight = before.weight

@@ -8,13 +8,14 @@
 
 import type { Address } from '../../../../actors/model/address.js'
 import type { JournalEntry, RestartUpgrade } from '../../../../actors/model/commit.js'
+import type { Edition } from '../../../../actors/model/formats.js'
 import { type Capacity, FIRST_FORMAT, FORMAT_OF, type FormatGate } from '../../../../actors/model/formats.js'
 import type { Effect, Policies, PolicyField, TaskSource } from '../../../../actors/model/logic.js'
 import type { ActorRecord, Invocation } from '../../../../actors/model/record.js'
 import { appended } from '../../../../actors/util/appended.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { inputHash } from '../../../../machines/index.js'
-import { type Binding, isDelayedEvent } from './actor-instance.js'
+import { type ActorInstance, type Binding, isDelayedEvent } from './actor-instance.js'
 import { HASH_CHARS, keyHashesOf } from './key-hashes.js'
 import { hasLegacyDigest, legacyDigest, legacyEffectsMax } from './legacy.js'
 import { pickValues, taskSource, withValues } from './policies.js'
@@ -28,8 +29,8 @@ const NONE: readonly never[] = []
  */
 export class Decisions implements FormatGate {
   readonly #deps: StepDeps
-  /** That of the draft. */
-  readonly #record: ActorRecord
+  readonly #draft: Pick<ActorInstance, 'record' | 'binding'>
+  #edition: Edition | undefined
   #format = FIRST_FORMAT
   #patches: readonly string[] = NONE
   #policies: Policies | undefined
@@ -37,15 +38,21 @@ export class Decisions implements FormatGate {
   #keyHashes = ''
   #upgrade: RestartUpgrade | undefined
 
-  constructor(deps: StepDeps, record: ActorRecord) {
+  constructor(deps: StepDeps, draft: Pick<ActorInstance, 'record' | 'binding'>) {
     this.#deps = deps
-    this.#record = record
+    this.#draft = draft
   }
 
   mayUse(format: number): boolean {
     if (format > this.#deps.format) return false
     if (format > this.#format) this.#format = format
     return true
+  }
+
+  edition(): Edition {
+    const { edition } = this.#deps.recorded ?? this.#draft.binding
+    this.#edition ??= edition === 2 && this.mayUse(FORMAT_OF.editions) ? 2 : 1
+    return this.#edition
   }
 
   adoptsChange(change: string): boolean {
@@ -65,7 +72,7 @@ export class Decisions implements FormatGate {
     if (recorded !== undefined) return recorded.capacity
     // Events that were sent with a delay are timers too, which the logic does not know.
     let timers = limits.actorTimersMax
-    for (const timer of this.#record.timers) if (isDelayedEvent(timer)) timers--
+    for (const timer of this.#draft.record.timers) if (isDelayedEvent(timer)) timers--
     return [limits.actorInvocationsMax, limits.actorChildrenMax, timers, this.effectsMax]
   }
 
@@ -115,10 +122,11 @@ export class Decisions implements FormatGate {
     if (this.#format > FIRST_FORMAT) entry.format = this.#format
     if (this.#patches.length > 0) entry.patches = this.#patches
     if (this.#policies !== undefined) entry.policies = this.#policies
-    if (this.#record.generation !== undefined) entry.generation = this.#record.generation
+    if (this.#draft.record.generation !== undefined) entry.generation = this.#draft.record.generation
     if (this.#capacity !== undefined) entry.capacity = this.#capacity
     if (this.#keyHashes !== '') entry.keyHashes = this.#keyHashes
     if (this.#upgrade !== undefined) entry.upgrade = this.#upgrade
+    if (this.#edition === 2) entry.edition = this.#edition
     return entry
   }
 }

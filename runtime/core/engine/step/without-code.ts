@@ -37,7 +37,7 @@ export function withoutCode(record: ActorRecord, journal: Journal, bindings?: Bi
   const type = typeOf(address)
   const newest = bindings?.has(type) ? bindings.current(type) : { snapshotEvery: limits.snapshotEvery }
   const behavior = { ...newest, type, version, logic } as Behavior
-  return revive(record, { behavior, logic, generation, hasNoCode: true })
+  return revive(record, { behavior, logic, edition: behavior.edition, generation, hasNoCode: true })
 }
 
 /** What the journal's index says about one actor: value and tags, which otherwise only the definition can compute. */
