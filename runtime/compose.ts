@@ -549,7 +549,7 @@ async function engineOptions(options: RuntimeOptions) {
 async function metricsFor({ metrics, actors }: RuntimeOptions): Promise<{ metrics?: EngineMetrics }> {
   if (metrics !== true) return {}
   const { EngineMetrics } = await import('./core/observe/engine-metrics.js')
-  return { metrics: new EngineMetrics(actors.map(one => one.type)) }
+  return { metrics: new EngineMetrics(actors.map(actor => actor.type)) }
 }
 
 function aboutOf({ path = DEFAULT_PATH, redact = [], inspect }: RuntimeOptions): About {

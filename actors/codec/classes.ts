@@ -76,7 +76,7 @@ export function encodeInstance(value: object): OpaqueEntries | undefined {
   let nearest: { readonly name: string; readonly definition: AnyClass } | undefined
   let distance: number | undefined
   for (const [name, definitions] of classes) {
-    const definition = definitions.find(one => isInstance(one, value))
+    const definition = definitions.find(definition => isInstance(definition, value))
     if (definition === undefined) continue
     if (nearest !== undefined) {
       distance ??= distanceOf(nearest.definition, value)

@@ -37,14 +37,14 @@ function wordsOf(name: string): string {
 }
 
 function isCredential(words: string, isInClient: boolean): boolean {
-  return CREDENTIAL.some(one => one.test(words)) || (isInClient && CLIENT_CREDENTIAL.test(words))
+  return CREDENTIAL.some(pattern => pattern.test(words)) || (isInClient && CLIENT_CREDENTIAL.test(words))
 }
 
 function isAttached(words: string, value: unknown): boolean {
   if (EXCHANGE.test(words)) return true
   if (!isObject(value)) return false
   if (EXCHANGE_OBJECT.test(words)) return true
-  return SETTINGS_OBJECT.test(words) && REQUEST_FIELDS.some(one => read(value, one) !== undefined)
+  return SETTINGS_OBJECT.test(words) && REQUEST_FIELDS.some(field => read(value, field) !== undefined)
 }
 
 function isObject(value: unknown): value is object {

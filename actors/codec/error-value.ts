@@ -108,7 +108,7 @@ function standardFields(thrown: object, budget: Budget, depth: number): ErrorVal
   // Errors that collect others often have no message, as after a connection was tried at two addresses.
   if (value.message === '') {
     const left = { ...budget, bytes: Math.max(budget.bytes, HEAD_CHARS_MAX) }
-    value.message = cut((errors ?? []).map(one => one.message).join('; '), left)
+    value.message = cut((errors ?? []).map(error => error.message).join('; '), left)
   }
   return value
 }
@@ -147,7 +147,7 @@ export function nameOf(thrown: object): unknown {
 }
 
 function ownFields(thrown: object, value: ErrorValue, budget: Budget, depth: number): object {
-  if ([PerdureError, SetupError, UnserialisableError].some(one => thrown instanceof one)) {
+  if ([PerdureError, SetupError, UnserialisableError].some(errorClass => thrown instanceof errorClass)) {
     const added = otherFields(thrown).filter(([name]) => !PERDURE_FIELDS.includes(name))
     return storedFields(thrown, added, budget, depth)
   }
@@ -308,8 +308,8 @@ function partsOf(thrown: object, budget: Budget, depth: number): ErrorValue[] | 
   if (!isList(errors) || isAlias) return undefined
   const parts: ErrorValue[] = []
   for (let at = 0; at < errors.length; at++) {
-    const one = part(errors[at], budget, depth)
-    if (one !== undefined) parts.push(one)
+    const inner = part(errors[at], budget, depth)
+    if (inner !== undefined) parts.push(inner)
     else if (budget.parts <= 0 || budget.bytes <= 0) {
       parts.push({ name: 'Error', message: `${errors.length - at} more errors, left out` })
       break

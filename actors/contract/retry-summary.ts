@@ -56,7 +56,7 @@ export async function retrySummary(
     }
     page = await api.problemMembers({ id: problem, after: page.at(-1)!.address, limit: PAGE_ACTORS })
   }
-  const sorted = [...reasons.values()].sort((one, other) => other.count - one.count)
+  const sorted = [...reasons.values()].sort((a, b) => b.count - a.count)
   return { resumed, left, reasons: sorted, published: [...counts], isPartial: page.length > 0 }
 }
 

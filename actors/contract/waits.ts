@@ -78,7 +78,7 @@ export function checkedAddresses(given: unknown): readonly Address[] {
       expected,
       Array.isArray(given) ? `${given.length} items` : typeof given,
     )
-  const wrong = given.findIndex(one => !isAddress(one))
+  const wrong = given.findIndex(item => !isAddress(item))
   if (wrong >= 0) throw new InvalidEventError("'addresses'", expected, `something else at index ${wrong}`)
   return given
 }

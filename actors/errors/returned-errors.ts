@@ -58,7 +58,7 @@ function hasAttachments(error: unknown, depth: number): boolean {
   const inner = [error.cause, Reflect.get(error, 'errors'), ...fields.map(([, field]) => field)].flat()
   return (
     fields.some(([name, field]) => isAttached(name, field)) ||
-    inner.some(one => hasAttachments(one, depth + 1))
+    inner.some(item => hasAttachments(item, depth + 1))
   )
 }
 

@@ -161,7 +161,8 @@ export function explained({ message, cause }: ErrorValue): string {
   const reasons = [message]
   for (let of = cause; of !== undefined; of = of.cause)
     // Many errors repeat the message of their cause.
-    if (!reasons.some(one => one.includes(of.message))) reasons.push(`caused by ${of.name}: ${of.message}`)
+    if (!reasons.some(reason => reason.includes(of.message)))
+      reasons.push(`caused by ${of.name}: ${of.message}`)
   return reasons.join('; ')
 }
 

@@ -116,7 +116,7 @@ export function matchesWhere(where: Where, attributes: Attributes = {}): boolean
 
 function matches({ gt, gte, lt, lte, in: values }: Comparison, value: Comparable): boolean {
   return (
-    (values === undefined || values.some(one => comparable(one) === value)) &&
+    (values === undefined || values.some(candidate => comparable(candidate) === value)) &&
     (gt === undefined || (compare(value, gt) ?? 0) > 0) &&
     (gte === undefined || (compare(value, gte) ?? -1) >= 0) &&
     (lt === undefined || (compare(value, lt) ?? 0) < 0) &&
@@ -124,12 +124,12 @@ function matches({ gt, gte, lt, lte, in: values }: Comparison, value: Comparable
   )
 }
 
-/** Negative if `one` sorts first; undefined if the types differ. */
-function compare(one: Comparable, bound: AttributeValue): number | undefined {
+/** Negative if `value` sorts first; undefined if the types differ. */
+function compare(value: Comparable, bound: AttributeValue): number | undefined {
   const other = comparable(bound)
-  if (typeof one !== typeof other) return undefined
-  if (typeof one === 'string') return compareStrings(one, other as string)
-  return Number(one) - Number(other)
+  if (typeof value !== typeof other) return undefined
+  if (typeof value === 'string') return compareStrings(value, other as string)
+  return Number(value) - Number(other)
 }
 
 /** Numbers and booleans come before strings. */
@@ -139,13 +139,13 @@ export function compareValues(a: Comparable, b: Comparable): number {
 }
 
 /** Compares by code point, which is UTF-8 byte order. JavaScript's own order differs above U+FFFF. */
-export function compareStrings(one: string, other: string): number {
-  const length = Math.min(one.length, other.length)
+export function compareStrings(text: string, other: string): number {
+  const length = Math.min(text.length, other.length)
   for (let at = 0; at < length; at++) {
-    const [a, b] = [one.charCodeAt(at), other.charCodeAt(at)]
+    const [a, b] = [text.charCodeAt(at), other.charCodeAt(at)]
     if (a !== b) return rank(a) - rank(b)
   }
-  return one.length - other.length
+  return text.length - other.length
 }
 
 /** Surrogates sort after all other code units. */

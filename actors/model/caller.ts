@@ -24,7 +24,7 @@ export function callerHeader({ via, name = '', reason = '' }: Caller): string {
 export function callerIn(header: unknown): Caller | undefined {
   if (typeof header !== 'string') return undefined
   const [given, name = '', reason = ''] = header.split(':', 3)
-  const via = CALLER_CHANNELS.find(one => one === given)
+  const via = CALLER_CHANNELS.find(channel => channel === given)
   try {
     return (
       via && {

@@ -39,12 +39,12 @@ export class AttributeOrder {
     return { address, value: typeof value === 'string' ? value : Number(value) }
   }
 
-  compareValues(one: SortKey['value'], other: SortKey['value']): number {
-    return this.isDescending ? compareValues(other, one) : compareValues(one, other)
+  compareValues(a: SortKey['value'], b: SortKey['value']): number {
+    return this.isDescending ? compareValues(b, a) : compareValues(a, b)
   }
 
-  compare(one: SortKey, other: SortKey): number {
-    return this.compareValues(one.value, other.value) || compareStrings(one.address, other.address)
+  compare(a: SortKey, b: SortKey): number {
+    return this.compareValues(a.value, b.value) || compareStrings(a.address, b.address)
   }
 
   isAfterPosition(key: SortKey): boolean {
@@ -57,7 +57,7 @@ export class AttributeOrder {
       const key = this.keyOf(actor)
       return key !== undefined && this.isAfterPosition(key) ? { actor, key } : []
     })
-    keyed.sort((one, other) => this.compare(one.key, other.key))
+    keyed.sort((a, b) => this.compare(a.key, b.key))
     return keyed.slice(0, limit).map(({ actor }) => actor)
   }
 }
@@ -82,9 +82,9 @@ export class TimeOrder extends AttributeOrder {
     return value === undefined ? undefined : { address, value }
   }
 
-  override compare(one: SortKey, other: SortKey): number {
-    const [a, b] = this.isDescending ? [other, one] : [one, other]
-    return this.compareValues(one.value, other.value) || compareStrings(a.address, b.address)
+  override compare(key: SortKey, other: SortKey): number {
+    const [a, b] = this.isDescending ? [other, key] : [key, other]
+    return this.compareValues(key.value, other.value) || compareStrings(a.address, b.address)
   }
 }
 

@@ -120,7 +120,7 @@ function detailOf(error: AnyError, key: string): string {
 function statusOf({ status, statusCode, message }: AnyError): unknown {
   const text = String(message).slice(0, PATTERN_CHARS_MAX)
   return [status, statusCode, ...STATUS_IN_TEXT.map(pattern => pattern.exec(text)?.[1])].find(
-    one => typeof one !== 'object' && /^[3-5]\d\d$/.test(String(one)),
+    candidate => typeof candidate !== 'object' && /^[3-5]\d\d$/.test(String(candidate)),
   )
 }
 

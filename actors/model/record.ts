@@ -316,7 +316,7 @@ export function invocationIn(
   { id, epoch }: Pick<InvocationToken, 'id' | 'epoch'>,
 ): Invocation | undefined {
   const named = itemIn(invocations, id)
-  return named?.epoch === epoch ? named : itemsOf(invocations).find(one => one.epoch === epoch)
+  return named?.epoch === epoch ? named : itemsOf(invocations).find(invocation => invocation.epoch === epoch)
 }
 
 /** A long array of tasks is converted once, so that the invocations which are made from it share their tasks with it too. */

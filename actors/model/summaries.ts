@@ -78,9 +78,9 @@ export const SUGGESTIONS_DEFAULT = 20
 export function joinedSuggestions(parts: readonly Partial<Suggested>[], limit: number): Suggested {
   const first = <Item>(items: Item[], compare: (a: Item, b: Item) => number): Item[] =>
     [...new Set(items)].sort(compare).slice(0, limit)
-  const keys = parts.flatMap(one => one.keys ?? [])
-  const values = parts.flatMap(one => one.values ?? [])
-  const attributes = parts.flatMap(one => one.attributes ?? [])
+  const keys = parts.flatMap(part => part.keys ?? [])
+  const values = parts.flatMap(part => part.values ?? [])
+  const attributes = parts.flatMap(part => part.attributes ?? [])
   return {
     attributes: first(attributes, compareStrings),
     keys: first(keys, (a, b) => compareStrings(encodeToken(a), encodeToken(b))),

@@ -42,7 +42,7 @@ function isCrossOrigin(headers: Headers): boolean {
   const { protocol, host, hostname } = new URL(origin)
   const withPort = `${host}:${protocol === 'https:' ? 443 : 80}`
   // Proxies often leave out the port.
-  return !hostsOf(headers).some(one => [host, hostname, withPort].includes(one))
+  return !hostsOf(headers).some(candidate => [host, hostname, withPort].includes(candidate))
 }
 
 /** The host that the browser has addressed, as the request and the proxies on its way name it. */

@@ -56,7 +56,7 @@ export function withItem<Item extends Identified>(list: ById<Item>, item: Item):
 
 export function withoutItem<Item extends Identified>(list: ById<Item>, { id }: Item): ById<Item> {
   const sharedFrom = list instanceof SharedList ? SHARED_ITEMS_MIN / 2 : SHARED_ITEMS_MIN
-  if (list.length < sharedFrom) return itemsOf(list).filter(one => one.id !== id)
+  if (list.length < sharedFrom) return itemsOf(list).filter(item => item.id !== id)
   return new SharedList(mapOf(list).without(id))
 }
 

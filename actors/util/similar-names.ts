@@ -5,7 +5,7 @@ import { distance } from 'fastest-levenshtein'
 export function nearestFirst(asked: string, names: Iterable<string>): string[] {
   return [...names]
     .map(name => ({ name, nameDistance: nameDistance(asked, name) }))
-    .sort((one, other) => one.nameDistance - other.nameDistance)
+    .sort((a, b) => a.nameDistance - b.nameDistance)
     .map(({ name }) => name)
 }
 

@@ -122,7 +122,7 @@ export class VersionedMap<Key, Value> {
     const { log, keys } = this.#store
     if (older.#store !== this.#store || older.#version > this.#version) return undefined
     return [...new Set(log.slice(older.#version, this.#version))]
-      .sort((one, other) => one - other)
+      .sort((a, b) => a - b)
       .map(index => ({ key: keys[index]!, before: older.#at(index)?.value, after: this.#at(index)?.value }))
       .filter(({ before, after }) => before !== after)
   }

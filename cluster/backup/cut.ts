@@ -90,7 +90,7 @@ export class ClusterCut {
   ): AsyncGenerator<UnreadCommand> {
     const { connection, layout } = this.#deps
     const { names } = layout
-    const after = taken.find(one => one.inbox === inbox && one.sequence > 0)
+    const after = taken.find(position => position.inbox === inbox && position.sequence > 0)
     const [stream, filter, to] =
       inbox === 'sends'
         ? [names.journalStream, names.sentTo(shard), this.sequence]

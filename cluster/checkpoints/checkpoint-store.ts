@@ -224,7 +224,7 @@ export class CheckpointStore {
     const newest = kept[0]?.sequence ?? 0
     for (const id of (await this.#chunkCounts(shard)).keys()) {
       // Chunks that follow the newest manifest belong to a checkpoint in progress.
-      if (predecessorOf(id) >= newest || kept.some(one => one.id === id)) continue
+      if (predecessorOf(id) >= newest || kept.some(checkpoint => checkpoint.id === id)) continue
       await this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
     }
   }
@@ -294,6 +294,6 @@ export function readManifest(bytes: Uint8Array, sequence: number): StoredCheckpo
   const { id, member, chain, journalSha256, log } = manifest
   const numbers = [...NUMBERS.map(name => manifest[name]), log?.incarnation, log?.sequence]
   const texts = [id, member, chain, journalSha256, log?.hash]
-  const isValid = numbers.every(Number.isSafeInteger) && texts.every(one => typeof one === 'string')
+  const isValid = numbers.every(Number.isSafeInteger) && texts.every(text => typeof text === 'string')
   return isValid ? { ...(manifest as CheckpointManifest), sequence } : undefined
 }

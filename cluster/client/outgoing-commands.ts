@@ -143,9 +143,9 @@ class OutgoingGroup implements Outgoing {
 
   /** @throws Error if one of them is not stored */
   async #afterEarlier(): Promise<void> {
-    for (const one of this.earlier ?? []) {
-      await one.#stored?.catch(() => {})
-      if (!one.#isSettled) throw new Error('an earlier command is not stored')
+    for (const command of this.earlier ?? []) {
+      await command.#stored?.catch(() => {})
+      if (!command.#isSettled) throw new Error('an earlier command is not stored')
     }
     this.earlier = undefined
   }

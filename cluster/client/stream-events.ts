@@ -57,7 +57,7 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
       if (gap !== undefined) yield { events: [], offset, ...gap }
       for await (const messages of messagesAfter(sequence, request, deps)) {
         const notice =
-          request.unexported === 'skip' ? undefined : messages.find(one => isNewNotice(one, offset))
+          request.unexported === 'skip' ? undefined : messages.find(message => isNewNotice(message, offset))
         if (notice !== undefined) {
           const { events } = pageOf(messages.slice(0, messages.indexOf(notice)), offset, created, deps)
           yield { events, offset: `${placeBefore(notice)}.${notice.seq - 1}.${created}` }
@@ -122,7 +122,7 @@ export async function streamPage(
     for await (const message of await consumer.fetch({ max_messages, expires: PULL_MS }))
       messages.push(message)
     if (messages.length === 0) return { ...end, isLast: false }
-    const omitted = messages.some(one => isNewNotice(one, after)) && { gap: true }
+    const omitted = messages.some(message => isNewNotice(message, after)) && { gap: true }
     return {
       ...pageOf(messages, after, created, deps),
       ...omitted,

@@ -57,14 +57,14 @@ export function hostAndPort(address: string): string {
 
 /** @throws SetupError `InvalidDefinition` when there is none. */
 export function serversOf(servers: string | readonly string[]): Servers {
-  const list = (typeof servers === 'string' ? servers.split(',') : [...servers]).map(one => one.trim())
-  const named = list.filter(one => one !== '')
+  const list = (typeof servers === 'string' ? servers.split(',') : [...servers]).map(server => server.trim())
+  const named = list.filter(server => server !== '')
   if (named.length === 0)
     throw new SetupError(
       'InvalidDefinition',
       'servers: expected at least one address such as `nats://host:port`, found none',
     )
-  const parts = named.map(one => /^([a-z]+:\/\/)?(?:(.*)@)?(.*)$/s.exec(one)!)
+  const parts = named.map(server => /^([a-z]+:\/\/)?(?:(.*)@)?(.*)$/s.exec(server)!)
   const addresses = parts.map(([, scheme = '', , host]) => `${scheme}${host}`)
   const userInfo = parts.find(part => part[2] !== undefined)?.[2]
   if (userInfo === undefined) return { addresses }

@@ -165,7 +165,7 @@ export async function commandsFromStart(
   taken: readonly InboxPosition[],
   { connection, layout, shard }: PositionDeps,
 ): Promise<readonly InboxPosition[]> {
-  const commands = taken.find(one => one.inbox === 'commands')
+  const commands = taken.find(position => position.inbox === 'commands')
   if (commands === undefined || commands.sequence === 0) return []
   try {
     await assertPosition(connection, layout.names.commandsStream, shard, commands)

@@ -416,7 +416,7 @@ export class Arrivals {
 
   /** All that are buffered, checked or not. */
   get all(): readonly Delivery[] {
-    return this.#arrived.slice(this.#taken).flatMap(one => one?.delivery ?? [])
+    return this.#arrived.slice(this.#taken).flatMap(arrival => arrival?.delivery ?? [])
   }
 
   /** Drops everything that is here or still arrives. */
@@ -468,7 +468,7 @@ export function readSentCommands(
   try {
     const commands = decodeReceived(body)
     if (!Array.isArray(commands) || commands.length === 0) return { found: 'no list' }
-    const invalid = commands.findIndex(one => !isCommand(one))
+    const invalid = commands.findIndex(command => !isCommand(command))
     return invalid === -1 ? { commands } : { found: `a list whose item ${invalid} is not a command` }
   } catch (error) {
     return { found: toErrorValue(error).message }

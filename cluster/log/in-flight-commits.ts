@@ -191,7 +191,7 @@ export class InFlightCommits {
       if (outcome.kind === 'full') {
         await this.#waitForSpace(left, outcome.why)
         // Separately, since a smaller one may still fit.
-        if (left.length > 1) return void (await Promise.all(left.map(one => this.#send([one]))))
+        if (left.length > 1) return void (await Promise.all(left.map(commit => this.#send([commit]))))
         open = left
         continue
       }

@@ -102,10 +102,10 @@ export interface JournalLength {
   readonly end?: Pick<LogPosition, 'incarnation' | 'sequence'> | undefined
 }
 
-export function isLongerJournal(one: JournalLength, other: JournalLength): boolean {
-  if (one.position !== other.position) return one.position > other.position
-  if (one.end === undefined || other.end === undefined) return false
-  return (one.end.incarnation - other.end.incarnation || one.end.sequence - other.end.sequence) > 0
+export function isLongerJournal(a: JournalLength, b: JournalLength): boolean {
+  if (a.position !== b.position) return a.position > b.position
+  if (a.end === undefined || b.end === undefined) return false
+  return (a.end.incarnation - b.end.incarnation || a.end.sequence - b.end.sequence) > 0
 }
 
 export interface LostTail extends JournalLength {

@@ -28,7 +28,7 @@ export function assign(candidates: readonly Candidate[], shards: number): readon
 function assignmentOf(candidates: readonly Candidate[], shard: number): ShardAssignment {
   const [owner, standby] = candidates
     .map(({ id, weight = 1 }) => ({ id, score: weight > 0 ? score(id, shard, weight) : 0 }))
-    .filter(one => one.score > 0)
+    .filter(ranked => ranked.score > 0)
     .sort((a, b) => b.score - a.score || (a.id < b.id ? -1 : 1))
   return { owner: owner?.id, standby: standby?.id }
 }

@@ -189,7 +189,7 @@ export class BucketView<Value> {
   /** Replaces the copy. Values that did not change keep the time at which they were first seen; those of another bucket get revision 0. */
   #adopt(loading: Entries<Value>, info: StreamInfo): void {
     const isSame = info.created === this.#created && info.state.last_seq >= this.#lastRevision
-    const readTo = Math.max(info.state.last_seq, ...[...loading.values()].map(one => one.revision))
+    const readTo = Math.max(info.state.last_seq, ...[...loading.values()].map(entry => entry.revision))
     for (const [key, before] of this.#entries) {
       const now = loading.get(key)
       if (now === undefined && !isSame)

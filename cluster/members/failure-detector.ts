@@ -160,7 +160,7 @@ export class FailureDetector {
     const { formats, members } = this
     const written = this.#view.entries.get(WRITTEN_FORMAT) as BucketEntry<WrittenFormat> | undefined
     formats.update(
-      members.map(one => one.record),
+      members.map(member => member.record),
       written,
       this.#view.kv,
     )

@@ -158,7 +158,7 @@ export class Membership {
     if (this.#state !== 'joined') return this.#ownedShards.epochs.size === 0
     this.#announce({ draining: true })
     this.#changed()
-    const isAlone = (): boolean => !this.#failureDetector.members.some(one => one.isEligible)
+    const isAlone = (): boolean => !this.#failureDetector.members.some(member => member.isEligible)
     await this.#until(() => this.#ownedShards.epochs.size === 0 || isAlone(), timeoutMs)
     return this.#ownedShards.epochs.size === 0
   }
@@ -369,7 +369,7 @@ export class Membership {
 
   #assigned(): readonly ShardAssignment[] {
     const eligible = this.#failureDetector.members
-      .filter(one => one.isEligible)
+      .filter(member => member.isEligible)
       .map(({ record: { id, weight } }) => ({ id, weight }))
     return assign(eligible, this.#deps.shards)
   }
@@ -392,8 +392,8 @@ export class Membership {
   async #giveUpAll(): Promise<void> {
     const { onWarning } = this.#deps
     const given = [...this.#ownedShards.epochs.keys()].map(shard => this.release(shard, { wasKilled: true }))
-    for (const one of await Promise.allSettled(given))
-      if (one.status === 'rejected') onWarning?.(String(one.reason))
+    for (const result of await Promise.allSettled(given))
+      if (result.status === 'rejected') onWarning?.(String(result.reason))
   }
 
   #lost(reason: string): void {

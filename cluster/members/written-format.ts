@@ -101,7 +101,7 @@ export class FormatAgreement {
   update(live: readonly MemberRecord[], entry: BucketEntry<WrittenFormat> | undefined, kv: KV): void {
     const { me, format, clock, limits } = this.#deps
     this.#entry = entry
-    const read = Math.min(format, ...live.map(one => one.format ?? FIRST_FORMAT))
+    const read = Math.min(format, ...live.map(member => member.format ?? FIRST_FORMAT))
     // After the bucket was recreated the format must be written again before it counts.
     const written = entry === undefined || entry.revision === 0 ? FIRST_FORMAT : entry.value.written
     this.#mayWrite = Math.min(read, written)
@@ -136,7 +136,7 @@ export class FormatAgreement {
       this.#warned.add(member.id)
       this.#deps.onWarning(`${this.#reason(member.id, member.format)}. It gets no shards`)
     }
-    for (const id of this.#warned) if (!live.some(one => one.id === id)) this.#warned.delete(id)
+    for (const id of this.#warned) if (!live.some(member => member.id === id)) this.#warned.delete(id)
   }
 
   #reason(member: string, reads = FIRST_FORMAT): string {

@@ -263,7 +263,8 @@ export class Requests {
   #receive(message: Msg): void {
     const { subject, data } = message
     const token = subject.slice(subject.lastIndexOf('.') + 1)
-    if (token === GROUP_TOKEN) return unpackReplies(data, (one, body) => this.#waitingFor(one)?.take(body))
+    if (token === GROUP_TOKEN)
+      return unpackReplies(data, (replyToken, body) => this.#waitingFor(replyToken)?.take(body))
     const waiting = this.#waitingFor(token)
     if (waiting !== undefined) this.#take(waiting, message)
   }

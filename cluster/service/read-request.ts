@@ -202,7 +202,7 @@ function untilOf(command: Command, { until }: Options): string | undefined {
 function optionsOf({ verb, headers }: PublicMessage): Options {
   const options: Partial<Record<keyof typeof OPTIONS, string>> = {}
   for (const [name, [value]] of headers ?? []) {
-    const option = OPTIONS_OF[verb].find(one => OPTIONS[one] === name.toLowerCase())
+    const option = OPTIONS_OF[verb].find(candidate => OPTIONS[candidate] === name.toLowerCase())
     if (option !== undefined && value !== undefined && value !== '') options[option] ??= value
   }
   return options

@@ -60,7 +60,7 @@ export async function readStreams({ jsm }: ClusterConnection, names: Names): Pro
 
 function streamRow({ config, state, cluster }: StreamInfo): StreamRow {
   const followers = cluster?.replicas ?? []
-  const current = followers.filter(one => one.current && one.offline !== true).length
+  const current = followers.filter(follower => follower.current && follower.offline !== true).length
   return {
     stream: config.name,
     replicas: config.num_replicas,

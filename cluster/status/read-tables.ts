@@ -122,7 +122,7 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
   )
   const formats = members.entries.find(({ key }) => key === WRITTEN_FORMAT)
   const written = formats === undefined ? undefined : readWrittenFormat(formats.bytes)
-  const eligible = live.map(one => one.record).filter(one => mayOwn(one, written))
+  const eligible = live.map(member => member.record).filter(member => mayOwn(member, written))
   const assignments = assign(eligible, count)
   const records = new Map(owners.entries.map(({ key, bytes }) => [key, shardRecord(bytes)]))
   const shards = assignments.map((shardAssignment, shard): ShardRow => {

@@ -213,8 +213,8 @@ function formatSetting(value: unknown): string {
 function sorted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sorted)
   if (typeof value !== 'object' || value === null) return value
-  const fields = Object.entries(value).filter(([, one]) => one !== '' && one !== undefined)
+  const fields = Object.entries(value).filter(([, field]) => field !== '' && field !== undefined)
   return Object.fromEntries(
-    fields.sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, one]) => [key, sorted(one)]),
+    fields.sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, field]) => [key, sorted(field)]),
   )
 }

@@ -52,7 +52,9 @@ export async function startModelServer(script: Script): Promise<ModelServer> {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     requests,
     get prompts() {
-      return requests.filter(one => one.path === '/chat/completions').map(one => one.body.messages)
+      return requests
+        .filter(request => request.path === '/chat/completions')
+        .map(request => request.body.messages)
     },
     async [Symbol.asyncDispose]() {
       server.closeAllConnections()

@@ -27,11 +27,11 @@ const roles: Readonly<Record<string, Role>> = {
           ['research', { prompt: 'What are schedules for?' }],
           ['research', { prompt: 'What are queues for?' }],
         )
-      : says(messages.flatMap(one => (one.role === 'tool' ? one.content : [])).join('\n')),
+      : says(messages.flatMap(message => (message.role === 'tool' ? message.content : [])).join('\n')),
   'manual reader': (prompt, result) => {
     if (result === undefined) return callsTools(['listPages', {}])
     const text: string = JSON.parse(result)[0].text
-    const page = text.split('\n').find(one => one.endsWith(`/${prompt.split(' ')[2]}.md`))
+    const page = text.split('\n').find(line => line.endsWith(`/${prompt.split(' ')[2]}.md`))
     return page === undefined
       ? says(
           `${text
@@ -45,7 +45,7 @@ const roles: Readonly<Record<string, Role>> = {
     if (messages.at(-1)?.role === 'tool') return says(`Done: ${result}`)
     const [, address] = /send it to (.+)\./.exec(prompt) ?? []
     const name = address === undefined ? 'CANCEL' : 'CHANGE_ADDRESS'
-    const offered = tools.map(one => one.function.name)
+    const offered = tools.map(tool => tool.function.name)
     return offered.includes(name)
       ? callsTools([name, { address }])
       : says(`Too late. I can only offer: ${offered}`)

@@ -51,6 +51,6 @@ async function modelNamed(name: string): Promise<LanguageModel> {
   const [, provider = '', id = ''] = /^(\w+):(.+)/.exec(name) ?? []
   const load = PROVIDERS.get(provider)
   if (load !== undefined) return load(id)
-  const expected = [...PROVIDERS.keys()].map(one => `${one}:<model>`).join(', ')
+  const expected = [...PROVIDERS.keys()].map(provider => `${provider}:<model>`).join(', ')
   throw new Error(`MODEL: expected one of ${expected}, found '${name}'`)
 }

@@ -15,7 +15,7 @@ export const cheapestCarrier = workflow({
   actors: { quote },
   *run({ quote, all }, grams: number) {
     const quotes = yield* all(['dhl', 'ups', 'fedex'].map(carrier => quote({ carrier, grams })))
-    return quotes.reduce((best, one) => (one.price < best.price ? one : best))
+    return quotes.reduce((best, quote) => (quote.price < best.price ? quote : best))
   },
 })
 

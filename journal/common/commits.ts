@@ -50,7 +50,7 @@ export function metadataAfter(
   log: LogPosition | undefined,
 ): JournalMetadata {
   if (log === undefined && taken.length === 0 && losses === undefined) return before
-  const moved = new Map(before.taken.map(one => [one.inbox, one]))
-  for (const one of taken) moved.set(one.inbox, one)
+  const moved = new Map(before.taken.map(position => [position.inbox, position]))
+  for (const position of taken) moved.set(position.inbox, position)
   return { log: log ?? before.log, taken: [...moved.values()], losses: losses ?? before.losses }
 }

@@ -68,7 +68,9 @@ function taskOccurrence(address: Address, failure: TaskFailure, past: Past): Cau
     }
     return undefined
   }
-  const known = past.known().find(one => isInProblem(cause, one.cause.id) && one.lastAt === at)
+  const known = past
+    .known()
+    .find(occurrence => isInProblem(cause, occurrence.cause.id) && occurrence.lastAt === at)
   const seq = known?.seq ?? seqIn(past.recent()) ?? seqIn(past.older()) ?? 0
   return { cause, address, letter: '', firstAt: at, lastAt: at, seq }
 }
@@ -105,7 +107,11 @@ function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
   search(past.recent)
   if (open.size > 0)
     for (const { cause, lastAt, seq } of past.known())
-      take([...open.values()].find(one => isInProblem(one.cause, cause.id))?.cause.id, lastAt, seq)
+      take(
+        [...open.values()].find(occurrence => isInProblem(occurrence.cause, cause.id))?.cause.id,
+        lastAt,
+        seq,
+      )
   search(past.older)
   return [...found, ...open.values()]
 }

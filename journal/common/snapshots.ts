@@ -13,9 +13,9 @@ export const MILESTONE_ENTRIES = 10_000
 export function keptSnapshots<Snapshot extends { readonly seq: number }>(
   all: readonly Snapshot[],
 ): readonly Snapshot[] {
-  const block = (one: Snapshot) => Math.floor(one.seq / MILESTONE_ENTRIES)
-  return all.filter((one, index) => {
+  const block = (snapshot: Snapshot) => Math.floor(snapshot.seq / MILESTONE_ENTRIES)
+  return all.filter((snapshot, index) => {
     if (index >= all.length - SNAPSHOTS_KEPT) return true
-    return block(one) > 0 && (index === 0 || block(all[index - 1]!) < block(one))
+    return block(snapshot) > 0 && (index === 0 || block(all[index - 1]!) < block(snapshot))
   })
 }

@@ -151,7 +151,7 @@ export class JournalBuilder {
     }
     const { position } = this
     this.#events.push({ address, seq, position, at, event, originalId, groups })
-    const firstOfEntry = this.#events.findLastIndex(one => one.position !== position) + 1
+    const firstOfEntry = this.#events.findLastIndex(event => event.position !== position) + 1
     return `${position}.${this.#events.length - firstOfEntry}`
   }
 

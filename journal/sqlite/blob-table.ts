@@ -201,7 +201,8 @@ export class BlobTable implements BlobStore, BlobReferences {
       if (page.length === 0) break
       after = page.at(-1)!
       const hashes = page.map(({ hash }) => hash)
-      for (const hash of hashes.filter(one => this.#isReferencedByRow(one))) await write({ op: 'keep', hash })
+      for (const hash of hashes.filter(hash => this.#isReferencedByRow(hash)))
+        await write({ op: 'keep', hash })
       for (const hash of this.unreferenced(hashes)) await this.#delete(hash, write)
     }
     const [next] = this.#rows<{ at: number | null }>(

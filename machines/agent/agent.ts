@@ -169,12 +169,12 @@ function withRestoredCalls(
   const open: readonly OpenCall[] = Object(present).data?.context?.answer?.calls ?? []
   const calls = data.answer.calls.map((call): OpenCall => {
     if (call.state === 'running' && !rerun.includes(call.toolCallId))
-      return open.find(one => one.toolCallId === call.toolCallId) ?? call
+      return open.find(candidate => candidate.toolCallId === call.toolCallId) ?? call
     const { nested: _, answered: __, ...kept } = call
     return { ...kept, isRestored: true }
   })
   const waiting = calls.flatMap(({ toolCallId, nested = {} }) => [
-    ...(data.waiting ?? []).filter(one => one.toolCallId === toolCallId),
+    ...(data.waiting ?? []).filter(waitingCall => waitingCall.toolCallId === toolCallId),
     ...Object.values(nested).flat(),
   ])
   const messages = data.messages?.map((message, index, all) =>
@@ -195,7 +195,7 @@ function withRestoredCalls(
 function withNewRequests(parts: Part[], calls: readonly OpenCall[], revision: string): Part[] {
   return parts.map(part => {
     if (!isToolUIPart(part)) return part
-    const call = calls.find(one => one.toolCallId === part.toolCallId)
+    const call = calls.find(call => call.toolCallId === part.toolCallId)
     const id = ownId([part.toolCallId, revision])
     // An output has no id, and a provider needs its own approval id back.
     if (call?.runner === 'event' || call?.runner === 'provider')
@@ -352,7 +352,7 @@ const agentMigration: Migration = {
       )
     // A tool call names what runs it, and the new version may not have that.
     const calls = (stored.data.context as AgentData).answer?.calls ?? []
-    const open = calls.filter(one => one.state !== 'running').map(one => ({ id: one.toolCallId }))
+    const open = calls.filter(call => call.state !== 'running').map(call => ({ id: call.toolCallId }))
     assertNotRunning(address, [...invocations, ...children, ...open])
     return null
   },

@@ -71,7 +71,7 @@ export class AnswerChunks {
     const live = this.#live
     if (!step.startsWith(`${this.#id}/`)) return
     if ('blocks' in event || count === 1) {
-      const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(one => one.other ?? one)
+      const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(block => block.other ?? block)
       this.#live = { step, attempt, count, blocks, compared: new Set() }
     } else if (live?.attempt === attempt && live.count + 1 === count) {
       const { index } = event
@@ -183,7 +183,7 @@ export class AnswerChunks {
     const { toolCallId, approval, state } = part
     const stage = this.#stages.get(toolCallId) ?? NOTHING
     if (stage === RESULT) return []
-    const open = calls.find(one => one.toolCallId === toolCallId)
+    const open = calls.find(call => call.toolCallId === toolCallId)
     const hasResult = state.startsWith('output-')
     const isForPage = open?.runner === 'event'
     const isDue = isForPage && open.state === 'ready' && !this.#handedOver.has(toolCallId)
@@ -273,11 +273,11 @@ function matchBlocks(sent: readonly Block[], parts: readonly Part[]): Map<Part, 
   const others = parts.filter(part => !isToolUIPart(part))
   for (const [index, block] of sent.entries()) {
     const { type, text, chunk } = block
-    const isCall = (one: Part) =>
+    const isCall = (candidate: Part) =>
       chunk?.type === 'tool-input-start' &&
-      isToolUIPart(one) &&
-      one.toolCallId === chunk.toolCallId &&
-      getToolName(one) === chunk.toolName
+      isToolUIPart(candidate) &&
+      candidate.toolCallId === chunk.toolCallId &&
+      getToolName(candidate) === chunk.toolName
     const part = type === 'tool' ? parts.find(isCall) : others.shift()
     if (part === undefined) return undefined
     const isText = part.type === 'text' || part.type === 'reasoning'

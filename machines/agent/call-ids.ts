@@ -63,8 +63,8 @@ export function withOwnIds(
     model: resolveModel(model),
     middleware: {
       async transformParams({ params }) {
-        const prompt = params.prompt.map(one =>
-          one.role === 'system' ? one : { ...one, content: one.content.map(restored) },
+        const prompt = params.prompt.map(message =>
+          message.role === 'system' ? message : { ...message, content: message.content.map(restored) },
         )
         sentPrompt = prompt
         return { ...params, prompt: prompt as typeof params.prompt }

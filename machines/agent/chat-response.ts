@@ -148,13 +148,13 @@ class ChatRequest {
     const snapshot = await this.#chat.getSnapshot()
     const { answer, lastAnswer, queued = [] } = dataOf(snapshot) ?? {}
     const isActive = snapshot?.status === 'active'
-    const open = isActive ? [answer?.id ?? [], queued.map(one => one.answerId)].flat(2) : []
+    const open = isActive ? [answer?.id ?? [], queued.map(item => item.answerId)].flat(2) : []
     // It may have ended while the page was loading or disconnected.
     const ended = lastAnswer !== undefined && (open.length === 0 || answer?.wasQueued) ? [lastAnswer.id] : []
-    const forPage = answer?.calls.filter(one => one.runner === 'event' && one.state === 'ready') ?? []
+    const forPage = answer?.calls.filter(call => call.runner === 'event' && call.state === 'ready') ?? []
     // A page has got everything up to these calls, and a replay cannot show them as due without running them again.
     const isDelivered =
-      forPage.length > 0 && forPage.every(one => one.isDelivered) && isBlocked(answer!, ['output'])
+      forPage.length > 0 && forPage.every(call => call.isDelivered) && isBlocked(answer!, ['output'])
     if (snapshot === undefined || isDelivered || ended.length + open.length === 0)
       return new Response(null, { status: 204 })
     return this.#stream({ snapshot, answers: [...ended, ...open] })
@@ -166,7 +166,7 @@ class ChatRequest {
       const question = await this.#questionOf(messageId)
       return this.#message(question, question.id, [])
     }
-    const named = messages.findLast(one => one.id === messageId)
+    const named = messages.findLast(message => message.id === messageId)
     const message = named?.role === 'assistant' && !isRegenerate ? named : messages.at(-1)
     if (message === undefined) throw new Refusal(400, 'messages: expected at least one message')
     if (message.role === 'assistant') return this.#continue(message)
@@ -183,8 +183,8 @@ class ChatRequest {
   async #questionOf(messageId: string | undefined): Promise<UIMessage> {
     for (let last = 4; ; last *= 4) {
       const messages = (await chatMessages(this.#chat, { last })) as UIMessage[]
-      const index = messages.findLastIndex(one => messageId === undefined || one.id === messageId)
-      const question = messages.slice(0, index + 1).findLast(one => one.role === 'user')
+      const index = messages.findLastIndex(message => messageId === undefined || message.id === messageId)
+      const question = messages.slice(0, index + 1).findLast(message => message.role === 'user')
       if (question !== undefined) return question
       if (messages.length < last)
         throw new Refusal(404, `cannot regenerate: there is no message ${messageId ?? 'yet'}`)
@@ -212,7 +212,7 @@ class ChatRequest {
     const id = handled ? newest : answerTo(data, message.id)
     if (id !== undefined) return this.#stream({ snapshot, answers: [id] })
     if (snapshot.status !== 'active') throw new Refusal(409, 'this conversation has ended')
-    const isKnown = data.messages.some(one => one.id === message.id)
+    const isKnown = data.messages.some(candidate => candidate.id === message.id)
     if (isKnown)
       throw new Refusal(409, `message ${message.id} was received before and got no answer; regenerate it`)
     throw new Refusal(400, 'message: expected some text or a file')
@@ -223,7 +223,7 @@ class ChatRequest {
     let { snapshot, allowed, forbidden, isOutdated } = await this.#responsesIn(message)
     const data = dataOf(snapshot)
     if (data === undefined) throw new Refusal(404, `there is no answer ${message.id}`)
-    if (findAnswer(data, message.id) === undefined && !data.queued.some(one => one.answerId === message.id))
+    if (findAnswer(data, message.id) === undefined && !data.queued.some(item => item.answerId === message.id))
       throw new Refusal(409, `answer ${message.id} was replaced or has ended; load the messages again`)
     if (isOutdated)
       throw new Refusal(409, 'this tool call is from before a reset or fork; load the messages again')
@@ -240,7 +240,7 @@ class ChatRequest {
   async #apply(event: ToolResponse): Promise<Snapshot> {
     let { snapshot } = await this.#ask(event)
     if (!('input' in event)) return snapshot
-    const call = () => dataOf(snapshot)?.answer?.calls.find(one => one.toolCallId === event.toolCallId)
+    const call = () => dataOf(snapshot)?.answer?.calls.find(call => call.toolCallId === event.toolCallId)
     if (call()?.edit !== undefined)
       for await (snapshot of this.#chat.changes({ afterSeq: snapshot.seq, signal: this.#request.signal }))
         if (call()?.edit === undefined) break
@@ -252,8 +252,8 @@ class ChatRequest {
 
   async #mayApprove(call: WaitingCall, edit: { readonly input: unknown } | undefined): Promise<boolean> {
     const { mayApprove, mayEdit } = this.#options
-    const allows = async (one: WaitingCall) =>
-      (typeof mayApprove === 'function' ? await mayApprove(one) : mayApprove) === true
+    const allows = async (waitingCall: WaitingCall) =>
+      (typeof mayApprove === 'function' ? await mayApprove(waitingCall) : mayApprove) === true
     return (
       (await allows(call)) &&
       (edit === undefined || (mayEdit === true && (await allows({ ...call, ...edit }))))
@@ -269,7 +269,7 @@ class ChatRequest {
     let isOutdated = false
     for (const call of dataOf(snapshot)?.waiting ?? []) {
       const { toolCallId } = call
-      const part = parts.filter(isToolUIPart).findLast(one => one.toolCallId === toolCallId)
+      const part = parts.filter(isToolUIPart).findLast(part => part.toolCallId === toolCallId)
       const { approved, reason } = part?.approval ?? {}
       const isAnswered =
         call.for === 'output'
@@ -334,8 +334,8 @@ function answerTo(
   { messages, queued, answer, lastAnswer }: AgentData,
   messageId: string,
 ): string | undefined {
-  const waiting = queued.find(one => one.message.id === messageId)
-  const index = messages.findIndex(one => one.id === messageId)
+  const waiting = queued.find(item => item.message.id === messageId)
+  const index = messages.findIndex(message => message.id === messageId)
   if (waiting !== undefined || index === -1) return waiting?.answerId
   const next = messages[index + 1]
   if (next === undefined) return (answer ?? lastAnswer)?.id
@@ -374,10 +374,10 @@ async function readPosted(request: Request, bytesMax = REQUEST_BYTES_MAX): Promi
     throw new Refusal(400, 'messageId: expected a string')
   if (!Array.isArray(messages)) throw new Refusal(400, 'messages: expected an array')
   const invalid = messages.findIndex(
-    one =>
-      typeof one?.id !== 'string' ||
-      !Array.isArray(one.parts) ||
-      one.parts.some((part: UIMessage['parts'][0]) => typeof part?.type !== 'string'),
+    message =>
+      typeof message?.id !== 'string' ||
+      !Array.isArray(message.parts) ||
+      message.parts.some((part: UIMessage['parts'][0]) => typeof part?.type !== 'string'),
   )
   if (invalid !== -1) throw new Refusal(400, `messages.${invalid}: expected a UIMessage with an id and parts`)
   return { messages, trigger, messageId: messageId ?? undefined }
@@ -390,7 +390,7 @@ function predatesRestore(
   parts: UIMessage['parts'],
 ): boolean {
   const data = dataOf(snapshot)
-  if (!data?.answer?.calls.some(one => one.toolCallId === toolCallId && one.isRestored)) return false
+  if (!data?.answer?.calls.some(call => call.toolCallId === toolCallId && call.isRestored)) return false
   const posted = toolPart(parts, toolCallId)
   const requested = toolPart(data.messages.at(-1)?.parts ?? [], toolCallId)
   return (

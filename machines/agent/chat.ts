@@ -85,14 +85,14 @@ export async function chatMessages<Message>(
   const messages = joinPieces(pieces)
   let unanswered = data.answer?.steps.length === 0 ? data.answer.id : undefined
   for (const { answerId, message, replaces } of data.queued) {
-    const replaced = messages.findIndex(one => one.id === replaces)
+    const replaced = messages.findIndex(message => message.id === replaces)
     if (replaced !== -1) messages.length = replaced
     // A page appends an answer that it does not know, so one that belongs before this message needs its place.
     else if (unanswered !== undefined) messages.push({ id: unanswered, role: 'assistant', parts: [] })
     messages.push(message)
     unanswered = answerId
   }
-  return filesAsJson(messages.slice(-last).map(one => forPage(one, options))) as Promise<Message[]>
+  return filesAsJson(messages.slice(-last).map(message => forPage(message, options))) as Promise<Message[]>
 }
 
 /**
@@ -233,7 +233,7 @@ class AnswerReader {
       // If this fails, a page that loads later runs the tools again.
       if (toolCallIds.length > 0)
         await this.#chat.send?.({ type: DELIVERED, toolCallIds } as never).catch(() => {})
-      const isOpen = data.answer?.id === id || data.queued.some(one => one.answerId === id)
+      const isOpen = data.answer?.id === id || data.queued.some(item => item.answerId === id)
       if (!isOpen || this.#snapshot.status !== 'active') {
         yield* chunks.close()
         return this.#lastChunk(answer ?? { error: data.error })
@@ -271,7 +271,7 @@ class AnswerReader {
     const answer = findAnswer(data, id)
     if (answer === undefined || this.#options.messageMetadata === undefined) return
     const { pieces } = await readBack(this.#chat, data, page => page.first <= answer.question + 1)
-    const parts = pieces.flatMap(one => (one.id === id ? one.parts : []))
+    const parts = pieces.flatMap(piece => (piece.id === id ? piece.parts : []))
     const messageMetadata = metadataOf(parts, this.#options)
     if (messageMetadata !== undefined) yield { type: 'message-metadata', messageMetadata }
   }
@@ -312,12 +312,12 @@ export function isBlocked({ calls, isInterrupted }: Answer, kinds: StreamPlan['e
 
 /** Of older answers, only those whose question is still in the state. */
 export function findAnswer(data: AgentData, id: string): Answer | EndedAnswer | undefined {
-  const known = [data.answer, data.lastAnswer].find(one => one?.id === id)
+  const known = [data.answer, data.lastAnswer].find(answer => answer?.id === id)
   if (known !== undefined) return known
   const { first, pieces } = recentPage(data)
-  const index = pieces.findIndex(one => one.id === id && one.role === 'assistant')
+  const index = pieces.findIndex(piece => piece.id === id && piece.role === 'assistant')
   if (index < 1) return undefined
-  const steps = pieces.slice(index).filter(one => one.id === id)
+  const steps = pieces.slice(index).filter(piece => piece.id === id)
   const end = recordOf(steps.at(-1)!.parts)?.finishReason ?? 'stop'
   return {
     id,
@@ -352,5 +352,5 @@ async function readBack(
     page = (stored as { context: Page }).context
     pages.push(page)
   }
-  return { first: page.first, pieces: pages.reverse().flatMap(one => one.pieces) }
+  return { first: page.first, pieces: pages.reverse().flatMap(page => page.pieces) }
 }

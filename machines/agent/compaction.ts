@@ -42,7 +42,7 @@ export class Prompt {
     const isOutgrown =
       compacted !== undefined &&
       compacted.windowStart < history.window.first &&
-      costOf(prompt.#sourced.map(one => one.message)).tokens > tokensMax
+      costOf(prompt.#sourced.map(sourced => sourced.message)).tokens > tokensMax
     return isOutgrown ? new Prompt(history, undefined).#load(steps) : prompt
   }
 
@@ -51,7 +51,7 @@ export class Prompt {
     const stored = this.#stored
     const from = stored === undefined ? 0 : answer.question + stored.steps + 1
     const later = entries
-      .filter(one => one.number >= from && one.number <= answer.question + steps)
+      .filter(entry => entry.number >= from && entry.number <= answer.question + steps)
       .flatMap(({ number, messages }) =>
         messages.map((message, index) => ({ message, source: number, index })),
       )
@@ -61,7 +61,7 @@ export class Prompt {
     }
     const groups = await Promise.all(stored.batches.map(readGroup))
     for (const { ids } of groups) for (const [own, id] of ids) this.providerIds.set(own, id)
-    const pieces = new Map(entries.map(one => [one.number, one.messages]))
+    const pieces = new Map(entries.map(entry => [entry.number, entry.messages]))
     const earlier = stored.messages.flatMap(([source, index]): Sourced[] => {
       const message = (source < 0 ? groups[~source]!.messages : pieces.get(source))?.[index]
       return message === undefined
@@ -79,14 +79,14 @@ export class Prompt {
 
   messages(tools: ToolSet | undefined): ModelMessage[] {
     return withoutOrphans(
-      this.#sourced.map(one => one.message),
+      this.#sourced.map(sourced => sourced.message),
       tools,
     )
   }
 
   /** To be called before user code gets the messages, since it may change them in place. */
   remember(): void {
-    this.#hashes ??= new Map(this.#sourced.map(one => [hashOf(one.message), one]))
+    this.#hashes ??= new Map(this.#sourced.map(sourced => [hashOf(sourced.message), sourced]))
   }
 
   /** The stored form of the messages that replace these. */
@@ -101,7 +101,7 @@ export class Prompt {
 
   #store(sourced: readonly Sourced[]): Compacted {
     const { answer, entries, window } = this.#history
-    const numbers = new Set(entries.map(one => one.number))
+    const numbers = new Set(entries.map(entry => entry.number))
     const groups: (MessageGroup | undefined)[] = []
     const added: ModelMessage[] = []
     const refTo = (group: MessageGroup | undefined) =>
@@ -112,11 +112,11 @@ export class Prompt {
       return [refTo(undefined), added.push(message) - 1]
     })
     const inline = encodedLength(
-      groups.filter(one => one !== undefined && !(one.data instanceof Blob)).map(one => one!.data),
+      groups.filter(group => group !== undefined && !(group.data instanceof Blob)).map(group => group!.data),
     )
     return {
       messages,
-      batches: groups.map(one => one ?? this.#groupOf(added, INLINE_BYTES_MAX - inline)),
+      batches: groups.map(group => group ?? this.#groupOf(added, INLINE_BYTES_MAX - inline)),
       steps: answer.steps.length,
       windowStart: this.#stored?.windowStart ?? window.first,
     }
@@ -124,14 +124,17 @@ export class Prompt {
 
   #groupOf(messages: readonly ModelMessage[], inlineBytesMax: number): MessageGroup {
     const ids = messages
-      .flatMap((one): readonly object[] => (typeof one.content === 'string' ? [] : one.content))
+      .flatMap((message): readonly object[] => (typeof message.content === 'string' ? [] : message.content))
       .flatMap(({ toolCallId = '' }: { toolCallId?: string }) =>
         this.providerIds.has(toolCallId) ? [[toolCallId, this.providerIds.get(toolCallId)]] : [],
       )
     // Files stay outside the encoded messages, so that they are stored once and stay referenced.
     const packed = messages.map(packMessage)
-    const withFiles = packed.map(one => (largestFileBytes(one) > 0 ? one : null))
-    const data = encode({ ids, messages: packed.map((one, index) => (withFiles[index] ? null : one)) })
+    const withFiles = packed.map(message => (largestFileBytes(message) > 0 ? message : null))
+    const data = encode({
+      ids,
+      messages: packed.map((message, index) => (withFiles[index] ? null : message)),
+    })
     return {
       data: data.length > inlineBytesMax ? new Blob([data as Uint8Array<ArrayBuffer>]) : data,
       ...(withFiles.some(Boolean) && { withFiles }),
@@ -142,7 +145,7 @@ export class Prompt {
 async function readGroup({ data, withFiles }: MessageGroup) {
   const bytes = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data
   const { ids, messages } = decode(bytes) as { ids: [string, string][]; messages: (ModelMessage | null)[] }
-  return { ids, messages: await unpackFiles(messages.map((one, index) => one ?? withFiles![index]!)) }
+  return { ids, messages: await unpackFiles(messages.map((message, index) => message ?? withFiles![index]!)) }
 }
 
 function hashOf(message: ModelMessage): string {

@@ -52,7 +52,7 @@ function conversionProblem(given: unknown, parsed: unknown, path = 'input'): str
   if (hasSameShape)
     return Object.entries(Object(given))
       .map(([key, value]) => conversionProblem(value, Object(parsed)[key], `${path}.${key}`))
-      .find(one => one !== undefined)
+      .find(problem => problem !== undefined)
   const change = parsed === undefined ? `drop ${path}` : `convert ${path} to ${JSON.stringify(parsed)}`
   return `the tool's schema would ${change}: give an input that it keeps, or deny the call with the right input as the reason`
 }

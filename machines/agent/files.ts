@@ -20,7 +20,7 @@ const DATA_URL = /^data:([^,;]*)[^,]*,/
 
 /** Replaces the files in a value by Blobs, and URL objects by plain data. Not for steps, which cannot create a Blob. */
 export function packFiles<Value>(value: Value): Value {
-  return mapValues(value, (one, key) => (key === 'text' ? one : pack(one))) as Value
+  return mapValues(value, (item, key) => (key === 'text' ? item : pack(item))) as Value
 }
 
 function pack(value: unknown): unknown {
@@ -46,9 +46,9 @@ export function packJson<Value>(value: Value): Value {
 
 /** The inverse of `packFiles` and `packJson`. A Blob that was given as a `url` becomes a data URL; other Blobs stay. */
 export function unpackFiles<Value>(value: Value): Promise<Value> {
-  return mapValuesAsync(value, (one, key) => {
-    if (isPacked(one)) return unpack(one)
-    return key === 'url' && one instanceof Blob ? dataUrlOf(one) : undefined
+  return mapValuesAsync(value, (item, key) => {
+    if (isPacked(item)) return unpack(item)
+    return key === 'url' && item instanceof Blob ? dataUrlOf(item) : undefined
   })
 }
 
@@ -69,12 +69,14 @@ async function dataUrlOf(blob: Blob): Promise<string> {
 /** For a model, which takes no Blobs. */
 export function blobsAsBytes<Value>(value: Value): Promise<Value> {
   const read = async (blob: Blob) => new Uint8Array(await blob.arrayBuffer())
-  return mapValuesAsync(value, one => (one instanceof Blob ? read(one) : undefined))
+  return mapValuesAsync(value, item => (item instanceof Blob ? read(item) : undefined))
 }
 
 /** For a page, which gets JSON. */
 export async function filesAsJson<Value>(value: Value): Promise<Value> {
-  return mapValuesAsync(await unpackFiles(value), one => (one instanceof Blob ? dataUrlOf(one) : undefined))
+  return mapValuesAsync(await unpackFiles(value), item =>
+    item instanceof Blob ? dataUrlOf(item) : undefined,
+  )
 }
 
 /** Whether the value stands for a file or a URL. */
@@ -84,22 +86,22 @@ export function isFile(value: unknown): boolean {
 
 /** The value with a short URL in place of each file, for schemas and for measuring the rest. */
 export function withoutFiles(value: unknown): unknown {
-  return mapValues(value, one => {
-    if (!isFile(one)) return one
-    return (one as Packed).$packed === 'URL' ? new URL('data:,') : 'data:,'
+  return mapValues(value, item => {
+    if (!isFile(item)) return item
+    return (item as Packed).$packed === 'URL' ? new URL('data:,') : 'data:,'
   })
 }
 
 /** About what the value takes in a record. Its Blobs need not be stored yet. */
 export function storedBytes(value: unknown): number {
-  return encodedLength(mapValues(value, one => (one instanceof Blob ? BLOB_REFERENCE : one)))
+  return encodedLength(mapValues(value, item => (item instanceof Blob ? BLOB_REFERENCE : item)))
 }
 
 export function largestFileBytes(value: unknown): number {
   let largest = 0
-  mapValues(value, one => {
-    if (one instanceof Blob) largest = Math.max(largest, one.size)
-    return one
+  mapValues(value, item => {
+    if (item instanceof Blob) largest = Math.max(largest, item.size)
+    return item
   })
   return largest
 }
@@ -143,15 +145,15 @@ async function mapValuesAsync<Value>(
   replace: (value: unknown, key: string) => Promise<unknown> | undefined,
 ): Promise<Value> {
   const pending: Promise<unknown>[] = []
-  const marked = mapValues(value, (one, key) => {
-    const replacement = replace(one, key)
+  const marked = mapValues(value, (item, key) => {
+    const replacement = replace(item, key)
     if (replacement !== undefined) pending.push(replacement)
-    return replacement ?? one
+    return replacement ?? item
   })
   if (pending.length === 0) return value
   const results = await Promise.all(pending)
   let next = 0
-  return mapValues(marked, one =>
-    one === pending[next] && next < pending.length ? results[next++] : one,
+  return mapValues(marked, item =>
+    item === pending[next] && next < pending.length ? results[next++] : item,
   ) as Value
 }

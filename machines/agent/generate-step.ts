@@ -81,22 +81,24 @@ async function generated(
   const { finishReason, text } = step
   if (finishReason === 'interrupted') throw new Error(INTERRUPTED)
   if (finishReason === 'error') throw new Error("the model's response ended with the finish reason 'error'")
-  const content = [...earlier, step].flatMap(one => one.content)
+  const content = [...earlier, step].flatMap(step => step.content)
   const resolved = new Set(
-    content.map(one => {
-      if (one.type === 'tool-approval-response') return !one.approved && one.toolCall.toolCallId
-      return (one.type === 'tool-result' || one.type === 'tool-error') && one.toolCallId
+    content.map(part => {
+      if (part.type === 'tool-approval-response') return !part.approved && part.toolCall.toolCallId
+      return (part.type === 'tool-result' || part.type === 'tool-error') && part.toolCallId
     }),
   )
-  const ownCalls = step.toolCalls.filter(one => one.providerExecuted !== true)
+  const ownCalls = step.toolCalls.filter(call => call.providerExecuted !== true)
   // As in the SDK, the tool calls of a response that was cut off are not executed.
   const isCutOff = finishReason !== 'stop' && finishReason !== 'tool-calls'
-  if (isCutOff && ownCalls.some(one => !resolved.has(one.toolCallId))) return { step, isLast: true }
+  if (isCutOff && ownCalls.some(call => !resolved.has(call.toolCallId))) return { step, isLast: true }
   const awaitsProvider = content.some(
-    one =>
-      one.type === 'tool-call' && !resolved.has(one.toolCallId) && isDeferred(settings.tools?.[one.toolName]),
+    part =>
+      part.type === 'tool-call' &&
+      !resolved.has(part.toolCallId) &&
+      isDeferred(settings.tools?.[part.toolName]),
   )
-  const awaitsApproval = step.content.some(one => one.type === 'tool-approval-request' && !one.isAutomatic)
+  const awaitsApproval = step.content.some(part => part.type === 'tool-approval-request' && !part.isAutomatic)
   if (ownCalls.length > 0 || awaitsProvider || awaitsApproval) return { step, isLast: false }
   const hasOutput =
     settings.output !== undefined &&

@@ -95,20 +95,20 @@ export class History {
     this.data = pages.data
     this.answer = pages.data.answer!
     let bytesLeft = window === undefined ? tokensMax * BYTES_PER_TOKEN * READ_AHEAD : Number.POSITIVE_INFINITY
-    for (const one of pages.pieces()) {
-      if (window === undefined) bytesLeft -= encodedLength(one.piece)
+    for (const piece of pages.pieces()) {
+      if (window === undefined) bytesLeft -= encodedLength(piece.piece)
       if (bytesLeft < 0 && stored.length > 0) break
-      stored.push(one)
-      if (one.number <= (window?.first ?? 0)) break
+      stored.push(piece)
+      if (piece.number <= (window?.first ?? 0)) break
     }
     const isCutInAnswer = stored.at(-1)!.number > this.answer.question
     const pinned = window === undefined && isCutInAnswer ? this.answer : (window ?? {})
     const { question, questionPage } = pinned as Partial<Window>
     const first = window?.first ?? stored.at(-1)!.number
     if (question !== undefined)
-      for (const one of pages.pieces(questionPage)) {
-        if (one.number === question) stored.push(one)
-        if (one.number <= question) break
+      for (const piece of pages.pieces(questionPage)) {
+        if (piece.number === question) stored.push(piece)
+        if (piece.number <= question) break
       }
     stored.reverse()
     // Some providers require a user's message first.
@@ -143,13 +143,13 @@ export class History {
 
   /** The provider's id for each of the agent's own call ids. */
   get providerIds(): Map<string, string> {
-    const calls = this.#stored.flatMap(one => one.piece.parts.filter(isToolUIPart) as StoredToolPart[])
-    return new Map(calls.map(one => [one.toolCallId, one.providerCallId ?? one.toolCallId]))
+    const calls = this.#stored.flatMap(entry => entry.piece.parts.filter(isToolUIPart) as StoredToolPart[])
+    return new Map(calls.map(call => [call.toolCallId, call.providerCallId ?? call.toolCallId]))
   }
 
   /** Of the message that is being answered. */
   get metadata(): unknown {
-    return this.#stored.find(one => one.number === this.answer.question)?.piece.metadata
+    return this.#stored.find(entry => entry.number === this.answer.question)?.piece.metadata
   }
 
   get summary(): ModelMessage[] {
@@ -158,17 +158,17 @@ export class History {
 
   /** The steps of the answer that are in the window. The last one always is. */
   get steps(): Entry[] {
-    return this.entries.filter(one => one.number > this.answer.question)
+    return this.entries.filter(entry => entry.number > this.answer.question)
   }
 
   /** Earlier messages, and then the question. */
   get initialMessages(): ModelMessage[] {
-    const initial = this.entries.filter(one => one.number <= this.answer.question)
-    return [...this.summary, ...initial.flatMap(one => one.messages)]
+    const initial = this.entries.filter(entry => entry.number <= this.answer.question)
+    return [...this.summary, ...initial.flatMap(entry => entry.messages)]
   }
 
   get tokens(): number {
-    return this.entries.reduce((sum, one) => sum + one.cost.tokens, costOf(this.summary).tokens)
+    return this.entries.reduce((sum, entry) => sum + entry.cost.tokens, costOf(this.summary).tokens)
   }
 
   /**
@@ -187,7 +187,7 @@ export class History {
   #startWithin(tokensMax: number, bytesMax: number): number {
     const { entries } = this
     let tokens = this.tokens
-    let bytes = entries.reduce((sum, one) => sum + one.cost.fileBytes, 0)
+    let bytes = entries.reduce((sum, entry) => sum + entry.cost.fileBytes, 0)
     let question: Cost | undefined
     for (const { number, role, cost } of entries) {
       if (role === 'user') question = undefined
@@ -209,9 +209,9 @@ export class History {
 
   /** Lets the window begin at that piece. Returns the pieces that have left it. */
   moveTo(first: number): Entry[] {
-    const question = this.entries.findLast(one => one.role === 'user' && one.number <= first)
-    const stays = (one: Entry) => one.number >= first || one === question
-    const left = this.entries.filter(one => !stays(one))
+    const question = this.entries.findLast(entry => entry.role === 'user' && entry.number <= first)
+    const stays = (entry: Entry) => entry.number >= first || entry === question
+    const left = this.entries.filter(entry => !stays(entry))
     this.entries = this.entries.filter(stays)
     this.window = windowAt(this.window, first, this.entries[0]!)
     return left
@@ -245,7 +245,7 @@ export function rewind(call: ActivityCall): Rewound | null {
   const { messageId } = call.input as { messageId: string }
   const pages = new Pages(call)
   for (const [id, { first, pieces, previous }] of pages.newestFirst()) {
-    const index = pieces.findLastIndex(one => one.role === 'user' && one.id === messageId)
+    const index = pieces.findLastIndex(piece => piece.role === 'user' && piece.id === messageId)
     if (index === -1) continue
     const messages = joinPieces(pieces.slice(0, index))
     const window = windowBefore(pages, id, first + index)

@@ -21,7 +21,7 @@ export function inputProblem(input: unknown, limits: Limits): string | undefined
   if (typeof prompt !== 'string') {
     if (!Array.isArray(prompt) || prompt.length === 0)
       return 'prompt: expected a string or a non-empty array of model messages'
-    const wrong = prompt.findIndex(one => !modelMessageSchema.safeParse(withoutFiles(one)).success)
+    const wrong = prompt.findIndex(message => !modelMessageSchema.safeParse(withoutFiles(message)).success)
     if (wrong !== -1) return `prompt.${wrong}: expected a model message`
   }
   return contentProblem('the prompt', prompt, limits)
@@ -55,9 +55,9 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
   if (event.type !== 'MESSAGE') return undefined
   const { replaces = '', interrupts = false, responses = [], message } = event
   if (!Array.isArray(responses)) return 'responses: expected an array'
-  const responseProblem = (one: ActorEvent) =>
-    /^TOOL_/.test(one?.type)
-      ? (eventProblem(one, limits) ?? newFieldsProblem(one, limits))
+  const responseProblem = (response: ActorEvent) =>
+    /^TOOL_/.test(response?.type)
+      ? (eventProblem(response, limits) ?? newFieldsProblem(response, limits))
       : 'responses: expected TOOL_APPROVAL or TOOL_OUTPUT events'
   // The SDK would refuse every later prompt that has such a part.
   const optionsProblem = (part: Part, index: number) => {
@@ -66,7 +66,7 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
     )
     if (!isRecordOf(providerMetadata, isRecord))
       return `message.parts.${index}.providerMetadata: expected an object for each provider`
-    if (isRecordOf(providerReference, one => typeof one === 'string')) return undefined
+    if (isRecordOf(providerReference, value => typeof value === 'string')) return undefined
     return `message.parts.${index}.providerReference: expected a string for each provider`
   }
   return [
@@ -74,15 +74,16 @@ export function newFieldsProblem(event: ActorEvent, limits: Limits): string | un
     typeProblem('interrupts', interrupts, 'boolean'),
     ...responses.map(responseProblem),
     ...(typeof message === 'string' ? [] : (message as UIMessage).parts.map(optionsProblem)),
-  ].find(one => one !== undefined)
+  ].find(problem => problem !== undefined)
 }
 
 /** Whether the event approves one of these calls with another input than it has. */
 export function editsInput(event: unknown, waiting: readonly WaitingCall[] = []): boolean {
   const { type, toolCallId, approved, input, responses } = Object(event)
-  if (type === 'MESSAGE') return Array.isArray(responses) && responses.some(one => editsInput(one, waiting))
+  if (type === 'MESSAGE')
+    return Array.isArray(responses) && responses.some(response => editsInput(response, waiting))
   if (type !== 'TOOL_APPROVAL' || approved !== true || input === undefined) return false
-  return waiting.some(one => one.toolCallId === toolCallId && !isCopyOf(one.input, input))
+  return waiting.some(call => call.toolCallId === toolCallId && !isCopyOf(call.input, input))
 }
 
 /** An approver may have got the input as JSON. */

@@ -54,7 +54,7 @@ const format4Recorder: ToolRecorder = { result: ({ output }) => output, errorFie
 /** Gives the end of a tool call that was invoked in format 4 the present form. It may arrive in a step of any later format. */
 export function inPresentForm(stimulus: Stimulus, { answer }: AgentData): Stimulus {
   if (stimulus.type !== 'done' && stimulus.type !== 'error') return stimulus
-  const call = answer?.calls.find(one => one.toolCallId === stimulus.id)
+  const call = answer?.calls.find(call => call.toolCallId === stimulus.id)
   if (call?.runner !== 'execute' || call.state !== 'running' || hasRecords(call)) return stimulus
   if (stimulus.type === 'done') return { ...stimulus, output: { output: stimulus.output, parts: [] } }
   const { details: _, ...error } = stimulus.error
@@ -103,8 +103,8 @@ class Format4Transition extends Transition {
     return super.message({ ...event, interrupts: false, responses: [] })
   }
 
-  protected override isSame(one: readonly Part[], other: readonly Part[]): boolean {
-    return isDeepStrictEqual(one, other)
+  protected override isSame(a: readonly Part[], b: readonly Part[]): boolean {
+    return isDeepStrictEqual(a, b)
   }
 
   protected override resume(message: UIMessage, { options: _, ...event }: Message): boolean {

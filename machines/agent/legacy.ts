@@ -159,7 +159,7 @@ class History {
   }
 
   get messages(): ModelMessage[] {
-    return [...this.#prompt, ...this.#steps.flatMap(one => one.messages)]
+    return [...this.#prompt, ...this.#steps.flatMap(step => step.messages)]
   }
 }
 
@@ -189,16 +189,16 @@ function* runTools(
   { toolCallConcurrency: concurrency = Number.POSITIVE_INFINITY, approvalMs }: ToolRules,
 ): Step<ToolResultPart[]> {
   const waits = calls.filter(isWaiting)
-  const runs = calls.filter(one => !isWaiting(one))
+  const runs = calls.filter(call => !isWaiting(call))
   const deadline = approvalMs === undefined ? undefined : Date.now() + approvalMs
   const [ran, answered] = yield* steps.all([
     steps.all(
-      runs.map(one => execute(steps, one)),
+      runs.map(run => execute(steps, run)),
       { concurrency },
     ),
     resolveWaiting(steps, waits, deadline),
   ])
-  const results = new Map([...refused, ...ran, ...answered].map(one => [one.toolCallId, one]))
+  const results = new Map([...refused, ...ran, ...answered].map(result => [result.toolCallId, result]))
   return [...refused, ...calls.flatMap(({ toolCallId }) => results.get(toolCallId) ?? [])]
 }
 
@@ -220,13 +220,13 @@ function* resolveWaiting(
   calls: readonly ToolCall[],
   deadline: number | undefined,
 ): Step<ToolResultPart[]> {
-  const waiting = new Map(calls.map(one => [one.toolCallId, one]))
+  const waiting = new Map(calls.map(call => [call.toolCallId, call]))
   const results: ToolResultPart[] = []
   while (waiting.size > 0) {
     steps.context.waiting = [...waiting.values()].map(asWaitingCall)
     const event = yield* nextEvent(steps, [...waiting.values()], deadline)
     if (event === undefined) {
-      for (const call of [...waiting.values()].filter(one => one.needsApproval)) {
+      for (const call of [...waiting.values()].filter(candidate => candidate.needsApproval)) {
         waiting.delete(call.toolCallId)
         results.push(resultOf(call, denied('nobody approved it in time')))
       }
@@ -258,7 +258,7 @@ function* nextEvent(
   calls: readonly ToolCall[],
   deadline: number | undefined,
 ): Step<Extract<AgentEvent, { toolCallId: string }> | undefined> {
-  if (deadline === undefined || !calls.some(one => one.needsApproval)) return yield* receive(TOOL_EVENTS)
+  if (deadline === undefined || !calls.some(call => call.needsApproval)) return yield* receive(TOOL_EVENTS)
   return yield* receive(TOOL_EVENTS, { timeoutMs: Math.max(0, deadline - Date.now()) })
 }
 
@@ -306,13 +306,13 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
     )
     const { parts, calls } = recordStep(step, settings)
     const converted = await modelMessages({ role: 'assistant', parts: [...parts] }, settings.tools)
-    const results = converted.flatMap(one => (one.role === 'tool' ? one.content : []))
+    const results = converted.flatMap(message => (message.role === 'tool' ? message.content : []))
     return {
       usage: step.usage,
       finishReason: step.finishReason,
       text: step.text,
-      messages: converted.filter(one => one.role === 'assistant'),
-      refused: results.filter(one => one.type === 'tool-result'),
+      messages: converted.filter(message => message.role === 'assistant'),
+      refused: results.filter(result => result.type === 'tool-result'),
       calls: calls.map(({ toolCallId, toolName, state, runner }) => ({
         toolCallId,
         toolName,

@@ -148,7 +148,7 @@ export class ModelCall {
     const isGoal = (some: typeof parts) => isStoppedBy(settings, steps.slice(0, -1), last, some)
     if (!isSubAgent(actorOf(this.#call)) || !(await isGoal(parts))) return { end: 'tool-calls' }
     const succeeded = parts.filter(
-      one => !isToolUIPart(one) || (one.state !== 'output-error' && one.state !== 'output-denied'),
+      part => !isToolUIPart(part) || (part.state !== 'output-error' && part.state !== 'output-denied'),
     )
     return { end: (await isGoal(succeeded)) ? 'stop' : 'error' }
   }
@@ -179,7 +179,7 @@ export class ModelCall {
       toolsContext,
     }))
     this.#initialMessages = this.#replacement ?? initialMessages
-    this.#responseMessages = steps.flatMap(one => one.messages)
+    this.#responseMessages = steps.flatMap(step => step.messages)
   }
 
   async #moveWindow(start: number): Promise<Window> {
@@ -191,7 +191,7 @@ export class ModelCall {
     const left = history.moveTo(start)
     if (!this.settings.summarize || left.length === 0) return history.window
     // The steps that leave make no sense without their question, even if that stays.
-    const messages = entries.filter(one => one.number < start).flatMap(one => one.messages)
+    const messages = entries.filter(entry => entry.number < start).flatMap(entry => entry.messages)
     if (messages.length === 0) return history.window
     const options = { ...scopeOf(this.#call, history), summary, messages, abortSignal: this.#call.signal }
     return {
@@ -215,7 +215,7 @@ export class ModelCall {
         repeat: { unshrunk, hasStarted: true },
         compacted: null,
       }
-    const cause = entries.reduce((one, other) => (other.cost.tokens > one.cost.tokens ? other : one))
+    const cause = entries.reduce((a, b) => (b.cost.tokens > a.cost.tokens ? b : a))
     const canRepeat = cause.number > answer.question && unshrunk.exceptions?.[cause.number] === undefined
     const exceptions = { ...unshrunk.exceptions, [cause.number]: canRepeat ? 'without-results' : 'omitted' }
     const window = { ...unshrunk, exceptions } as Window
@@ -263,17 +263,17 @@ export class ModelCall {
     const recorded = recordFullStep(step, settings, prompt.providerIds)
     const activeTools = this.#activeTools
     const searches =
-      activeTools !== undefined && step.toolCalls.some(one => isToolSearch(settings.tools?.[one.toolName]))
+      activeTools !== undefined && step.toolCalls.some(call => isToolSearch(settings.tools?.[call.toolName]))
     return searches ? { ...recorded, record: { ...recorded.record!, activeTools } } : recorded
   }
 
   /** Makes the inputs of the step's calls storable, and closes the calls of answer tools. */
   protected async resolveCalls(step: SdkStep, recorded: RecordedStep): Promise<RecordedStep> {
-    const valid = step.toolCalls.filter(one => one.invalid !== true)
-    const inputs = new Map(valid.map(one => [one.toolCallId, storedInputOf(one)]))
-    const parts = recorded.parts.map(one => {
-      const stored = isToolUIPart(one) ? inputs.get(one.toolCallId) : undefined
-      return stored?.schemaInput === undefined ? one : { ...one, ...stored }
+    const valid = step.toolCalls.filter(call => call.invalid !== true)
+    const inputs = new Map(valid.map(call => [call.toolCallId, storedInputOf(call)]))
+    const parts = recorded.parts.map(part => {
+      const stored = isToolUIPart(part) ? inputs.get(part.toolCallId) : undefined
+      return stored?.schemaInput === undefined ? part : { ...part, ...stored }
     })
     const storable = { ...recorded, parts }
     // In a conversation the page may run such a tool, and the next message ends the wait.
@@ -356,10 +356,10 @@ export class ModelCall {
     if (this.settings.onEnd === undefined) return
     const finalStep = steps.at(-1)!
     const { text, reasoning, reasoningText, response } = finalStep
-    const usage = steps.map(one => one.usage).reduce(addUsage)
+    const usage = steps.map(step => step.usage).reduce(addUsage)
     await notify(this.settings.onEnd, {
       ...finalStep,
-      ...Object.fromEntries(LISTS.map(name => [name, steps.flatMap((one): unknown[] => one[name] ?? [])])),
+      ...Object.fromEntries(LISTS.map(name => [name, steps.flatMap((step): unknown[] => step[name] ?? [])])),
       text,
       reasoning,
       reasoningText,

@@ -27,9 +27,9 @@ export async function modelMessages(
   const isResult = (part: { type: string }) => part.type === 'tool-result'
   const messages: ModelMessage[] = [
     { role: 'assistant', content: assistant },
-    { role: 'tool', content: [...results.filter(one => !isResult(one)), ...results.filter(isResult)] },
+    { role: 'tool', content: [...results.filter(result => !isResult(result)), ...results.filter(isResult)] },
   ]
-  return messages.filter(one => one.content.length > 0)
+  return messages.filter(message => message.content.length > 0)
 }
 
 function userContent(part: Part): Exclude<UserContent, string> {
@@ -132,12 +132,12 @@ export function withoutOrphans(
   messages: readonly ModelMessage[],
   tools: ToolSet | undefined,
 ): ModelMessage[] {
-  const partsOf = (one: ModelMessage) =>
-    one.role === 'assistant' && typeof one.content !== 'string' ? one.content : []
+  const partsOf = (message: ModelMessage) =>
+    message.role === 'assistant' && typeof message.content !== 'string' ? message.content : []
   const idsOf = (type: string) =>
-    new Set(messages.flatMap(partsOf).map(one => one.type === type && (one as ToolResultPart).toolCallId))
+    new Set(messages.flatMap(partsOf).map(part => part.type === type && (part as ToolResultPart).toolCallId))
   const [calls, results] = [idsOf('tool-call'), idsOf('tool-result')]
-  const question = messages.findLastIndex(one => one.role === 'user')
+  const question = messages.findLastIndex(message => message.role === 'user')
   return messages.flatMap((message, index): ModelMessage[] => {
     const content = partsOf(message).filter(part => {
       if (part.type === 'tool-result') return calls.has(part.toolCallId)

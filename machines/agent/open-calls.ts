@@ -82,8 +82,8 @@ export class OpenCalls {
       ...this.#rules,
       ...answerOf(this.#data).prepared,
     }
-    const free = toolCallConcurrency - this.open.filter(one => one.state === 'running').length
-    const ready = this.open.filter(one => one.state === 'ready' && one.runner !== 'event')
+    const free = toolCallConcurrency - this.open.filter(call => call.state === 'running').length
+    const ready = this.open.filter(call => call.state === 'ready' && call.runner !== 'event')
     for (const { toolCallId, toolName, runner } of ready.slice(0, Math.max(0, free))) {
       const { input } = this.#partOf(toolCallId)
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
@@ -109,8 +109,9 @@ export class OpenCalls {
     const isTarget = isSameWait(target)
     if (!this.waiting.some(isTarget)) return false
     const [subAgent] =
-      this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isTarget)) ??
-      []
+      this.open
+        .flatMap(call => Object.entries(call.nested ?? {}))
+        .find(([, calls]) => calls.some(isTarget)) ?? []
     if (subAgent !== undefined) {
       this.#effects.push({ type: 'send', to: subAgent, event })
       this.noteAnswered(subAgent, target)
@@ -144,8 +145,8 @@ export class OpenCalls {
     const before = this.#partOf(toolCallId)
     const { schemaInput: _, ...kept } = before
     this.#setParts(
-      this.#parts.map(one =>
-        one === before ? ({ ...kept, ...checked, isEdited: true } as StoredToolPart) : one,
+      this.#parts.map(part =>
+        part === before ? ({ ...kept, ...checked, isEdited: true } as StoredToolPart) : part,
       ),
     )
     this.#decide(toolCallId, true, edit?.reason)
@@ -158,7 +159,7 @@ export class OpenCalls {
 
   /** Returns whether one of them was not delivered before. */
   setDelivered(toolCallIds: readonly unknown[]): boolean {
-    const due = this.open.filter(one => one.isDelivered === false && toolCallIds.includes(one.toolCallId))
+    const due = this.open.filter(call => call.isDelivered === false && toolCallIds.includes(call.toolCallId))
     for (const { toolCallId } of due) this.#change(toolCallId, { isDelivered: true })
     return due.length > 0
   }
@@ -169,7 +170,7 @@ export class OpenCalls {
     const { [subAgent]: _, ...others } = call.nested ?? {}
     const nested = waiting.length === 0 ? others : { ...others, [subAgent]: waiting }
     const waits = Object.values(nested).flat()
-    const answered = call.answered?.filter(one => waits.some(isSameWait(one)))
+    const answered = call.answered?.filter(wait => waits.some(isSameWait(wait)))
     this.#change(toolCallId, { nested, ...(answered && { answered }) })
   }
 
@@ -195,10 +196,10 @@ export class OpenCalls {
 
   /** @throws Error if the sub-agent has not finished */
   protected resultOf({ text, output, finishReason = 'stop', toolCalls }: AgentOutput<unknown>): unknown {
-    const invalid = toolCalls?.find(one => one.invalid)
+    const invalid = toolCalls?.find(call => call.invalid)
     if (invalid !== undefined) throw new Error(`the answer of the sub-agent is invalid: ${invalid.error}`)
     if (toolCalls !== undefined)
-      return toolCalls.length === 1 ? toolCalls[0]?.input : toolCalls.map(one => one.input)
+      return toolCalls.length === 1 ? toolCalls[0]?.input : toolCalls.map(call => call.input)
     const why = UNFINISHED[finishReason]
     if (why === undefined) return output
     throw new Error(`the sub-agent did not finish: ${why}${text && `. Its last text was: ${text}`}`)
@@ -229,12 +230,12 @@ export class OpenCalls {
   dismissWaiting(reason: string): void {
     this.denyUnapproved(
       reason,
-      this.open.filter(one => one.edit === undefined || one.runner === 'event'),
+      this.open.filter(call => call.edit === undefined || call.runner === 'event'),
     )
     for (const { toolCallId, runner, nested = {}, answered } of this.open) {
       const isNested = Object.values(nested)
         .flat()
-        .some(one => !answered?.some(isSameWait(one)))
+        .some(wait => !answered?.some(isSameWait(wait)))
       if (isNested) this.#effects.push({ type: 'stop', id: toolCallId })
       if (isNested || runner === 'event')
         this.fail(toolCallId, answered ? `${reason}; calls that were approved may have run` : reason)
@@ -261,9 +262,11 @@ export class OpenCalls {
   #addData(added: readonly DataPart[]): void {
     if (added.length === 0) return
     const parts = [...this.#parts]
-    const start = parts.findLastIndex(one => one.type === 'step-start')
+    const start = parts.findLastIndex(part => part.type === 'step-start')
     for (const part of added) {
-      const index = parts.findLastIndex(one => one.type === part.type && 'id' in one && one.id === part.id)
+      const index = parts.findLastIndex(
+        candidate => candidate.type === part.type && 'id' in candidate && candidate.id === part.id,
+      )
       parts[index > start ? index : parts.length] = part
     }
     if (contentProblem('the step', parts.slice(start), this.#rules) === undefined) this.#setParts(parts)
@@ -288,8 +291,8 @@ export class OpenCalls {
 
   #setParts(parts: Part[]): void {
     const { messages } = this.#data
-    this.#data.messages = messages.map((one, index) =>
-      index === messages.length - 1 ? { ...one, parts } : one,
+    this.#data.messages = messages.map((message, index) =>
+      index === messages.length - 1 ? { ...message, parts } : message,
     )
   }
 
@@ -298,18 +301,18 @@ export class OpenCalls {
   }
 
   #find(toolCallId: string): OpenCall | undefined {
-    return this.open.find(one => one.toolCallId === toolCallId)
+    return this.open.find(openCall => openCall.toolCallId === toolCallId)
   }
 
   #change(toolCallId: string, change: Partial<OpenCall>): void {
-    answerOf(this.#data).calls = this.open.map(one =>
-      one.toolCallId === toolCallId ? { ...one, ...change } : one,
+    answerOf(this.#data).calls = this.open.map(openCall =>
+      openCall.toolCallId === toolCallId ? { ...openCall, ...change } : openCall,
     )
   }
 
   #close(update: ToolUpdate): void {
     this.update(update)
-    answerOf(this.#data).calls = this.open.filter(one => one.toolCallId !== update.toolCallId)
+    answerOf(this.#data).calls = this.open.filter(openCall => openCall.toolCallId !== update.toolCallId)
   }
 }
 

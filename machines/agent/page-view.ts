@@ -22,8 +22,8 @@ export function forPage(message: UIMessage, options: ChatViewOptions): UIMessage
   let parts: Part[] = []
   for (const part of message.parts) {
     for (const { late } of recordOf([part])?.results ?? []) if (late) parts = withUpdate(parts, late)
-    const isEarlier = (one: Part) =>
-      one.type === part.type && 'id' in one && one.id === (part as { id?: string }).id
+    const isEarlier = (candidate: Part) =>
+      candidate.type === part.type && 'id' in candidate && candidate.id === (part as { id?: string }).id
     const earlier = isDataUIPart(part) ? parts.findIndex(isEarlier) : -1
     const { providerCallId: _, schemaInput: __, isEdited: ___, ...shown } = part as StoredToolPart
     if (earlier !== -1) parts[earlier] = part
@@ -45,6 +45,6 @@ export function metadataOf(parts: readonly Part[], { messageMetadata }: ChatView
   const records = parts.flatMap(part => recordOf([part]) ?? [])
   const last = records.at(-1)
   if (last === undefined) return undefined
-  const usage = records.reduce((sum, one) => addUsage(sum, one.usage), noUsage())
+  const usage = records.reduce((sum, record) => addUsage(sum, record.usage), noUsage())
   return messageMetadata?.({ model: last.model.modelId, provider: last.model.provider, usage })
 }

@@ -87,10 +87,10 @@ function inheritedOptions(call: ActivityCall, actor = actorOf(call)): unknown {
     lastAnswer,
   }: Partial<AgentData> = Object(readWorkflowState(state).data.context)
   // The cleanup of a stopped workflow may outlast the answer, and the next one may be for another user.
-  const id = messages.findLast(one => toolPart(one.parts, caller.toolCallId))?.id
-  const known = [answer, lastAnswer].filter(one => one !== undefined)
-  const calling = known.find(one => one.id === id)
-  if (calling === undefined && known.some(one => one.options !== undefined)) return LOST
+  const id = messages.findLast(message => toolPart(message.parts, caller.toolCallId))?.id
+  const known = [answer, lastAnswer].filter(candidate => candidate !== undefined)
+  const calling = known.find(candidate => candidate.id === id)
+  if (calling === undefined && known.some(candidate => candidate.options !== undefined)) return LOST
   return calling?.options === undefined ? inheritedOptions(call, caller.agent) : calling.options
 }
 
@@ -127,7 +127,7 @@ async function run(
 ): Promise<PreparedCall> {
   const value = await parsedOptions(given, call, history, callOptions)
   const initial = history.initialMessages
-  const [question] = history.entries.find(one => one.number === history.answer.question)?.parts ?? []
+  const [question] = history.entries.find(entry => entry.number === history.answer.question)?.parts ?? []
   const prompt = !history.data.isConversation && question?.type === 'text' ? question.text : initial
   const count = initial.length
   const passed = { ...callSettings(given), stopWhen: given.stopWhen ?? DEFAULT_STOP }

@@ -189,11 +189,11 @@ export function noUsage(): LanguageModelUsage {
   }
 }
 
-export function addUsage(one: LanguageModelUsage, other: LanguageModelUsage): LanguageModelUsage {
-  const [a, b] = [one.inputTokenDetails, other.inputTokenDetails]
-  const [c, d] = [one.outputTokenDetails, other.outputTokenDetails]
-  const inputTokens = plus(one.inputTokens, other.inputTokens)
-  const outputTokens = plus(one.outputTokens, other.outputTokens)
+export function addUsage(usage: LanguageModelUsage, other: LanguageModelUsage): LanguageModelUsage {
+  const [a, b] = [usage.inputTokenDetails, other.inputTokenDetails]
+  const [c, d] = [usage.outputTokenDetails, other.outputTokenDetails]
+  const inputTokens = plus(usage.inputTokens, other.inputTokens)
+  const outputTokens = plus(usage.outputTokens, other.outputTokens)
   return {
     inputTokens,
     inputTokenDetails: {
@@ -211,6 +211,6 @@ export function addUsage(one: LanguageModelUsage, other: LanguageModelUsage): La
 }
 
 /** Providers leave out what they do not count. */
-function plus(one: number | undefined, other: number | undefined): number {
-  return (one ?? 0) + (other ?? 0)
+function plus(a: number | undefined, b: number | undefined): number {
+  return (a ?? 0) + (b ?? 0)
 }

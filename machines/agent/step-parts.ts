@@ -29,9 +29,9 @@ export type Content = SdkStep['content'][number]
 
 /** The step as format 4 records it: with the results of earlier steps' calls as `updates`, and without a `StepRecord`. */
 export function recordStep({ content, usage }: SdkStep, settings: Settings): RecordedStep {
-  let parts = content.flatMap(one => partOf(one, settings.tools) ?? [])
+  let parts = content.flatMap(item => partOf(item, settings.tools) ?? [])
   const updates: ToolUpdate[] = []
-  for (const update of content.flatMap(one => updateOf(one) ?? [])) {
+  for (const update of content.flatMap(item => updateOf(item) ?? [])) {
     if (toolPart(parts, update.toolCallId) === undefined) updates.push(update)
     else parts = withUpdate(parts, update)
   }
@@ -48,9 +48,9 @@ export function recordFullStep(
   const recorded = recordStep(step, settings)
   const results: ProviderResult[] = []
   let before = 0
-  for (const one of step.content) {
-    if ((one.type === 'tool-result' || one.type === 'tool-error') && one.providerExecuted === true) {
-      const { toolCallId, toolName } = one
+  for (const item of step.content) {
+    if ((item.type === 'tool-result' || item.type === 'tool-error') && item.providerExecuted === true) {
+      const { toolCallId, toolName } = item
       // Only the last of several results is final.
       const earlier = results.findIndex(result => result.toolCallId === toolCallId)
       if (earlier !== -1) results.splice(earlier, 1)
@@ -60,9 +60,9 @@ export function recordFullStep(
         toolName,
         before,
         late,
-        error: one.type === 'tool-error' ? one.error : undefined,
+        error: item.type === 'tool-error' ? item.error : undefined,
       })
-    } else if (partOf(one, settings.tools) !== undefined) before++
+    } else if (partOf(item, settings.tools) !== undefined) before++
   }
   const { finishReason, rawFinishReason, providerMetadata, model, warnings } = step
   const { id, modelId, timestamp } = step.response
@@ -82,7 +82,7 @@ export function recordFullStep(
     const providerCallId = providerIds.get(toolCallId) ?? toolCallId
     return { ...part, providerCallId, ...(metadata && { callProviderMetadata: packJson(metadata) }) }
   })
-  const calls = recorded.calls.map(one => (one.runner === 'event' ? { ...one, isDelivered: false } : one))
+  const calls = recorded.calls.map(call => (call.runner === 'event' ? { ...call, isDelivered: false } : call))
   const metadata = providerMetadata && { providerMetadata: packJson(record.providerMetadata) }
   return { ...recorded, parts, calls, updates: [], record: packFiles({ ...record, ...metadata }) }
 }
@@ -181,25 +181,27 @@ export function restoreStep(
   stepNumber: number,
 ): SdkStep {
   const content = contentOf(parts)
-  const toolCalls = content.filter(one => one.type === 'tool-call')
-  const toolResults = content.filter(one => one.type === 'tool-result')
+  const toolCalls = content.filter(item => item.type === 'tool-call')
+  const toolResults = content.filter(item => item.type === 'tool-result')
   const { results: _, activeTools: __, answerCalls: ___, response, ...record } = recordOf(parts) ?? {}
   const step = {
     stepNumber,
     content,
     text: textOf(parts),
     reasoning: messages
-      .flatMap((one): readonly { type: string }[] => (typeof one.content === 'string' ? [] : one.content))
-      .filter(one => one.type.startsWith('reasoning')),
+      .flatMap((message): readonly { type: string }[] =>
+        typeof message.content === 'string' ? [] : message.content,
+      )
+      .filter(item => item.type.startsWith('reasoning')),
     reasoningText: textOf(parts, 'reasoning') || undefined,
-    files: content.flatMap(one => (one.type === 'file' ? one.file : [])),
-    sources: content.filter(one => one.type === 'source'),
+    files: content.flatMap(item => (item.type === 'file' ? item.file : [])),
+    sources: content.filter(item => item.type === 'source'),
     toolCalls,
-    staticToolCalls: toolCalls.filter(one => one.dynamic !== true),
-    dynamicToolCalls: toolCalls.filter(one => one.dynamic === true),
+    staticToolCalls: toolCalls.filter(call => call.dynamic !== true),
+    dynamicToolCalls: toolCalls.filter(call => call.dynamic === true),
     toolResults,
-    staticToolResults: toolResults.filter(one => one.dynamic !== true),
-    dynamicToolResults: toolResults.filter(one => one.dynamic === true),
+    staticToolResults: toolResults.filter(result => result.dynamic !== true),
+    dynamicToolResults: toolResults.filter(result => result.dynamic === true),
     finishReason: 'tool-calls',
     usage: addUsage(noUsage(), { ...noUsage(), inputTokens, outputTokens }),
     warnings: [],

@@ -39,9 +39,14 @@ export async function isStoppedBy(
   }
   const otherCalls = parts
     .filter(isToolUIPart)
-    .map(one => ({ ...one, type: 'tool-?', input: {}, output: {} }) as Part)
-  for (const one of [stopWhen].flat())
-    if ((await isMet(one, parts)) && !(await isMet(one, [])) && !(await isMet(one, otherCalls))) return true
+    .map(part => ({ ...part, type: 'tool-?', input: {}, output: {} }) as Part)
+  for (const condition of [stopWhen].flat())
+    if (
+      (await isMet(condition, parts)) &&
+      !(await isMet(condition, [])) &&
+      !(await isMet(condition, otherCalls))
+    )
+      return true
   return false
 }
 
@@ -65,7 +70,7 @@ export async function withAnswers(
   const answerCalls: string[] = []
   let { parts, calls, record } = recorded
   for (const { toolCallId, toolName, invalid, providerExecuted } of step.toolCalls) {
-    const isReady = calls.some(one => one.toolCallId === toolCallId && one.state === 'ready')
+    const isReady = calls.some(call => call.toolCallId === toolCallId && call.state === 'ready')
     if (providerExecuted || !(isReady || invalid) || !hasNoOutput(settings, toolName)) continue
     const isNamed = await isStoppedBy(settings, earlier, step, [toolPart(parts, toolCallId) ?? []].flat())
     if (isNamed && mustCall) {
@@ -75,7 +80,7 @@ export async function withAnswers(
       log.warn({ toolName }, NO_ANSWER_TOOL)
   }
   if (answerCalls.length === 0) return recorded
-  calls = calls.filter(one => !answerCalls.includes(one.toolCallId))
+  calls = calls.filter(call => !answerCalls.includes(call.toolCallId))
   return { ...recorded, parts, calls, record: record && { ...record, answerCalls } }
 }
 
@@ -89,7 +94,7 @@ export function answersIn({ toolCalls }: SdkStep, parts: readonly Part[]): Model
   const ids = recordOf(parts)?.answerCalls
   if (ids === undefined) return undefined
   return toolCalls
-    .filter(one => ids.includes(one.toolCallId))
+    .filter(call => ids.includes(call.toolCallId))
     .map(({ type, toolCallId, toolName, input }) => {
       const call = { type, toolCallId, toolName, input }
       const error = toolPart(parts, toolCallId)?.errorText

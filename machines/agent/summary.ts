@@ -45,7 +45,7 @@ export async function summaryOf(
 
 /** Between turns if there are several, otherwise as text. */
 function halvesOf(messages: ModelMessage[]): [ModelMessage[], ModelMessage[]] | undefined {
-  const turns = messages.flatMap((one, index) => (index > 0 && one.role === 'user' ? index : []))
+  const turns = messages.flatMap((message, index) => (index > 0 && message.role === 'user' ? index : []))
   const middle = turns[turns.length >> 1]
   if (middle !== undefined) return [messages.slice(0, middle), messages.slice(middle)]
   const [{ content }] = messages as [ModelMessage]

@@ -107,7 +107,7 @@ async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecor
   try {
     const scope = { ...scopeOf(call, history), messages }
     toolCall.input = await restoredInput(settings, toolName, { ...toolPart(parts, toolCallId), input })
-    const isRestored = history.answer.calls.some(one => one.toolCallId === toolCallId && one.isRestored)
+    const isRestored = history.answer.calls.some(call => call.toolCallId === toolCallId && call.isRestored)
     const keyed = isRestored ? { ...toolCall, toolCallId: ownId(call.idempotencyKey) } : toolCall
     const output = await executeTool({ ...settings, activeTools }, call, keyed, scope, progress)
     const result = recorder.result(await endedCall(settings, toolCall, output, progress))

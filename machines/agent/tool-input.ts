@@ -16,7 +16,9 @@ export function storedInput(input: unknown, schemaInput: unknown): StoredInput {
 
 /** A bigint becomes its digits. */
 export function inputAsJson(input: unknown): unknown {
-  return JSON.parse(JSON.stringify(input, (_, one) => (typeof one === 'bigint' ? `${one}` : one)) ?? 'null')
+  return JSON.parse(
+    JSON.stringify(input, (_, value) => (typeof value === 'bigint' ? `${value}` : value)) ?? 'null',
+  )
 }
 
 /** For a call that the SDK has parsed. It shows what the schema was given only in the chunk that asks for an approval. */

@@ -11,9 +11,9 @@ export function isToolSearch(tool: ToolSet[string] | undefined): boolean {
 }
 
 export function foundIn(step: StepResult<ToolSet> | undefined, tools: ToolSet): string[] {
-  const searches = step?.toolResults.filter(one => isToolSearch(tools[one.toolName])) ?? []
+  const searches = step?.toolResults.filter(result => isToolSearch(tools[result.toolName])) ?? []
   return searches.flatMap(
-    one => (one.output as { tools?: { name: string }[] }).tools?.map(({ name }) => name) ?? [],
+    search => (search.output as { tools?: { name: string }[] }).tools?.map(({ name }) => name) ?? [],
   )
 }
 
@@ -56,7 +56,7 @@ export async function search(
     toolApproval: () => 'not-applicable',
     telemetry: { isEnabled: false },
   })
-  const result = content.find(one => one.type === 'tool-result' || one.type === 'tool-error')
+  const result = content.find(part => part.type === 'tool-result' || part.type === 'tool-error')
   if (result?.type !== 'tool-result') throw result?.error
   return result.output
 }

@@ -142,7 +142,9 @@ export class Transition {
     const parts = this.partsOf(event)
     if (parts.length === 0) return false
     const { id, metadata } = typeof message === 'string' ? ({} as Partial<UIMessage>) : message
-    const known = [...data.messages, ...data.queued.map(one => one.message)].find(one => one.id === id)
+    const known = [...data.messages, ...data.queued.map(item => item.message)].find(
+      candidate => candidate.id === id,
+    )
     const isRepeated = known !== undefined && this.isSame(known.parts, parts)
     if (isRepeated && (replaces ?? id) === id && this.resume(known, event)) return true
     if (isRepeated && replaces === undefined) return false
@@ -155,15 +157,17 @@ export class Transition {
   }
 
   /** Equal Blobs are different objects. */
-  protected isSame(one: readonly Part[], other: readonly Part[]): boolean {
-    return Buffer.compare(encode(one), encode(other)) === 0
+  protected isSame(a: readonly Part[], b: readonly Part[]): boolean {
+    return Buffer.compare(encode(a), encode(b)) === 0
   }
 
   /** Continues the answer to a message if it has failed, so that its tools do not run again. Returns whether it has. */
   protected resume(message: UIMessage, { replaces, options }: Message): boolean {
     const { messages, queued, answer, lastAnswer } = this.data
     const isLast =
-      answer === undefined && queued.length === 0 && message === messages.findLast(one => one.role === 'user')
+      answer === undefined &&
+      queued.length === 0 &&
+      message === messages.findLast(message => message.role === 'user')
     if (!isLast || lastAnswer?.end !== 'failed') return false
     const { end: _, error, ...failed } = lastAnswer
     // The provider may have refused one of the answer's steps.
@@ -186,7 +190,7 @@ export class Transition {
     const unique = `${this.#context.seq}-${(this.#context.seed >>> 0).toString(36)}`
     const { id = `message-${unique}`, ...content } = given
     const entry: Queued = { answerId: `answer-${unique}`, message: { id, role: 'user', ...content } }
-    const replaced = this.data.queued.findIndex(one => one.message.id === replaces)
+    const replaced = this.data.queued.findIndex(item => item.message.id === replaces)
     const before = replaced === -1 ? this.data.queued : this.data.queued.slice(0, replaced)
     const earlier = this.data.queued[replaced]
     const target = earlier === undefined ? replaces : earlier.replaces
@@ -241,7 +245,7 @@ export class Transition {
       if (parts.length > 0) this.#addStep({ parts, calls: [], updates: [], tokens: [0, 0] })
       this.#end('stopped')
     } else if (archive.storing.includes(id))
-      this.data.archive = { ...archive, storing: archive.storing.filter(one => one !== id) }
+      this.data.archive = { ...archive, storing: archive.storing.filter(pageId => pageId !== id) }
     else this.#calls.complete(id, output)
   }
 
@@ -357,7 +361,7 @@ export class Transition {
       this.#calls.dismissWaiting('the user sent a new message instead')
       if (data.answer.calls.length === 0) this.#end('tool-calls')
     }
-    const replacing = data.queued.find(one => one.replaces !== undefined)
+    const replacing = data.queued.find(item => item.replaces !== undefined)
     if (replacing !== undefined) this.#startRewind(replacing)
     else if (data.answer === undefined) this.beginNextAnswer()
     const { answer } = data
@@ -410,7 +414,7 @@ export class Transition {
   /** @param rewound null if the message to replace never arrived: then the new one is just the next */
   #rewind(rewound: Rewound | null): void {
     const data = this.data
-    const index = data.queued.findIndex(one => one.answerId === data.rewindsFor)
+    const index = data.queued.findIndex(item => item.answerId === data.rewindsFor)
     delete data.rewindsFor
     if (index === -1) return
     const { replaces: _, ...next } = data.queued[index]!
@@ -470,7 +474,7 @@ function timerKeys({
   isConversation,
 }: AgentData): Record<'approval' | 'idle' | 'total', unknown> {
   return {
-    approval: answer?.calls.some(one => one.state === 'approval'),
+    approval: answer?.calls.some(call => call.state === 'approval'),
     idle: isConversation && answer === undefined && queued.length === 0,
     total: waiting.length === 0 && answer?.id,
   }

@@ -97,9 +97,12 @@ export class FilledBuffers {
     if (bytes.length < POOL_BYTES_MIN) return list
     bytePools.firstStack ??= new Error('a large buffer was filled here').stack
     const filled = list ?? new FilledBuffers()
-    const isSame = (one: Uint8Array) =>
-      one.buffer === bytes.buffer && one.byteOffset === bytes.byteOffset && one.length <= bytes.length
-    if (filled.#all.length <= 2 * BUFFERS_MAX) filled.#all = filled.#all.filter(one => !isSame(one))
+    const isSame = (candidate: Uint8Array) =>
+      candidate.buffer === bytes.buffer &&
+      candidate.byteOffset === bytes.byteOffset &&
+      candidate.length <= bytes.length
+    if (filled.#all.length <= 2 * BUFFERS_MAX)
+      filled.#all = filled.#all.filter(candidate => !isSame(candidate))
     filled.#all.push(bytes)
     return filled
   }
@@ -140,7 +143,7 @@ export class FilledBuffers {
 
 /** In the order in which they were filled. */
 function likelyPools(all: readonly Uint8Array[]): readonly Uint8Array[] {
-  const largest = new Set(all.toSorted((one, other) => one.length - other.length).slice(-BUFFERS_MAX))
+  const largest = new Set(all.toSorted((a, b) => a.length - b.length).slice(-BUFFERS_MAX))
   return all.filter((bytes, index) => index >= all.length - BUFFERS_MAX || largest.has(bytes))
 }
 
@@ -199,14 +202,14 @@ function isPoolFill(sites: readonly NodeJS.CallSite[]): boolean {
 function viewsIn(value: unknown): Uint8Array[] {
   const views: Uint8Array[] = []
   const found = new Set([value])
-  for (const one of found) {
-    if (typeof one !== 'object' || one === null) continue
-    if (ArrayBuffer.isView(one)) {
-      if (one.byteLength > 0) views.push(new Uint8Array(one.buffer, one.byteOffset, one.byteLength))
-    } else if (types.isArrayBuffer(one)) {
-      if (one.byteLength > 0) views.push(new Uint8Array(one))
-    } else if (types.isMap(one) || types.isSet(one)) for (const entry of one.entries()) found.add(entry)
-    else for (const { value } of Object.values(Object.getOwnPropertyDescriptors(one))) found.add(value)
+  for (const pool of found) {
+    if (typeof pool !== 'object' || pool === null) continue
+    if (ArrayBuffer.isView(pool)) {
+      if (pool.byteLength > 0) views.push(new Uint8Array(pool.buffer, pool.byteOffset, pool.byteLength))
+    } else if (types.isArrayBuffer(pool)) {
+      if (pool.byteLength > 0) views.push(new Uint8Array(pool))
+    } else if (types.isMap(pool) || types.isSet(pool)) for (const entry of pool.entries()) found.add(entry)
+    else for (const { value } of Object.values(Object.getOwnPropertyDescriptors(pool))) found.add(value)
   }
   return views
 }

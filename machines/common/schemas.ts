@@ -164,7 +164,7 @@ export function checksOf(
   const [current] = parsers
   const checkByVersions = (event: ActorEvent) => {
     const checks = parsers.map(parser => parser?.checkEvent(event))
-    const problems = checks.some(one => one instanceof Promise) ? Promise.all(checks) : checks
+    const problems = checks.some(check => check instanceof Promise) ? Promise.all(checks) : checks
     return then(problems, all => (all.includes(undefined) ? undefined : all[0]))
   }
   const hasParser = parsers.some(parser => parser !== undefined)

@@ -219,10 +219,10 @@ function isTask(logic: AnyActorLogic): boolean {
 }
 
 /** Whether both states can be active at the same time. */
-function mayCoexist(one: AnyStateNode, other: AnyStateNode): boolean {
-  const above = new Set([one, ...getProperAncestors(one)])
-  const ancestor = [other, ...getProperAncestors(other)].find(node => above.has(node))
-  return ancestor === one || ancestor === other || ancestor?.type === 'parallel'
+function mayCoexist(a: AnyStateNode, b: AnyStateNode): boolean {
+  const above = new Set([a, ...getProperAncestors(a)])
+  const ancestor = [b, ...getProperAncestors(b)].find(node => above.has(node))
+  return ancestor === a || ancestor === b || ancestor?.type === 'parallel'
 }
 
 /**

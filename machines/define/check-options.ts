@@ -68,11 +68,11 @@ export function checkOptions(type: string, given: object, kind?: 'workflow'): vo
 function checkChoice(
   name: string,
   found: unknown,
-  [one, other]: readonly [string, string],
+  [first, other]: readonly [string, string],
   problems: Problems,
 ): void {
-  if (found !== undefined && found !== one && found !== other)
-    problems.add(name, `expected '${one}' or '${other}', found ${formatted(found)}`)
+  if (found !== undefined && found !== first && found !== other)
+    problems.add(name, `expected '${first}' or '${other}', found ${formatted(found)}`)
 }
 
 function checkKeep(keep: unknown, problems: Problems): void {

@@ -33,7 +33,7 @@ export function describeLogic({ logic, parser, storeEvents, checkedSchemas }: De
   const types = new Set([...(storeEvents ?? eventTypesOf(machine)), ...schemas.keys()])
   return {
     ...parts,
-    ...defined({ input: jsonSchemaOf(declared.find(one => one.input !== undefined)?.input) }),
+    ...defined({ input: jsonSchemaOf(declared.find(schemas => schemas.input !== undefined)?.input) }),
     events: [...types].map(type => ({ type, ...defined({ schema: withoutType(schemas.get(type)) }) })),
   }
 }
@@ -96,7 +96,9 @@ function sourceView(name: string, source: Source): SourceView {
  */
 export function describeOutline(outline: Outline | undefined, srcs: readonly string[]): LogicView {
   const node = srcs.reduce((parent, src) => partOf(actorsIn(parent), src), outline)
-  const activities = Object.entries(branchOf(actorsIn(node))).map(([name, one]) => storedSource(name, one))
+  const activities = Object.entries(branchOf(actorsIn(node))).map(([name, source]) =>
+    storedSource(name, source),
+  )
   const config = partOf(node, 'config')
   if (config !== undefined) {
     const machine = machineFromOutline(config)

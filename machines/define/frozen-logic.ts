@@ -67,6 +67,6 @@ function inPlace(self: Address, what: string, location: string, why: string, cau
 function locationIn(error: Error): string {
   const thrown = error instanceof TypeError ? error : error.cause
   const lines = thrown instanceof Error ? (thrown.stack ?? '').split('\n') : []
-  const line = lines.find(one => /^\s+at /.test(one) && FILE_LOCATION.test(one))
+  const line = lines.find(line => /^\s+at /.test(line) && FILE_LOCATION.test(line))
   return line === undefined ? '' : ` at ${FILE_LOCATION.exec(line)![1]}`
 }

@@ -24,7 +24,7 @@ export function repeatedSteps(
 ): RepeatedSteps {
   const { recorded, data: before } = readWorkflowState(old.record.state)
   const outcomes = recorded.read().flatMap(row => row.outcomes)
-  const succeeded = outcomes.filter(one => 'output' in one).map(({ id }) => nameOf(id))
+  const succeeded = outcomes.filter(outcome => 'output' in outcome).map(({ id }) => nameOf(id))
   const open = new Set(succeeded.filter(name => old.behavior.logic.source(name) && logic.source(name)))
   const unused = new UnusedOutcomes(outcomes)
   const [repeats, mayRepeat]: [string[], string[]] = [[], []]
@@ -65,7 +65,7 @@ function movedAhead(
   context: StepContext,
 ): string[] {
   const outputs = new Map<string, unknown>()
-  for (const one of outcomes) if ('output' in one) outputs.set(nameOf(one.id), one.output)
+  for (const outcome of outcomes) if ('output' in outcome) outputs.set(nameOf(outcome.id), outcome.output)
   const inNew = namesAhead(logic, state, outputs, context)
   const called = names.filter(name => inNew.has(name))
   if (called.length === 0) return called
@@ -161,7 +161,7 @@ class UnusedOutcomes {
         return [{ type: 'event', event: outcome.output as ActorEvent }]
     }
     const timed = (name: string): boolean => name === 'receive' || name === 'sleep'
-    const id = waits.find(one => timed(nameOf(one)) && this.#byName.get(nameOf(one))?.pop() !== undefined)
+    const id = waits.find(wait => timed(nameOf(wait)) && this.#byName.get(nameOf(wait))?.pop() !== undefined)
     return id === undefined ? [] : [{ type: 'timer', id, event: { type: id } }]
   }
 }

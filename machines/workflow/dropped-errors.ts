@@ -34,7 +34,8 @@ export function logRejections(recorder: Recorder, branch: Branch, how: Resumptio
     if (Array.isArray(part)) for (const item of part) parts.add(item)
     else parts.add(Object.getOwnPropertyDescriptor(part ?? {}, 'value')?.value)
   }
-  for (const one of rejections) if (!parts.has(one)) logReplaced(recorder, { ok: false, error: one.reason })
+  for (const rejection of rejections)
+    if (!parts.has(rejection)) logReplaced(recorder, { ok: false, error: rejection.reason })
 }
 
 /** JavaScript does not show the error of a suspended block, so only one that a step has thrown can be named. */
@@ -85,6 +86,7 @@ function mayHoldError({ generator, site }: Frame): boolean {
   if (source === undefined) return false
   const offset = source.offsetOf(site)
   return source.statements.some(
-    one => contains(one.finally, offset) || (one.catch?.hasThrow && contains(one.catch, offset)),
+    statement =>
+      contains(statement.finally, offset) || (statement.catch?.hasThrow && contains(statement.catch, offset)),
   )
 }

@@ -84,7 +84,7 @@ export class PendingStop {
     if (positions.some(position => this.#cleanUpAt(position) !== undefined)) return true
     if (this.#throws++ >= THROWS_MAX) return false
     this.replacesError ||= positions.some(({ source, offset }) =>
-      source.statements.some(one => one.catch !== undefined && contains(one.try, offset)),
+      source.statements.some(statement => statement.catch !== undefined && contains(statement.try, offset)),
     )
     const message = `${tool} did nothing, since the code was stopped: only its finally blocks may continue`
     this.thrown ??= errorOf({ name: 'Stopped', code: 'Stopped', message })
@@ -118,7 +118,10 @@ export class PendingStop {
     if (result.ok) return true
     this.#caught.push(result.error)
     return position.source.statements.some(
-      one => one.catch !== undefined && one.try.start > start && contains(one.try, position.offset),
+      statement =>
+        statement.catch !== undefined &&
+        statement.try.start > start &&
+        contains(statement.try, position.offset),
     )
   }
 
@@ -126,7 +129,7 @@ export class PendingStop {
   isOfCleanUp(error: unknown): boolean {
     if ((error as Error | undefined)?.name === 'AssertionError') return true
     const cause = (error as Error | undefined)?.cause
-    if (this.#caught.some(one => one === error || one === cause)) return true
+    if (this.#caught.some(caught => caught === error || caught === cause)) return true
     return this.#mayFail && (this.thrown === undefined || cause !== this.thrown)
   }
 
@@ -136,10 +139,10 @@ export class PendingStop {
 
   /** The outermost `finally` block around a position that the stop does not interrupt. */
   #cleanUpAt({ generator, source, offset }: Position): TryStatement['finally'] {
-    const stoppedAt = this.#interrupted.find(one => one.generator === generator)?.offset ?? -1
-    const blocks = source.statements.flatMap(one => one.finally ?? [])
+    const stoppedAt = this.#interrupted.find(interrupted => interrupted.generator === generator)?.offset ?? -1
+    const blocks = source.statements.flatMap(statement => statement.finally ?? [])
     const around = blocks.filter(block => contains(block, offset) && !contains(block, stoppedAt))
-    return around.sort((one, other) => one.start - other.start)[0]
+    return around.sort((a, b) => a.start - b.start)[0]
   }
 }
 

@@ -114,5 +114,5 @@ function leave<Waiting>(groups: Groups<Waiting>, key: string, waiting: Waiting):
 
 function firstOfEach<Waiting extends Wait>(groups: Groups<Waiting>): readonly Waiting[] {
   const firsts = Array.from(groups.values(), group => group.values().next().value!)
-  return firsts.sort((one, other) => one.number - other.number)
+  return firsts.sort((a, b) => a.number - b.number)
 }

@@ -94,9 +94,11 @@ export class RecordedSteps {
   }
 
   with({ at, seed, outcomes, patches, rules, capacity, inputs }: Recorded): RecordedSteps {
-    const rows: Row[2] = outcomes.map(one => {
-      if ('error' in one) return [one.id, null, one.error]
-      return one.call === undefined ? [one.id, one.output] : [one.id, one.output, null, one.call]
+    const rows: Row[2] = outcomes.map(outcome => {
+      if ('error' in outcome) return [outcome.id, null, outcome.error]
+      return outcome.call === undefined
+        ? [outcome.id, outcome.output]
+        : [outcome.id, outcome.output, null, outcome.call]
     })
     const row: Row = rules === FIRST_FORMAT ? [at, seed, rows] : [at, seed, rows, patches, rules]
     if (rules === FIRST_FORMAT && patches.length > 0) row.push(patches)
@@ -107,7 +109,7 @@ export class RecordedSteps {
 
   /** The same steps for a fork of the workflow with that key. Their inputs and conditions may depend on the key, which is another one in the fork. */
   forkedFrom(key: string): RecordedSteps {
-    const isCompared = this.read().some(one => one.rules === RULES && one.key === undefined)
+    const isCompared = this.read().some(row => row.rules === RULES && row.key === undefined)
     return isCompared ? new RecordedSteps(withRow(this.head, key)) : this
   }
 
@@ -119,7 +121,8 @@ export class RecordedSteps {
       const row = decode(bytes.subarray(start + LENGTH_BYTES, end)) as Row | ForkRow
       start = end
       if (typeof row === 'string') {
-        for (const [index, one] of all.entries()) if (one.key === undefined) all[index] = { ...one, key: row }
+        for (const [index, earlier] of all.entries())
+          if (earlier.key === undefined) all[index] = { ...earlier, key: row }
         continue
       }
       const [at, seed, rows, patches = [], rules = FIRST_FORMAT, capacity, inputs] = row

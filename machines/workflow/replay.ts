@@ -178,8 +178,8 @@ export const recordedCalls: RecordedCalls<WorkflowState> = {
   },
 }
 
-function isSameEntry(one: Recorded | undefined, other: Recorded | undefined): boolean {
-  return one !== undefined && one.at === other?.at && one.seed === other.seed
+function isSameEntry(a: Recorded | undefined, b: Recorded | undefined): boolean {
+  return a !== undefined && a.at === b?.at && a.seed === b.seed
 }
 
 export function changedStep(recorded: string, body: Body): WorkflowMistake {

@@ -168,10 +168,10 @@ export class StepQueue<Call, Timer extends QueuedTimer> {
   }
 }
 
-function byNumber(one: QueuedCall<unknown>, other: QueuedCall<unknown>): number {
-  return one.number - other.number
+function byNumber(a: QueuedCall<unknown>, b: QueuedCall<unknown>): number {
+  return a.number - b.number
 }
 
-function byTime(one: QueuedTimer, other: QueuedTimer): number {
-  return one.dueAt - other.dueAt || one.number - other.number
+function byTime(a: QueuedTimer, b: QueuedTimer): number {
+  return a.dueAt - b.dueAt || a.number - b.number
 }

@@ -19,7 +19,9 @@ export function contains(block: Block | undefined, offset: number): boolean {
 
 /** Whether the offset is in a `catch` or `finally` block. */
 export function isInHandler(statements: readonly TryStatement[], offset: number): boolean {
-  return statements.some(one => contains(one.catch, offset) || contains(one.finally, offset))
+  return statements.some(
+    statement => contains(statement.catch, offset) || contains(statement.finally, offset),
+  )
 }
 
 interface Bracket {

@@ -99,7 +99,9 @@ export class Unwinding {
   get mayHideError(): boolean {
     const source = this.#cleanUp && this.source()
     if (source === undefined) return false
-    return this.#pending(source).some(one => one.finally?.hasThrow && one.finally.start < this.#blockStart)
+    return this.#pending(source).some(
+      statement => statement.finally?.hasThrow && statement.finally.start < this.#blockStart,
+    )
   }
 
   /** Begins with the `finally` blocks. @param replaced gets each error of the clean-up that a later one replaces */
@@ -143,7 +145,7 @@ export class Unwinding {
     const source = this.source()
     if (source === undefined) return true
     const offset = source.offsetOf(frame.site!)
-    const block = this.#pending(source).find(one => contains(one.finally, offset))?.finally
+    const block = this.#pending(source).find(statement => contains(statement.finally, offset))?.finally
     if (block === undefined || block.start <= this.#finishedStart) return false
     this.#blockStart = block.start
     return true
@@ -174,7 +176,8 @@ export class Unwinding {
     if (!result.ok) this.#fail(result)
     if (!result.ok || result.value === STOPPED) return result
     const source = this.source()
-    if (source === undefined || this.#pending(source).some(one => one.finally?.hasReturn)) return result
+    if (source === undefined || this.#pending(source).some(statement => statement.finally?.hasReturn))
+      return result
     this.#escaped()
     return ENDED
   }
@@ -194,7 +197,8 @@ export class Unwinding {
     if (source === undefined) return false
     const [at, stoppedAt] = [source.offsetOf(site!), source.offsetOf(this.frames.at(-1)!.site!)]
     return source.statements.some(
-      one => one.catch !== undefined && contains(one.try, at) && !contains(one.try, stoppedAt),
+      statement =>
+        statement.catch !== undefined && contains(statement.try, at) && !contains(statement.try, stoppedAt),
     )
   }
 
@@ -202,7 +206,9 @@ export class Unwinding {
   #pending(source: GeneratorSource): readonly TryStatement[] {
     const stoppedAt = source.offsetOf(this.frames.at(-1)!.site!)
     return source.statements.filter(
-      one => one.finally !== undefined && (contains(one.try, stoppedAt) || contains(one.catch, stoppedAt)),
+      statement =>
+        statement.finally !== undefined &&
+        (contains(statement.try, stoppedAt) || contains(statement.catch, stoppedAt)),
     )
   }
 

@@ -53,7 +53,7 @@ export class Waits {
 
   /** Ids of the pending calls whose actors were asked to end. */
   get ending(): readonly string[] {
-    return this.#endingCount === 0 ? NONE : this.pending.all.filter(one => one.isEnding).map(({ id }) => id)
+    return this.#endingCount === 0 ? NONE : this.pending.all.filter(wait => wait.isEnding).map(({ id }) => id)
   }
 
   /** Whether an event in the mailbox has a receiver. */

@@ -411,8 +411,8 @@ function nextInput({ scheduler }: Body): unknown {
   return required(scheduler.next, 'a body without a next state continues as new').input
 }
 
-function joined<Item>(one: readonly Item[], other: readonly Item[]): readonly Item[] {
-  return one.length === 0 ? other : [...one, ...other]
+function joined<Item>(a: readonly Item[], b: readonly Item[]): readonly Item[] {
+  return a.length === 0 ? b : [...a, ...b]
 }
 
 function quietStep(state: WorkflowState): Step<WorkflowState> {

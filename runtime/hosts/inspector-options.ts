@@ -58,8 +58,8 @@ export interface Inspection {
 /** @throws SetupError `InvalidDefinition` for actors of an unknown type, or more than are allowed. */
 export function inspectionOf(options: InspectOptions, types: readonly string[], limits: Limits): Inspection {
   const { actors, history = 20, redact = [] } = options
-  const ids = actors.filter(one => typeof one === 'string')
-  const queries = actors.filter(one => typeof one !== 'string')
+  const ids = actors.filter(actor => typeof actor === 'string')
+  const queries = actors.filter(actor => typeof actor !== 'string')
   if (actors.length === 0) throw refused('actors', 'at least one id or query', 'none')
   if (ids.length > limits.inspectActorsMax)
     throw refused('actors', `at most ${limits.inspectActorsMax} ids`, String(ids.length))
@@ -116,5 +116,5 @@ export function shardSource(shard: () => Shard): InspectSource {
 }
 
 export function listIn({ journal }: Shard, query: InspectQuery, limit: number): readonly Address[] {
-  return journal.list({ ...query, roots: true, limit }).map(one => one.address)
+  return journal.list({ ...query, roots: true, limit }).map(actor => actor.address)
 }

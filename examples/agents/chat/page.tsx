@@ -127,7 +127,7 @@ function Composer({
     event.preventDefault()
     if (!canSend) return
     // Another tab may have replaced the message that is being edited.
-    const edited = chat.messages.find(one => one.id === messageId)
+    const edited = chat.messages.find(message => message.id === messageId)
     void chat.sendMessage({ ...(text.trim() && { text }), files, messageId: edited?.id })
     setDraft(EMPTY)
   }
@@ -150,7 +150,7 @@ function Composer({
           <Attachment file={file} />
           <Button
             label="Remove"
-            onClick={() => setDraft({ ...draft, files: files.filter(one => one !== file) })}
+            onClick={() => setDraft({ ...draft, files: files.filter(candidate => candidate !== file) })}
           />
         </figure>
       ))}

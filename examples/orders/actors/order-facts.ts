@@ -52,7 +52,8 @@ export function purchaseOf(event: Extract<OrderFact, { type: 'PURCHASED' }>): Pu
     customer,
     at,
     amount,
-    listed: items.length === 0 ? undefined : cents([...values.values()].reduce((sum, one) => sum + one, 0)),
+    listed:
+      items.length === 0 ? undefined : cents([...values.values()].reduce((sum, amount) => sum + amount, 0)),
     instruments: payments
       .filter(payment => payment.value > 0)
       .map(({ type, value }) => ({ type, amount: value })),
@@ -92,7 +93,7 @@ export function isEarly(facts: Facts, event: OrderEvent): boolean {
   const seller = shipmentOf(event)
   const known = (fact: string) =>
     seller === undefined
-      ? facts[fact] !== undefined || Object.keys(facts).some(one => one.startsWith(`${fact}/`))
+      ? facts[fact] !== undefined || Object.keys(facts).some(name => name.startsWith(`${fact}/`))
       : isKnown(facts, fact, seller)
   return usualOrder.some((fact, index) => index < place && !known(fact))
 }

@@ -78,7 +78,7 @@ export class FileSource extends CountingSource {
     const records = rows.map(row => recordOf(row, spelling))
     if (records.length === 0) throw new InputError(this.title, 'orders', 'none')
     // Times sort correctly as texts; records with the same time keep their order.
-    return records.sort((one, other) => (one.ts < other.ts ? -1 : one.ts > other.ts ? 1 : 0))
+    return records.sort((a, b) => (a.ts < b.ts ? -1 : a.ts > b.ts ? 1 : 0))
   }
 }
 

@@ -138,7 +138,7 @@ function summarize(
   const meanMs = (histogram: string) => (1000 * growth(`${histogram}_sum`)) / growth(`${histogram}_count`)
   const [steps, commit] = [meanMs('perdure_step_seconds'), meanMs('perdure_commit_seconds')]
   const waiting = Math.max(0, times.reduce((sum, ms) => sum + ms) / times.length - steps - commit)
-  times.sort((one, other) => one - other)
+  times.sort((a, b) => a - b)
   const quantile = (share: number) => round(times[Math.ceil(share * times.length) - 1]!)
   return {
     p50: quantile(0.5),

@@ -60,7 +60,7 @@ function* inRecords({ entries, records }: PackedSegment): Generator<BlobReferenc
   const bases = (removalsIn(records, stored.length).removals?.bases ?? []).map((_, index) =>
     baseAt(records, stored.length, index),
   )
-  for (const bytes of [...stored.filter(one => !stepped.has(recordHead(one).address)), ...bases]) {
+  for (const bytes of [...stored.filter(record => !stepped.has(recordHead(record).address)), ...bases]) {
     const { address, seq, position } = recordHead(bytes)
     for (const hash of blobHashesIn(bytes)) yield { address, hash, letter: '', seq, position }
   }

@@ -148,7 +148,7 @@ export class MemTables {
     return this.#memTables.slice(
       Math.max(
         0,
-        this.#memTables.findLastIndex(one => one.removes(address)),
+        this.#memTables.findLastIndex(table => table.removes(address)),
       ),
     )
   }
@@ -212,7 +212,7 @@ export class MemTables {
       this.isLetterRemoved(letter) || this.#memTables.some(memTable => memTable.removes(address, position))
     return this.#memTables
       .flatMap(({ segments }) => segments.flatMap(blobReferencesIn))
-      .filter(one => !isReleased(one))
+      .filter(item => !isReleased(item))
   }
 
   newestSegment(): PackedSegment | undefined {

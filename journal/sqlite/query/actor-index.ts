@@ -228,10 +228,10 @@ function isOfAnyState({ tags }: KindRow): boolean {
 /** Ranges that contain all values that match, and possibly others. */
 function rangesOf({ in: these, gt, gte, lt, lte }: Comparison): Omit<IndexRange, 'name'>[] {
   if (these !== undefined)
-    return these.map(one =>
-      typeof one === 'string' && one.isWellFormed()
-        ? { from: one, to: one }
-        : { from: lowest(one), to: highest(one) },
+    return these.map(condition =>
+      typeof condition === 'string' && condition.isWellFormed()
+        ? { from: condition, to: condition }
+        : { from: lowest(condition), to: highest(condition) },
     )
   const [low, high] = [gt ?? gte, lt ?? lte]
   const like = low ?? high
@@ -256,13 +256,17 @@ function widened(bound: string, end: string): string {
 }
 
 function lowest(value: AttributeValue): number | string {
-  const one = comparable(value)
-  if (typeof one === 'string') return widened(one, '\ud7ff')
-  return Number.isSafeInteger(Number(one)) ? Number(one) : Number(one) - Math.abs(Number(one)) * FRACTION_OFF
+  const operand = comparable(value)
+  if (typeof operand === 'string') return widened(operand, '\ud7ff')
+  return Number.isSafeInteger(Number(operand))
+    ? Number(operand)
+    : Number(operand) - Math.abs(Number(operand)) * FRACTION_OFF
 }
 
 function highest(value: AttributeValue): number | string {
-  const one = comparable(value)
-  if (typeof one === 'string') return widened(one, '\u{10ffff}'.repeat(one.length + 1))
-  return Number.isSafeInteger(Number(one)) ? Number(one) : Number(one) + Math.abs(Number(one)) * FRACTION_OFF
+  const operand = comparable(value)
+  if (typeof operand === 'string') return widened(operand, '\u{10ffff}'.repeat(operand.length + 1))
+  return Number.isSafeInteger(Number(operand))
+    ? Number(operand)
+    : Number(operand) + Math.abs(Number(operand)) * FRACTION_OFF
 }

@@ -107,14 +107,14 @@ export class SecondaryIndex {
 }
 
 /** Merges two ordered lists without duplicates. */
-export function merged(one: readonly Address[], other: readonly Address[]): Address[] {
+export function merged(a: readonly Address[], b: readonly Address[]): Address[] {
   const all: Address[] = []
   let at = 0
-  for (const address of other) {
-    while (at < one.length && one[at]! < address) all.push(one[at++]!)
-    if (one[at] !== address && all.at(-1) !== address) all.push(address)
+  for (const address of b) {
+    while (at < a.length && a[at]! < address) all.push(a[at++]!)
+    if (a[at] !== address && all.at(-1) !== address) all.push(address)
   }
-  return all.concat(one.slice(at))
+  return all.concat(a.slice(at))
 }
 
 function addressPageOf(addresses: readonly Address[], length: number): AddressPage {

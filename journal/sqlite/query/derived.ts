@@ -109,7 +109,9 @@ export class Derived {
       address,
     ) as (Occurrence & CauseRow)[]
     const all = rows.map(({ id, cause, ...row }) => ({ ...row, cause: causeIn({ id, cause }) }))
-    return all.filter(one => !all.some(other => other !== one && isInProblem(other.cause, one.cause.id)))
+    return all.filter(
+      occurrence => !all.some(other => other !== occurrence && isInProblem(other.cause, occurrence.cause.id)),
+    )
   }
 
   /** Newest first. Ends at a damaged page, which is reported when the history is read. */

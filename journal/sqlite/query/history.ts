@@ -56,9 +56,9 @@ export class HistoryTable {
     const page = new EntryPage<EntryEvents>(limit, bytesMax)
     let [segment, own]: [Buffer | undefined, readonly PublishedEvent[]] = [undefined, []]
     this.#fill(page, address, afterSeq, ({ seq, bytes }) => {
-      if (bytes !== segment) own = tailOf(bytes).published.filter(one => one.address === address)
+      if (bytes !== segment) own = tailOf(bytes).published.filter(event => event.address === address)
       segment = bytes
-      const published = own.filter(one => one.seq === seq)
+      const published = own.filter(event => event.seq === seq)
       page.add({ seq, published }, encodedLength(published))
     })
     return page.entries

@@ -190,7 +190,7 @@ export class Lists {
     const inMemory = recent.filter(actor => actor.at >= from && hasEnded(actor, type, until))
     // A child that is not in the tables yet was started by an actor that is active there, or whose end is not there either.
     const busy = new Set(
-      inMemory.length === 0 ? [] : recent.filter(isActiveChild).map(one => rootOf(one.address)),
+      inMemory.length === 0 ? [] : recent.filter(isActiveChild).map(actor => rootOf(actor.address)),
     )
     const hasActiveChild = (root: Address): boolean =>
       busy.has(root) || this.#table.activeBelow(root).some(child => this.#current(child)?.status === 'active')
@@ -375,13 +375,15 @@ function isExact({ value }: SortKey): boolean {
 }
 
 /** Whether the index may have the two in another order. It may have a fraction as its neighboring number. */
-function isNear({ value: one }: SortKey, { value: other }: SortKey): boolean {
-  if (typeof one === 'string' && typeof other === 'string') {
-    const at = unorderedFrom(one)
-    return at !== -1 && at === unorderedFrom(other) && other.startsWith(one.slice(0, at))
+function isNear({ value: value }: SortKey, { value: other }: SortKey): boolean {
+  if (typeof value === 'string' && typeof other === 'string') {
+    const at = unorderedFrom(value)
+    return at !== -1 && at === unorderedFrom(other) && other.startsWith(value.slice(0, at))
   }
   return (
-    typeof one === 'number' && typeof other === 'number' && Math.abs(one - other) <= Math.abs(one) * 2 ** -50
+    typeof value === 'number' &&
+    typeof other === 'number' &&
+    Math.abs(value - other) <= Math.abs(value) * 2 ** -50
   )
 }
 
@@ -405,7 +407,7 @@ class Page {
     this.#actors.set(key.address, actor!)
     if (this.#actors.size % this.#limit !== 0) return
     const first = this.actors()
-    this.#actors = new Map(first.map(one => [one.address, one]))
+    this.#actors = new Map(first.map(actor => [actor.address, actor]))
     this.last = this.#order.keyOf(first.at(-1)!)
   }
 

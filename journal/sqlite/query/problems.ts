@@ -94,7 +94,7 @@ export class ProblemIndex {
     const isIndexed = this.#derived.isComplete
     const found = isIndexed ? yield* this.#recent() : yield* this.#all()
     const members: Occurrence[] = found
-      .filter(one => isInProblem(one.cause, problem) && byMember(one, after) > 0)
+      .filter(occurrence => isInProblem(occurrence.cause, problem) && byMember(occurrence, after) > 0)
       .map(({ cause: _, ...occurrence }) => occurrence)
     const order = 'AND (address, letter) > (?, ?) ORDER BY address, letter'
     if (isIndexed) members.push(...this.#members(problem, order, limit, after.address, after.letter))
@@ -107,7 +107,9 @@ export class ProblemIndex {
     if (!isIndexed && !mayScan) return undefined
     const isWanted = (cause: Cause) => cause.kind === 'retrying' && (type ?? cause.type) === cause.type
     const found = isIndexed ? yield* this.#recentOfActors() : yield* this.#all()
-    const recent = new Set(found.filter(({ cause }) => isWanted(cause)).map(one => rootOf(one.address)))
+    const recent = new Set(
+      found.filter(({ cause }) => isWanted(cause)).map(occurrence => rootOf(occurrence.address)),
+    )
     const ofKind = "SELECT id, cause FROM problem WHERE id > 'retrying-' AND id < 'retrying.' AND is_family"
     const families = isIndexed ? this.#db.all<CauseRow>(ofKind).filter(row => isWanted(causeIn(row))) : []
     if (recent.size + families.length === 0) return undefined

@@ -20,7 +20,10 @@ export function withRetrying(source: AddressSource, retrying: RetryingRoots): Ad
     const [end] = [page.end ?? [], members[limit - 1] ?? []].flat().sort()
     const all = new Set([...page.addresses, ...members.map(rootOf), ...passedRoots(end ?? '')])
     yield
-    return { addresses: [...all].filter(one => one > after && one <= (end ?? one)).sort(), end }
+    return {
+      addresses: [...all].filter(address => address > after && address <= (end ?? address)).sort(),
+      end,
+    }
   }
 }
 

@@ -34,14 +34,16 @@ export class SuggestionIndex {
     const attributes = recent.map(({ index }) => index.attributes ?? {})
     if (attribute !== undefined) {
       const stored = rangesOf(prefix).flatMap(range => this.#attributes(type + attribute, range, limit))
-      const values = [...attributes, ...stored].flatMap(one =>
-        Object.hasOwn(one, attribute) ? [comparable(one[attribute]!)] : [],
+      const values = [...attributes, ...stored].flatMap(candidate =>
+        Object.hasOwn(candidate, attribute) ? [comparable(candidate[attribute]!)] : [],
       )
       return joinedSuggestions([{ values: values.filter(fits) }], limit)
     }
     const start = type + encodeToken(prefix)
     const addresses = recent.map(({ address }) => address).filter(address => address.startsWith(start))
-    const keys = [...addresses.sort().slice(0, limit), ...this.#roots(start, limit)].map(one => idOf(one).key)
+    const keys = [...addresses.sort().slice(0, limit), ...this.#roots(start, limit)].map(
+      address => idOf(address).key,
+    )
     const names = [...attributes.flatMap(Object.keys), ...this.#names(type, prefix, limit)]
     return joinedSuggestions([{ keys, attributes: names.filter(fits) }], limit)
   }

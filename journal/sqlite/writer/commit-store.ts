@@ -72,13 +72,13 @@ export class CommitStore {
   /** Chains consecutive commits to the last one. */
   seal(packed: readonly PackedSegment[]): readonly Segment[] {
     let end = this.#end
-    return packed.map(one => {
+    return packed.map(commit => {
       const { number, position } = end
-      if (one.number !== number + 1 || one.first !== position + 1)
+      if (commit.number !== number + 1 || commit.first !== position + 1)
         throw new Error(
-          `commit ${one.number} begins at position ${one.first}: expected ${number + 1} at ${position + 1}`,
+          `commit ${commit.number} begins at position ${commit.first}: expected ${number + 1} at ${position + 1}`,
         )
-      const segment = sealSegment(one, end.hash)
+      const segment = sealSegment(commit, end.hash)
       end = endOf(segment)
       return segment
     })

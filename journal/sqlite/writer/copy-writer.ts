@@ -182,7 +182,7 @@ export class CopyLag {
   /** All commits up to `number` are in the file. */
   written(number: number): void {
     this.#isRefused = false
-    this.#behind = this.#behind.filter(one => one.number > number)
+    this.#behind = this.#behind.filter(commit => commit.number > number)
     this.#bytes = this.#behind.reduce((sum, { bytes }) => sum + bytes, 0)
     if (!this.isLong) this.#end()?.resolve()
   }

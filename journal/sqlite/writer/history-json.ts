@@ -323,7 +323,7 @@ class JsonWriter {
     const word = this.#from[this.#at]!
     const typeAt = this.#at + 2 + 'type'.length
     if (word <= 0x80 || word > 0x8f || !this.#isText(this.#at + 1, 'type')) return false
-    const type = types.find(one => this.#isText(typeAt, one))
+    const type = types.find(type => this.#isText(typeAt, type))
     if (type === undefined) return false
     this.#at = typeAt + 1 + type.length
     this.literal(`{"type":"$${type}"`)

@@ -128,7 +128,7 @@ export class Materializer {
       const [kept, rows] = [some, Math.ceil(bytes / SEGMENT_BYTES_PER_ROW)]
       steps.push(() => {
         this.#segments.keepUpTo(segment.number)
-        for (const one of kept) blobReferencesIn(one)
+        for (const bytes of kept) blobReferencesIn(bytes)
         return { rows, isDone: true }
       })
       some = []

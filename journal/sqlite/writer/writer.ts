@@ -280,7 +280,10 @@ export class Writer {
     if (!isJournalFull(error)) return thrown
     this.#pacing.isShortOfSpace = true
     this.#backlog.loadAll()
-    const refusedBytes = refused.reduce((sum, one) => sum + one.entries.length + one.records.length, 0)
+    const refusedBytes = refused.reduce(
+      (sum, commit) => sum + commit.entries.length + commit.records.length,
+      0,
+    )
     const added = this.#backlog.rowBytes + 3 * refusedBytes
     const { bytesToContinue, bytesToCompact } = spaceNeeded(db, journal, added, limits)
     const advice = `Free ${megabytes(bytesToContinue)} to continue, or ${megabytes(bytesToCompact)} to erase or compact`

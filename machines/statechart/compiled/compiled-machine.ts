@@ -65,7 +65,7 @@ export class CompiledMachine implements Planner {
    */
   normalized(configuration: Configuration): Configuration {
     if (configuration.normalized === undefined) {
-      const inOrder = configuration.nodes.toSorted((one, other) => one.order - other.order)
+      const inOrder = configuration.nodes.toSorted((a, b) => a.order - b.order)
       assertLegalConfiguration(this.root, inOrder)
       configuration.normalized = this.configurationOf(inOrder)
       configuration.normalized.normalized = configuration.normalized

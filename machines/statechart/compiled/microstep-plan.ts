@@ -165,8 +165,8 @@ function completeFinal(
   return above === undefined ? completed : undefined
 }
 
-function innermostFirst(one: AnyStateNode, other: AnyStateNode): number {
-  return other.order - one.order
+function innermostFirst(a: AnyStateNode, b: AnyStateNode): number {
+  return b.order - a.order
 }
 
 export interface EntrySet {
@@ -180,7 +180,7 @@ function computeEntrySet(edges: readonly TransitionEdge[], history: HistoryValue
   const entry = new Entry(history)
   for (const edge of edges) entry.add(edge)
   return {
-    states: [...entry.states].sort((one, other) => one.order - other.order),
+    states: [...entry.states].sort((a, b) => a.order - b.order),
     byDefault: entry.byDefault,
   }
 }
@@ -297,19 +297,21 @@ function removeConflictingTransitions<Some extends TransitionEdge>(
   history: HistoryValue,
 ): Some[] {
   if (enabled.length < 2) return [...enabled]
-  const exits = new Map(enabled.map(one => [one, computeExitSet([one], active, history)]))
+  const exits = new Map(
+    enabled.map(transition => [transition, computeExitSet([transition], active, history)]),
+  )
   const filtered = new Set<Some>()
-  for (const one of enabled) {
-    const conflicts = [...filtered].filter(other => intersects(exits.get(one)!, exits.get(other)!))
-    if (conflicts.some(conflict => !isDescendant(one.source, conflict.source))) continue
+  for (const transition of enabled) {
+    const conflicts = [...filtered].filter(other => intersects(exits.get(transition)!, exits.get(other)!))
+    if (conflicts.some(conflict => !isDescendant(transition.source, conflict.source))) continue
     for (const conflict of conflicts) filtered.delete(conflict)
-    filtered.add(one)
+    filtered.add(transition)
   }
   return [...filtered]
 }
 
-function intersects(one: ReadonlySet<AnyStateNode>, other: ReadonlySet<AnyStateNode>): boolean {
-  for (const state of one) if (other.has(state)) return true
+function intersects(a: ReadonlySet<AnyStateNode>, b: ReadonlySet<AnyStateNode>): boolean {
+  for (const state of a) if (b.has(state)) return true
   return false
 }
 

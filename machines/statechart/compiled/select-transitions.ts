@@ -47,7 +47,7 @@ export function candidates(
 ): readonly Transition[] {
   const wildcards = [...on.keys()]
     .filter(descriptor => descriptor !== type && matchesWildcard(type, descriptor))
-    .sort((one, other) => other.length - one.length)
+    .sort((a, b) => b.length - a.length)
   return [...(on.get(type) ?? none), ...wildcards.flatMap(descriptor => on.get(descriptor) ?? none)]
 }
 

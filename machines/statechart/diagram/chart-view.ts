@@ -53,7 +53,7 @@ function stateConfig(state: Outline): object {
     initial: textOf(typeof initial === 'object' ? initial.target : initial),
     states: mapped(states, stateConfig),
     invoke: itemsOf(invoke)
-      .filter(one => Object.hasOwn(one as Branch, 'src'))
+      .filter(item => Object.hasOwn(item as Branch, 'src'))
       .map(invokeConfig),
     on: mapped(on, transitionConfigs),
     after: mapped(after, transitionConfigs),
@@ -70,8 +70,8 @@ function invokeConfig(invoke: Outline): object {
 }
 
 function transitionConfigs(given: Outline): object[] {
-  return itemsOf(given).map(one => {
-    const { target, guard } = typeof one === 'string' ? { target: one, guard: undefined } : one
+  return itemsOf(given).map(item => {
+    const { target, guard } = typeof item === 'string' ? { target: item, guard: undefined } : item
     const name = textOf(typeof guard === 'object' ? guard.type : guard)
     return defined({ target: target && itemsOf(target).map(textOf), guard: guard && (name ?? 'inline') })
   })

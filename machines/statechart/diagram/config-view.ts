@@ -77,7 +77,7 @@ function byKey(given: unknown): ConfigView | undefined {
   if (given === undefined) return undefined
   // A forbidden event (`X: undefined`) becomes a transition without target or actions.
   return Object.fromEntries(
-    Object.entries(given as Config).map(([key, one]) => [key, transitionsView(one) ?? {}]),
+    Object.entries(given as Config).map(([key, transitions]) => [key, transitionsView(transitions) ?? {}]),
   )
 }
 

@@ -40,7 +40,9 @@ class Diagram {
       'stateDiagram-v2',
       ...indented(this.#declare(this.#root)),
       ...indented(states.flatMap(state => this.#annotations(state))),
-      ...indented(states.flatMap(state => state.transitions.flatMap(one => this.#arrows(state, one)))),
+      ...indented(
+        states.flatMap(state => state.transitions.flatMap(transition => this.#arrows(state, transition))),
+      ),
     ]
   }
 
@@ -73,7 +75,7 @@ class Diagram {
     const annotations = [
       ...state.entry.map(action => `entry / ${action}`),
       ...state.invokes.map(src => `invoke ${src}`),
-      ...state.transitions.filter(one => one.targets.length === 0).map(labelOf),
+      ...state.transitions.filter(transition => transition.targets.length === 0).map(labelOf),
       ...state.exit.map(action => `exit / ${action}`),
     ].map(escaped)
     if (annotations.length === 0) return []

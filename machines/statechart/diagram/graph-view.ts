@@ -69,9 +69,9 @@ function sourceName(invoke: { readonly id: string; readonly src: unknown }): str
 
 function transitionsOf(node: AnyStateNode): readonly GraphTransition[] {
   return [
-    ...alwaysOf(node).map(one => transitionOf('', '', one)),
+    ...alwaysOf(node).map(transition => transitionOf('', '', transition)),
     ...transitionsOn(node).flatMap(([type, ones]) =>
-      ones.map(one => transitionOf(type, triggerOf(type, node), one)),
+      ones.map(transition => transitionOf(type, triggerOf(type, node), transition)),
     ),
   ]
 }
@@ -92,7 +92,7 @@ function transitionOf(event: string, trigger: string, definition: ResolvedTransi
 function triggerOf(type: string, node: AnyStateNode): string {
   const invokes = node.invoke as readonly { id: string; src: unknown }[]
   for (const [prefix, word] of INVOKED) {
-    const invoke = invokes.find(one => type === `${prefix}${one.id}`)
+    const invoke = invokes.find(invoke => type === `${prefix}${invoke.id}`)
     if (invoke !== undefined) return `${word} ${sourceName(invoke)}`
   }
   if (type === `xstate.done.state.${node.id}`) return 'done'

@@ -73,8 +73,8 @@ function combinedName(guard: Fields): string | undefined {
   if (name === 'stateIn' && stateValue !== undefined)
     return `in ${typeof stateValue === 'string' ? stateValue : JSON.stringify(stateValue)}`
   if (!Array.isArray(guards)) return undefined
-  const parts = guards.map(one => {
-    const text = namedGuard(one).type
+  const parts = guards.map(guard => {
+    const text = namedGuard(guard).type
     return guards.length > 1 && / (&&|\|\|) /.test(text) ? `(${text})` : text
   })
   if (name === 'not') return / /.test(parts[0] ?? '') ? `!(${parts[0]})` : `!${parts[0]}`

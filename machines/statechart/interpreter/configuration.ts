@@ -15,7 +15,7 @@ import type { AnyStateNode, OpenSnapshot } from './types.js'
  */
 export function normalizeConfiguration(snapshot: OpenSnapshot): void {
   const nodes = snapshot._nodes
-  nodes.sort((one, other) => one.order - other.order)
+  nodes.sort((a, b) => a.order - b.order)
   const { root } = snapshot.machine
   assertLegalConfiguration(root, nodes)
   snapshot.value = stateValue(root, new Set(nodes))

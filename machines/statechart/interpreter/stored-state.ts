@@ -214,7 +214,7 @@ function reviveChildren(snapshot: OpenSnapshot, address: Address, children: read
     const { instance } = value
     const [current, ...others] = references.get(value.address) ?? []
     if (current?.instance === instance && current !== undefined) return current
-    const found = others.find(one => one.instance === instance)
+    const found = others.find(candidate => candidate.instance === instance)
     if (found !== undefined) return found
     // A reference without an instance means the current child at its address.
     const src = instance === undefined ? current?.src : undefined

@@ -219,7 +219,7 @@ export class SpawnList {
   /** -1 when the value is not such a child. Valid after all actions of the step have run. */
   indexOf(actor: unknown): number {
     if (this.actors.length <= SEARCHED_MAX) return this.actors.indexOf(actor as SpawnedActor)
-    this.#indexes ??= new Map(this.actors.map((one, index) => [one, index]))
+    this.#indexes ??= new Map(this.actors.map((actor, index) => [actor, index]))
     return this.#indexes.get(actor) ?? -1
   }
 }

@@ -76,7 +76,7 @@ export function resumeMachine(
     to: { logic, nodes: storedNodes(machine, value) },
     record,
     step,
-    resolve: one => (typeof one === 'function' ? one(args()) : one),
+    resolve: value => (typeof value === 'function' ? value(args()) : value),
   }
   assertNotFinal(change)
   const [work, delays] = runDeterministically(
@@ -100,7 +100,7 @@ export function resumeMachine(
   return {
     state: logic.encode(stepped.state),
     invocations: work.invocations,
-    timers: [...old.timers, ...delays.timers].sort((one, other) => one.number - other.number),
+    timers: [...old.timers, ...delays.timers].sort((a, b) => a.number - b.number),
     effects: [...work.effects, ...delays.effects, ...stepped.effects],
   }
 }
@@ -108,13 +108,15 @@ export function resumeMachine(
 /** Only a transition into a final state raises the done event: without it the machine would wait there forever. */
 function assertNotFinal({ to: { nodes } }: Change): void {
   const isDone = (node: AnyStateNode): boolean => {
-    const inside = nodes.filter(one => one.parent === node)
-    if (node.type === 'parallel') return inside.every(one => one.type === 'final' || isDone(one))
-    return inside.some(one => one.type === 'final')
+    const inside = nodes.filter(candidate => candidate.parent === node)
+    if (node.type === 'parallel') return inside.every(child => child.type === 'final' || isDone(child))
+    return inside.some(child => child.type === 'final')
   }
   const isAwaited = ({ parent, transitions, id }: AnyStateNode): boolean =>
     parent === undefined ||
-    transitions.get(`xstate.done.state.${id}`)?.some(one => one.target !== undefined && !one.guard) === true
+    transitions
+      .get(`xstate.done.state.${id}`)
+      ?.some(transition => transition.target !== undefined && !transition.guard) === true
   const done = nodes.find(node => isAwaited(node) && isDone(node))
   if (done !== undefined)
     throw new Error(`migrate returned a final state of '${done.id}', which only a transition can enter`)
@@ -130,7 +132,7 @@ function pair<Item>(
   const added = [...news]
   for (const key of keys)
     for (const old of olds) {
-      const index = successors.has(old) ? -1 : added.findIndex(one => key(one) === key(old))
+      const index = successors.has(old) ? -1 : added.findIndex(candidate => key(candidate) === key(old))
       if (index !== -1) successors.set(old, added.splice(index, 1)[0]!)
     }
   return { successors, added }
@@ -146,7 +148,7 @@ interface Work {
 
 function pairWork({ from, to, record, step, resolve }: Change, stored: readonly StoredChild[]): Work {
   const declared = ({ nodes }: Side) =>
-    nodes.flatMap(node => node.invoke.map(one => ({ ...one, src: one.src as string })))
+    nodes.flatMap(node => node.invoke.map(invoke => ({ ...invoke, src: invoke.src as string })))
   const olds = declared(from)
   const { successors, added } = pair(olds, declared(to), [
     ({ id, src }) => JSON.stringify([id, src]),
@@ -155,7 +157,7 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
   ])
   /** Undefined when the new version does not invoke it. What was spawned belongs to no state. */
   const successorOf = ({ id, src }: { id: string; src: string }) => {
-    const invoked = olds.find(one => one.id === id)
+    const invoked = olds.find(old => old.id === id)
     const next = invoked === undefined ? { id, src } : successors.get(invoked)
     return (
       next && { ...next, isCompatible: kindOf(to.logic.source(next.src)) === kindOf(from.logic.source(src)) }
@@ -226,7 +228,7 @@ function knownHistory(machine: AnyStateMachine, history: Rest['history'] = {}): 
   const states = statesById(machine)
   return Object.fromEntries(
     Object.entries(history).filter(
-      ([id, ids]) => states.get(id)?.type === 'history' && ids.every(one => states.has(one)),
+      ([id, ids]) => states.get(id)?.type === 'history' && ids.every(id => states.has(id)),
     ),
   )
 }

@@ -52,7 +52,7 @@ export function messagesOf(step: InspectedStep, redactor: Redactor): Message[] {
     ...(past && { past }),
   }
   const messages = isStartEntry(entry) ? [actorMessage(instance, redactor, past)] : []
-  const now = new Map(invocationsOf(instance).map(one => [one.epoch, one]))
+  const now = new Map(invocationsOf(instance).map(invocation => [invocation.epoch, invocation]))
   // Invocations that ended, or that failed and will be repeated.
   for (const was of invocationsOf(before)) {
     const still = now.get(was.epoch)
@@ -105,7 +105,7 @@ function eventOf(
     case 'result':
       return resultEvent(command, instance)
     case 'timer': {
-      const timer = before?.record.timers.find(one => one.number === command.timer)
+      const timer = before?.record.timers.find(timer => timer.number === command.timer)
       return timer?.to === undefined ? (timer?.event ?? { type: '$timer' }) : undefined
     }
     case 'operator':
@@ -121,7 +121,7 @@ function resultEvent(
   // The child's own message has this snapshot.
   if (outcome.status === 'snapshot') return { type: `xstate.snapshot.${id}` }
   // Not over: there will be another attempt, or other tasks of an `each` are not done.
-  if (invocationsOf(instance).some(one => one.epoch === epoch)) return undefined
+  if (invocationsOf(instance).some(invocation => invocation.epoch === epoch)) return undefined
   return outcome.status === 'done'
     ? { type: `xstate.done.actor.${id}`, output: outcome.output, actorId: id }
     : { type: `xstate.error.actor.${id}`, error: outcome.error, actorId: id }
@@ -155,7 +155,7 @@ function sourceOf({ address, command }: JournalEntry, before: ActorInstance | un
   if (command.kind === 'timer') return address
   if (command.kind !== 'result') return command.sender ?? (isSpawn(command) ? parentOf(address) : undefined)
   const { id, epoch } = command.token
-  const isInvocation = invocationsOf(before).some(one => one.epoch === epoch)
+  const isInvocation = invocationsOf(before).some(invocation => invocation.epoch === epoch)
   return isInvocation ? invocationSession(address, { id, epoch }) : childAddress(address, id)
 }
 
@@ -197,7 +197,7 @@ function invocationMessage(origin: MessageOrigin, invocation: Invocation, redact
 export function currentStateMessages(instance: ActorInstance, redactor: Redactor, past: boolean): Message[] {
   return [
     actorMessage(instance, redactor, past),
-    ...invocationsOf(instance).map(one => invocationMessage(originOf(instance), one, redactor)),
+    ...invocationsOf(instance).map(invocation => invocationMessage(originOf(instance), invocation, redactor)),
   ]
 }
 
@@ -301,7 +301,7 @@ function invocationSnapshot(
   const context =
     tasks.length === 1
       ? { input: redactor.event({ type: 'xstate.init', input }, address).input, attempt, state, lastError }
-      : { tasks: tasks.length, ended: tasks.filter(one => ['done', 'failed'].includes(one.state)).length }
+      : { tasks: tasks.length, ended: tasks.filter(task => ['done', 'failed'].includes(task.state)).length }
   const ended = end && redactedEnd(`${address}/${encodeToken(id)}`, end, redactor)
   return { status: end?.status ?? 'active', context, ...ended }
 }

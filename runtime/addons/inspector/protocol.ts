@@ -106,7 +106,9 @@ export function headOf(
 export function isMessage(text: string): boolean {
   try {
     const { type, _version, sessionId } = JSON.parse(text)
-    return [type, _version, sessionId].every(one => typeof one === 'string') && type.startsWith('@xstate.')
+    return (
+      [type, _version, sessionId].every(field => typeof field === 'string') && type.startsWith('@xstate.')
+    )
   } catch {
     return false
   }

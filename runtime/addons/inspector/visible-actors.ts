@@ -65,7 +65,7 @@ export class VisibleActors {
   #admit(root: ActorInstance | undefined): readonly ActorInstance[] {
     if (root === undefined) return []
     const tree = this.#treeOf(root)
-    this.#families.set(root.record.address, new Map(tree.map(one => [one.record.address, one])))
+    this.#families.set(root.record.address, new Map(tree.map(actor => [actor.record.address, actor])))
     return tree
   }
 

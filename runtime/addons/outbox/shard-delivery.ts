@@ -133,13 +133,17 @@ export class ShardDelivery {
     const postponed: string[] = []
     const actors = new Set<Address>()
     const missing = new Set<string>()
-    for (const one of checked) {
-      const { id, address, version, mayWait } = one.row
-      if (one.refusal !== undefined && mayWait && !service.bindings.hasVersion(typeOf(address), version)) {
+    for (const checkedRow of checked) {
+      const { id, address, version, mayWait } = checkedRow.row
+      if (
+        checkedRow.refusal !== undefined &&
+        mayWait &&
+        !service.bindings.hasVersion(typeOf(address), version)
+      ) {
         postponed.push(id)
         actors.add(address)
         missing.add(`${typeOf(address)}@${version}`)
-      } else if (!actors.has(address)) ready.push(one)
+      } else if (!actors.has(address)) ready.push(checkedRow)
     }
     await store.postpone(postponed, relay, service.limits.deployWaitMsMax)
     if (missing.size > 0)
@@ -155,12 +159,12 @@ export class ShardDelivery {
     const { host, journal } = this.#deps.shard
     const durable: DeliveredRow[] = []
     if (host.refusal !== undefined) return durable
-    const commitOne = async (one: CheckedRow) => {
-      const { row, command } = one
+    const commitOne = async (checkedRow: CheckedRow) => {
+      const { row, command } = checkedRow
       const isStored = row.isRepeat && this.#unapplied?.keys.has(keyOf(command))
       // Its actor has no id to recognize it by, and it must not start or cancel a later run.
       if (isStored || (row.hadNoEffect && journal.read(row.address))) return void durable.push(row)
-      const isAccepted = await this.#submit(one)
+      const isAccepted = await this.#submit(checkedRow)
       if (isAccepted || host.refusal === undefined)
         durable.push({ id: row.id, hadNoEffect: isAccepted && this.#leftNoId(command) })
     }
@@ -207,13 +211,13 @@ function lastErasures({ journal }: Shard): StoredAuditRecord[] {
 function inGroups(rows: readonly CheckedRow[], perActor: number): CheckedRow[][] {
   const groups: CheckedRow[][] = []
   const counts = new Map<Address, number>()
-  for (const one of rows) {
-    const count = counts.get(one.row.address) ?? 0
+  for (const row of rows) {
+    const count = counts.get(row.row.address) ?? 0
     const index = Math.floor(count / perActor)
     // A start or cancellation without effect leaves no id. Repeated after later rows it might have one, so it is marked before those.
-    counts.set(one.row.address, one.command.kind === 'message' ? count + 1 : (index + 1) * perActor)
+    counts.set(row.row.address, row.command.kind === 'message' ? count + 1 : (index + 1) * perActor)
     groups[index] ??= []
-    groups[index].push(one)
+    groups[index].push(row)
   }
   return groups
 }

@@ -196,7 +196,7 @@ async function connectionTo(
   limits: Limits,
 ): Promise<Connection> {
   const { path, servers, url } = options as { path?: string; servers?: unknown; url?: string }
-  const given = [path, servers, url].filter(one => one !== undefined).length
+  const given = [path, servers, url].filter(option => option !== undefined).length
   if (given !== 1) refuseOption('path, servers or url', 'exactly one', given)
   if (url !== undefined) {
     const headers = { ...(options as WorkerUrl).headers, [WORKER_HEADER]: workerId }

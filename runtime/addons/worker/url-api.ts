@@ -50,7 +50,9 @@ export function urlApi(
         signal: timeout.signal,
       })
       const { status } = response
-      const type = [MSGPACK, OCTET_STREAM].find(one => response.headers.get('content-type')?.startsWith(one))
+      const type = [MSGPACK, OCTET_STREAM].find(mediaType =>
+        response.headers.get('content-type')?.startsWith(mediaType),
+      )
       const length = Number(response.headers.get('content-length') ?? Number.NaN)
       if (type !== undefined)
         return { status, type, length, body: new Uint8Array(await response.arrayBuffer()) }

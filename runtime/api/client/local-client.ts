@@ -153,8 +153,8 @@ export class LocalClient {
     this.#warnOfUnknownStates(definition, query)
     orderOf({ orderBy, order })
     const request = { ...filterOf(definition, query), ...defined({ orderBy, order, limit }) }
-    for await (const one of listedActors(this.#service, request)) {
-      const { id, key, version, value, seq, startedAt, enteredAt, attributes = {} } = one
+    for await (const actor of listedActors(this.#service, request)) {
+      const { id, key, version, value, seq, startedAt, enteredAt, attributes = {} } = actor
       yield {
         id,
         key,

@@ -72,16 +72,18 @@ export class RemoteClient extends LocalClient implements Client {
  */
 export function assertCompatibleDefinitions(bindings: Bindings, { types, path }: Description): void {
   for (const type of bindings.types) {
-    const there = types.find(one => one.type === type)
+    const there = types.find(candidate => candidate.type === type)
     if (there === undefined)
       throw new UnknownTypeError(
         type,
-        types.map(one => one.type),
+        types.map(type => type.type),
       )
     assertSameStructure(bindings, there, path)
     const versions = [there.version, ...there.previous].filter(version => version !== undefined)
     if (versions.length === 0 || versions.some(version => bindings.hasVersion(type, version))) continue
-    const ours = bindings.all.filter(one => one.type === type).map(one => `${type}@${one.version}`)
+    const ours = bindings.all
+      .filter(definition => definition.type === type)
+      .map(definition => `${type}@${definition.version}`)
     throw new UnavailableError(
       `the runtime on ${path} runs ${versions.map(version => `${type}@${version}`).join(', ')}, this client was ` +
         `given ${ours.join(', ')}: give both the same definition, or list the other's version under 'previous'`,
@@ -97,7 +99,9 @@ function assertSameStructure(
   { type, fingerprints, stateHashes }: TypeView,
   path: string,
 ): void {
-  for (const { version, fingerprint, outline } of bindings.all.filter(one => one.type === type)) {
+  for (const { version, fingerprint, outline } of bindings.all.filter(
+    definition => definition.type === type,
+  )) {
     const there = fingerprints[version]
     if (there === fingerprint) continue
     // Activities, retries and deadlines may differ. A runtime of an earlier release reports only fingerprints.

@@ -105,7 +105,7 @@ class Channel {
   }
 
   #take(number: number): Waiting | undefined {
-    const at = this.#waiting.findIndex(one => one.number === number)
+    const at = this.#waiting.findIndex(request => request.number === number)
     const waiting = at === -1 ? undefined : this.#waiting.splice(at, 1)[0]
     waiting?.cancelTimer()
     return waiting

@@ -120,15 +120,15 @@ async function storeDetached(
   let commands: readonly Command[]
   try {
     commands = decodeReceived(Buffer.concat(await request.toArray())) as Command[]
-    const isExpected = (one: Command) =>
-      isOfAttempt(one) || (one.kind === 'operator' && one.order.type === 'gone')
+    const isExpected = (candidate: Command) =>
+      isOfAttempt(candidate) || (candidate.kind === 'operator' && candidate.order.type === 'gone')
     if (!commands.every(isExpected)) return 400
   } catch {
     return 400
   }
   const outcomes = await Promise.allSettled(commands.map(async command => submit(command)))
   const isFinal = (error: unknown) => error instanceof PerdureError && !error.retryable
-  return outcomes.every(one => one.status === 'fulfilled' || isFinal(one.reason)) ? 204 : 503
+  return outcomes.every(outcome => outcome.status === 'fulfilled' || isFinal(outcome.reason)) ? 204 : 503
 }
 
 /** Starts to listen. Returns a function that removes the files it made. */

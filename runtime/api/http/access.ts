@@ -101,7 +101,7 @@ export class Guard {
     const answers = await Promise.all(
       ROLES.map(role => this.#ask(request, { verb: 'caller', role, ...scope })),
     )
-    const caller = answers.find(one => typeof one === 'string')
+    const caller = answers.find(answer => typeof answer === 'string')
     if (caller === undefined) throw answers[0]
     const types =
       scope.type === undefined ? await this.onlyTypes(request, 'list', await this.#typesIfKnown()) : undefined

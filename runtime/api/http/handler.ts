@@ -378,7 +378,7 @@ function routeOf(path: string, isLocal: boolean): Route {
   )
   const document = DOCUMENTS.get(path)
   if (found.length === 0 && document === undefined) {
-    const documents = [...DOCUMENTS.keys()].map(one => `GET ${one}`)
+    const documents = [...DOCUMENTS.keys()].map(path => `GET ${path}`)
     const known = [...here.map(route => `${route.method} ${route.path}`), ...documents]
     throw new HttpRefusal(404, `no route matches '${path}': expected one of ${known.join(', ')}`, {
       path,
@@ -393,7 +393,7 @@ function routeOf(path: string, isLocal: boolean): Route {
     take(method) {
       const effective = method === 'HEAD' ? 'GET' : method
       if (document !== undefined && effective === 'GET') return { what: document, params: {} }
-      const route = found.find(one => one.method === effective)
+      const route = found.find(candidate => candidate.method === effective)
       if (route === undefined)
         throw new HttpRefusal(
           405,

@@ -131,9 +131,9 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
 function pathParameter(name: string, types: Types): Json {
   const values = new Set(
     name === 'type'
-      ? types.map(one => one.type)
+      ? types.map(type => type.type)
       : name === 'selector'
-        ? types.flatMap(one => one.selectors)
+        ? types.flatMap(type => type.selectors)
         : [],
   )
   const schema = values.size === 0 ? string : { ...string, enum: [...values] }

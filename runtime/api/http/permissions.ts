@@ -165,7 +165,7 @@ async function effectOf(address: Address, request: Fields, api: Api): Promise<Ef
   }
   const stored = Object((await api.get({ address }))?.context)
   const typesIn = (...holders: unknown[]) =>
-    holders.filter(one => one !== undefined).map(one => Object(one).type)
+    holders.filter(holder => holder !== undefined).map(holder => Object(holder).type)
   if (type === SCHEDULE_TYPE) {
     const role =
       event.type === 'PAUSE' || event.type === 'RESUME' || event.type === 'REMOVE' ? 'operate' : 'act'

@@ -238,32 +238,32 @@ async function auditOfAll(
 async function compactAll(requests: ShardRequests): Promise<CompactReply> {
   const all = await requests.ofAll<CompactReply>('compact', {})
   return {
-    bytesBefore: sum(all.map(one => one.bytesBefore)),
-    bytesAfter: sum(all.map(one => one.bytesAfter)),
+    bytesBefore: sum(all.map(result => result.bytesBefore)),
+    bytesAfter: sum(all.map(result => result.bytesAfter)),
   }
 }
 
 function sumStats(all: readonly Stats[]): Stats {
   const counts = new Map<string, Stats['actors'][number]>()
-  for (const one of all.flatMap(({ actors }) => actors)) {
-    const name = `${one.type}@${one.version}@${one.status}`
+  for (const group of all.flatMap(({ actors }) => actors)) {
+    const name = `${group.type}@${group.version}@${group.status}`
     const before = counts.get(name)
-    counts.set(name, { ...one, count: one.count + (before?.count ?? 0) })
+    counts.set(name, { ...group, count: group.count + (before?.count ?? 0) })
   }
-  const paused = all.find(one => one.paused !== undefined)?.paused
-  const expiries = all.flatMap(one => one.deadLettersExpireAt ?? [])
+  const paused = all.find(stats => stats.paused !== undefined)?.paused
+  const expiries = all.flatMap(stats => stats.deadLettersExpireAt ?? [])
   return {
-    position: sum(all.map(one => one.position)),
-    bytes: sum(all.map(one => one.bytes)),
+    position: sum(all.map(stats => stats.position)),
+    bytes: sum(all.map(stats => stats.bytes)),
     actors: [...counts.values()],
-    deadLetters: sum(all.map(one => one.deadLetters)),
+    deadLetters: sum(all.map(stats => stats.deadLetters)),
     ...(expiries.length > 0 && { deadLettersExpireAt: Math.min(...expiries) }),
     ...(paused && { paused }),
     live: {
-      uptimeMs: Math.max(...all.map(one => one.live?.uptimeMs ?? 0)),
-      commandsWaiting: sum(all.map(one => one.live?.commandsWaiting ?? 0)),
-      activitiesRunning: sum(all.map(one => one.live?.activitiesRunning ?? 0)),
-      actorsInMemory: sum(all.map(one => one.live?.actorsInMemory ?? 0)),
+      uptimeMs: Math.max(...all.map(stats => stats.live?.uptimeMs ?? 0)),
+      commandsWaiting: sum(all.map(stats => stats.live?.commandsWaiting ?? 0)),
+      activitiesRunning: sum(all.map(stats => stats.live?.activitiesRunning ?? 0)),
+      actorsInMemory: sum(all.map(stats => stats.live?.actorsInMemory ?? 0)),
     },
   }
 }
@@ -282,5 +282,5 @@ function parseLetterId(letter: string): { readonly shard: number; readonly id: s
 }
 
 function sum(numbers: readonly number[]): number {
-  return numbers.reduce((all, one) => all + one, 0)
+  return numbers.reduce((all, number) => all + number, 0)
 }

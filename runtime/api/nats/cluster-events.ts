@@ -76,9 +76,9 @@ export class ClusterEvents {
     const all = await Promise.all(
       this.#askAll<ShardOffset>('shardOffsets', { type, beginAt, streamReadAt, streamOffset }),
     )
-    const stream = all.every(one => one.isExported) ? end : undefined
-    const incarnation = Math.min(...all.map(one => one.incarnation))
-    return { shards: all.map(one => one.offset), incarnation, ...defined({ stream }) }
+    const stream = all.every(start => start.isExported) ? end : undefined
+    const incarnation = Math.min(...all.map(start => start.incarnation))
+    return { shards: all.map(start => start.offset), incarnation, ...defined({ stream }) }
   }
 
   readonly exportOf = async (address: Address): Promise<EventExport> => {
@@ -116,7 +116,7 @@ export class ClusterEvents {
     const all = await Promise.all(this.#askAll<ShardOffset>('shardOffsets', { type })).catch(error =>
       error instanceof OlderOwnerError ? [] : Promise.reject(error),
     )
-    if (all.some(one => !one.isExported)) throw unexportedError(type)
+    if (all.some(start => !start.isExported)) throw unexportedError(type)
   }
 
   async *#pages(shard: number, from: string, { type, signal }: Input<'eventLog'>): AsyncGenerator<EventPage> {

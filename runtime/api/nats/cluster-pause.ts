@@ -37,7 +37,7 @@ export function pauseOfAllShards(
     },
     async resume() {
       const replies = await ofAll<{ wasPaused: boolean }>('resume', () => ({}))
-      return { wasPaused: replies.some(one => one.wasPaused) }
+      return { wasPaused: replies.some(reply => reply.wasPaused) }
     },
   }
 }

@@ -30,7 +30,7 @@ export function statusVerbs(
     clock: client.clock,
     tables: () => client.tables(),
     readEvents,
-    ofShard: one => requests.of(one, 'system', {}),
+    ofShard: shard => requests.of(shard, 'system', {}),
   })
   const doctor = async () =>
     check === undefined
@@ -74,14 +74,14 @@ async function definitionOf(
   const ask = (shards: readonly number[]) =>
     Promise.allSettled(shards.map(shard => requests.of<DefinitionView>(shard, 'definition', request)))
   const viewsIn = (results: PromiseSettledResult<DefinitionView>[]) =>
-    results.flatMap(one => (one.status === 'fulfilled' ? one.value : []))
+    results.flatMap(result => (result.status === 'fulfilled' ? result.value : []))
   const results = await ask([request.ofActor === undefined ? 0 : client.shardOf(request.ofActor)])
   if (request.ofActor === undefined && viewsIn(results)[0]?.hasCode !== true)
     results.push(...(await ask(Array.from({ length: client.shards - 1 }, (_, index) => index + 1))))
   const views = viewsIn(results)
-  const view = views.find(one => one.hasCode) ?? views[0]
+  const view = views.find(view => view.hasCode) ?? views[0]
   if (view !== undefined) return view
-  const errors = results.flatMap(one => (one.status === 'rejected' ? [one.reason] : []))
+  const errors = results.flatMap(result => (result.status === 'rejected' ? [result.reason] : []))
   throw (
     errors.find(error => !(error instanceof OlderOwnerError)) ??
     new UnavailableError(

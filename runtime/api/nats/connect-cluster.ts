@@ -45,7 +45,7 @@ export async function describeCluster(
   const reconnecting = new Reconnecting(clock, limits)
   const first = await reconnecting.retry(() => api.describe())
   const hasAllTypes = ({ types }: Description) =>
-    bindings.types.every(type => types.some(one => one.type === type))
+    bindings.types.every(type => types.some(candidate => candidate.type === type))
   // During a deploy it is enough that some member has a new type.
   const others = hasAllTypes(first) ? [] : await reconnecting.retry(() => api.describeShards())
   return others.find(hasAllTypes) ?? first

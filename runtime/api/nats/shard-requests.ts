@@ -20,7 +20,7 @@ export function subjectTypeOf(verb: string, input: unknown): string | undefined 
     return undefined
   const actors = [address, typeof token === 'string' ? readAttemptToken(token).actor : undefined]
   const [only, ...others] = new Set(
-    actors.filter(one => typeof one === 'string').map(one => one.split('/')[0]),
+    actors.filter(actor => typeof actor === 'string').map(actor => actor.split('/')[0]),
   )
   return others.length === 0 && only !== undefined && /^[^\s.*>]+$/.test(only) ? only : undefined
 }

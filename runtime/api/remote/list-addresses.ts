@@ -34,7 +34,7 @@ export async function listAddresses(
     if (startedFrom !== undefined && tookMs > delayMsMax) delayMsMax = 2 * tookMs
     else if (page.length === 0) break
     else {
-      for (const one of page) if (isWithin(filter, one)) found.push(one.id)
+      for (const actor of page) if (isWithin(filter, actor)) found.push(actor.id)
       last = page.at(-1)?.id
     }
   }

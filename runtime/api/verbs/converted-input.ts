@@ -27,8 +27,8 @@ export async function convertedInput(
   return Object.keys(input).filter(field => !isSame(input[field], value[field]))
 }
 
-function isSame(one: unknown, other: unknown): boolean {
-  return digest(one) === digest(other)
+function isSame(a: unknown, b: unknown): boolean {
+  return digest(a) === digest(b)
 }
 
 function hasFields(value: unknown): value is Readonly<Record<string, unknown>> {

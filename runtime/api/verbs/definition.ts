@@ -29,10 +29,10 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
   const { journal, bindings } = deps
   const record = request.ofActor === undefined ? undefined : recordOf(request.ofActor, type, journal)
   const srcs = record ? (record.child?.srcs ?? []) : (request.ofChild?.split('/') ?? [])
-  const registered = bindings?.all.filter(one => one.type === type) ?? []
-  const versions = registered.map(one => one.version)
+  const registered = bindings?.all.filter(definition => definition.type === type) ?? []
+  const versions = registered.map(definition => definition.version)
   const version = record?.version ?? request.version ?? versions[0] ?? newestStored(type, deps)
-  const own = registered.find(one => one.version === version)
+  const own = registered.find(definition => definition.version === version)
   if (own !== undefined && (record === undefined || bindings!.hasCode(record))) {
     const selectors = srcs.length === 0 ? Object.keys(own.selectors) : []
     return { type, version, hasCode: true, ...describeLogic(childOf(own, srcs)), selectors, versions }
@@ -45,7 +45,7 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
       `'${type}' has no version '${version}': ${expectedOneOf(version, known)}`,
     )
   }
-  const stored = history.findLast(one => record === undefined || one.generation === record.generation)
+  const stored = history.findLast(outline => record === undefined || outline.generation === record.generation)
   return { type, version, hasCode: false, ...describeOutline(stored?.outline, srcs), selectors: [], versions }
 }
 
@@ -81,11 +81,11 @@ function newestStored(type: string, deps: DefinitionDeps): string {
 /** @throws PerdureError `NotFound` if the type is neither registered nor in the journal */
 function storedVersions(type: string, { journal, bindings }: DefinitionDeps): string[] {
   const counts = journal.counts()
-  const own = counts.filter(one => one.type === type)
+  const own = counts.filter(count => count.type === type)
   if (own.length === 0 && bindings?.has(type) !== true)
     throw bindings === undefined
-      ? new NoActorsOfTypeError(type, [...new Set(counts.map(one => one.type))])
+      ? new NoActorsOfTypeError(type, [...new Set(counts.map(count => count.type))])
       : new UnknownTypeError(type, bindings.types)
   const weight = ({ status, count }: (typeof own)[number]) => (status === 'active' ? count : 0)
-  return own.sort((a, b) => weight(b) - weight(a)).map(one => one.version)
+  return own.sort((a, b) => weight(b) - weight(a)).map(group => group.version)
 }

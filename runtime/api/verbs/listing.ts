@@ -62,15 +62,15 @@ export async function counted({ upTo, ...filter }: Input<'count'>, deps: Listing
   assertKnownType(filter, deps)
   const { journal, clock } = deps
   const { type, status, version, ...rest } = filter
-  if (Object.values(rest).some(one => one !== undefined))
+  if (Object.values(rest).some(value => value !== undefined))
     return deps.scan(journal.counting(rootsOf(filter, clock), upTo))
   const count = journal
     .counts()
     .filter(
-      one =>
-        (type ?? one.type) === one.type &&
-        (status ?? one.status) === one.status &&
-        (version ?? one.version) === one.version,
+      count =>
+        (type ?? count.type) === count.type &&
+        (status ?? count.status) === count.status &&
+        (version ?? count.version) === count.version,
     )
     .reduce((sum, { count }) => sum + count, 0)
   return Math.min(count, upTo ?? count)
@@ -83,7 +83,7 @@ export function assertKnownType({ type, where, prefix }: Filter, { journal, bind
   const problem = where === undefined ? undefined : whereProblem(where)
   if (problem !== undefined) throw new InvalidEventError("'where'", problem, JSON.stringify(where))
   if (type === undefined || bindings?.has(type) === true) return
-  const found = new Set(journal.counts().map(one => one.type))
+  const found = new Set(journal.counts().map(count => count.type))
   if (found.has(type)) return
   if (bindings === undefined) throw new NoActorsOfTypeError(type, [...found])
   throw new UnknownTypeError(type, [...new Set([...bindings.types, ...found])])

@@ -126,7 +126,7 @@ function readOnly({ path, holderPid }: OfflineDeps): UnavailableError {
 /** Types with a definition, and types of which the journal has actors. */
 function typesIn({ journal, bindings }: OfflineDeps): TypeView[] {
   const known = bindings?.types ?? []
-  const found = new Set([...known, ...journal.counts().map(one => one.type)])
+  const found = new Set([...known, ...journal.counts().map(count => count.type)])
   return [...found].map(type =>
     bindings !== undefined && known.includes(type)
       ? typeView(bindings, type)

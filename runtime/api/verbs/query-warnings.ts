@@ -39,7 +39,7 @@ export function withQueryWarnings(
       const problem = name ? unknownStateProblem(name, service.bindings.current(type)) : undefined
       if (problem !== undefined) warn(`a query may match nothing, because '${type}' ${problem}`)
     }
-    for (const name of names.filter(one => isUnknownAttribute(type, one, service))) {
+    for (const name of names.filter(name => isUnknownAttribute(type, name, service))) {
       const message = `a query may match nothing, because no '${type}' has the attribute '${name}'`
       if (cluster === undefined) return warn(message)
       if (!isFirstQuestion(cluster, message.slice(0, MESSAGE_LENGTH_MAX))) continue
@@ -75,7 +75,8 @@ function isFirstQuestion(cluster: Cluster, key: string): boolean {
 }
 
 async function isIndexing(type: string, startedAt: number, deps: ListingDeps): Promise<boolean> {
-  for (const { version, attributes } of deps.bindings?.all.filter(one => one.type === type) ?? []) {
+  for (const { version, attributes } of deps.bindings?.all.filter(definition => definition.type === type) ??
+    []) {
     if (attributes === undefined) continue
     const progress = deps.journal.attributeIndexProgress(type, version)
     if (progress?.by === attributes.fingerprint && progress.to === undefined) continue
@@ -91,5 +92,5 @@ async function isIndexing(type: string, startedAt: number, deps: ListingDeps): P
 function isUnknownAttribute(type: string, name: string, { journal }: ListingDeps): boolean {
   if (!name.isWellFormed() || journal.suggestions({ type, prefix: name, limit: 1 }).attributes[0] === name)
     return false
-  return journal.counts().some(one => one.type === type && one.count > 0)
+  return journal.counts().some(count => count.type === type && count.count > 0)
 }

@@ -264,7 +264,7 @@ export class Loop {
       // Discarded steps may have mutated cached states, so those are reloaded.
       for (const address of instances.keys()) cache.forgetState(address)
     }
-    replyJournalFull(sources.putBack(lost.flatMap(one => one.taken)), error.message, false)
+    replyJournalFull(sources.putBack(lost.flatMap(commit => commit.taken)), error.message, false)
     for (const extension of extensions.rolledBack) extension.rolledBack?.(this.#durable.position, error)
     storage?.fails('journal', error.message)
     this.#isJournalFull = storage !== undefined
@@ -314,7 +314,8 @@ export class Loop {
   get #commitDueAt(): number {
     let at = Number.POSITIVE_INFINITY
     if (this.state === 'running')
-      for (const one of this.#parts.extensions.commitDueAt) at = Math.min(at, one.commitDueAt ?? at)
+      for (const extension of this.#parts.extensions.commitDueAt)
+        at = Math.min(at, extension.commitDueAt ?? at)
     return at
   }
 

@@ -78,7 +78,7 @@ export class ShardHost implements Host {
       lostAttempts,
       running: () => this.runner.running + this.queues.claiming,
       mark: () => this.#workScan.markOrderlyStop(),
-      onResumed: () => extensions.forEach(one => void one.resumed?.()),
+      onResumed: () => extensions.forEach(extension => void extension.resumed?.()),
     })
     this.heldForCode = new HeldForCode(options)
     const pending = this.heldForCode.sortPending()
@@ -116,7 +116,7 @@ export class ShardHost implements Host {
       backfill,
       this.followers,
     ]
-    const extensions = listed.filter(one => one !== undefined)
+    const extensions = listed.filter(command => command !== undefined)
     this.#loop = new Loop(options, {
       sources: this.#sources,
       cache: this.cache,

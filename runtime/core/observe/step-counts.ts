@@ -34,7 +34,7 @@ export class StepCounts {
   noteTimer(command: Command, before: ActorInstance | undefined): void {
     this.#dueAt =
       command.kind === 'timer'
-        ? before?.record.timers.find(one => one.number === command.timer)?.dueAt
+        ? before?.record.timers.find(timer => timer.number === command.timer)?.dueAt
         : undefined
   }
 

@@ -254,7 +254,7 @@ function inherited(command: Command, before: ActorInstance | undefined): string 
   if (command.kind !== 'operator' || command.order.type !== 'recover') return undefined
   const { until } = command.order
   return itemsOf(before?.record.invocations ?? []).find(
-    one => one.position <= until && one.trace !== undefined,
+    invocation => invocation.position <= until && invocation.trace !== undefined,
   )?.trace
 }
 

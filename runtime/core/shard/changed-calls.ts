@@ -56,11 +56,11 @@ export class ChangedCalls {
       this.misdirected ??= token.id
     if (!hasOtherEffects) return
     this.positions.add(entry.position)
-    for (const one of itemsOf(after?.record.invocations ?? [])) {
-      if (one.epoch <= lastEpoch) continue
-      const begun = { id: one.id, epoch: one.epoch, seq: entry.seq }
-      if (one.keyHashes === undefined || this.#storeId === undefined) this.unkeyed.push(begun)
-      else if (one.keyHashes !== keyHashesOf(this.#storeId, one)) this.others.push(begun)
+    for (const invocation of itemsOf(after?.record.invocations ?? [])) {
+      if (invocation.epoch <= lastEpoch) continue
+      const begun = { id: invocation.id, epoch: invocation.epoch, seq: entry.seq }
+      if (invocation.keyHashes === undefined || this.#storeId === undefined) this.unkeyed.push(begun)
+      else if (invocation.keyHashes !== keyHashesOf(this.#storeId, invocation)) this.others.push(begun)
     }
   }
 }
@@ -83,7 +83,7 @@ export async function assertSameCalls(
     // An upgrade has passed the input through the new version's schema.
     id === 'continueAsNew'
       ? then.record.version === now.record.version
-      : isFinished || partlyDone.some(one => one.id === id)
+      : isFinished || partlyDone.some(invocation => invocation.id === id)
   const changed = calls?.isSameRun(then.state, now.state)
     ? calls.changed(then.state, now.state, counts)
     : await changedInHistory(then, partlyDone, history)

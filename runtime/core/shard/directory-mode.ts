@@ -46,7 +46,9 @@ export function readMemberFile(path: string): MemberFile | undefined {
   const text = readFileSync(file, 'utf8')
   try {
     const found = JSON.parse(text) as MemberFile
-    const areStrings = [found.name, found.logCreated, found.directory].every(one => typeof one === 'string')
+    const areStrings = [found.name, found.logCreated, found.directory].every(
+      field => typeof field === 'string',
+    )
     if (areStrings && Number.isInteger(found.shards) && Array.isArray(found.copies)) return found
   } catch {
     // Reported below.

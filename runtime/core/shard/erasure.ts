@@ -45,7 +45,7 @@ export async function eraseActor(
     await service.turn()
     const query = { type: typeOf(address), status: 'active', after, limit: CHILDREN_PAGE } as const
     const page = await service.scan(service.journal.listing(query))
-    const children = page.map(one => one.address).filter(one => rootOf(one) === address)
+    const children = page.map(actor => actor.address).filter(child => rootOf(child) === address)
     await Promise.all(children.map(terminate))
     if (children.length < CHILDREN_PAGE) break
     after = children.at(-1)!

@@ -26,7 +26,7 @@ export async function retryingChildren(address: Address, service: Scanner): Prom
   for (let limit = 1; ; limit = PAGE_CHILDREN) {
     const query = { type, prefix, retrying: true, after: found.at(-1) ?? below, limit }
     const page = await service.scan(service.journal.listing(query))
-    const children = page.map(one => one.address).filter(one => one.startsWith(below))
+    const children = page.map(actor => actor.address).filter(child => child.startsWith(below))
     found.push(...children)
     if (children.length < limit) return found
   }

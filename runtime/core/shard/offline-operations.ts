@@ -49,7 +49,9 @@ export async function commitOperation(operation: OperatorCommand, deps: OfflineD
   const records: RecordChange[] = []
   const released: Command[] = []
   const pending = [...journal.pending()]
-  const awaitingOperations = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
+  const awaitingOperations = new Set(
+    pending.filter(command => command.kind === 'operator').map(command => command.target),
+  )
   const operations: Command[] = [operation]
   for (const command of operations) {
     const stepResult = applyOffline(command, journal.position + entries.length + 1, deps)

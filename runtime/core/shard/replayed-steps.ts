@@ -100,7 +100,7 @@ export async function* stepsBetween(
     const differs = applied === undefined || entry.outcome !== applied.entry.outcome
     const hasOtherEffects = applied !== undefined && effectsDiffer(entry, applied.entry)
     const mayDifferOutside =
-      hasOtherEffects && [entry, applied.entry].some(one => outsideEffectsOf(one) !== 'none')
+      hasOtherEffects && [entry, applied.entry].some(candidate => outsideEffectsOf(candidate) !== 'none')
     yield {
       entry,
       before,

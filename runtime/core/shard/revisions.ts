@@ -112,7 +112,7 @@ export class OwnerRevisions {
     const last = point.archive?.children.at(-1)
     const copy = last && childAddress(target, last.id)
     const { journal, limits } = this.#service
-    if (copy !== undefined && journal.pending().some(one => one.target === copy))
+    if (copy !== undefined && journal.pending().some(command => command.target === copy))
       await this.#nextStep(copy, limits.askTimeoutMs)
     return applied
   }

@@ -9,12 +9,12 @@ export function withCondition(text: string, before: Where = {}): Where {
   if (name === undefined || sign === undefined || value === undefined)
     throw new SyntaxError('expected a condition on an attribute, such as customer=ann or total>100.')
   const attribute = name.trim()
-  const one: Comparison =
+  const comparison: Comparison =
     sign === '=' ? { in: valuesOf(value.trim()) } : { [COMPARISONS[sign as '>']]: valuesOf(value.trim())[0]! }
   const found = before[attribute] as Comparison | undefined
-  const twice = Object.keys(one).find(part => found !== undefined && part in found)
+  const twice = Object.keys(comparison).find(part => found !== undefined && part in found)
   if (twice !== undefined) throw new SyntaxError(`'${attribute}' is compared by '${sign}' twice.`)
-  return { ...before, [attribute]: { ...found, ...one } }
+  return { ...before, [attribute]: { ...found, ...comparison } }
 }
 
 /** Possible values of an argument, the most likely first: `100` is a number or a string. In double quotes it is a string. */

@@ -40,23 +40,23 @@ export const RELOAD_WARNING =
 
 /** Returns a function to call when it has ended. */
 export function noteStarted(kind: Started['kind'], at: Location, stop: Started['stop']): () => void {
-  const one = { kind, keys: keysOf(at), workerId: at.workerId, missed: new Set<string>(), stop }
-  started.add(one)
-  return () => void started.delete(one)
+  const instance = { kind, keys: keysOf(at), workerId: at.workerId, missed: new Set<string>(), stop }
+  started.add(instance)
+  return () => void started.delete(instance)
 }
 
 /** To be called when a handler for `at` gets a request of a worker. Returns true if it has stopped that worker, as one of old code. */
 export function noteWorkerRequest(workerId: string, at: Location): boolean {
-  const worker = [...started].find(one => one.workerId === workerId && one.keys.length === 0)
+  const worker = [...started].find(instance => instance.workerId === workerId && instance.keys.length === 0)
   if (worker === undefined) return false
   worker.keys = keysOf(at)
   return worker.keys.some(key => worker.missed.has(key)) && stopOne(worker) > 0
 }
 
 /** A client stays noted: the program may keep it across reloads, and start consumers on it each time. */
-function stopOne(one: Started): number {
-  if (one.kind !== 'client') started.delete(one)
-  return one.stop()
+function stopOne(instance: Started): number {
+  if (instance.kind !== 'client') started.delete(instance)
+  return instance.stop()
 }
 
 /**
@@ -72,10 +72,11 @@ export async function reload<Runtime>(
   const [directory, keys] = [keysOf(locations[0]).join(), locations.flatMap(keysOf)]
   const stopOldCode = () => {
     if (!hasRuntime(locations[0])) return 0
-    for (const one of started) if (one.keys.length === 0) for (const key of keys) one.missed.add(key)
+    for (const instance of started)
+      if (instance.keys.length === 0) for (const key of keys) instance.missed.add(key)
     // Only now, since code that was still starting has begun consumers and workers during the takeover.
-    const old = [...started].filter(one => one.keys.some(key => keys.includes(key)))
-    return old.reduce((sum, one) => sum + stopOne(one), 0)
+    const old = [...started].filter(instance => instance.keys.some(key => keys.includes(key)))
+    return old.reduce((sum, instance) => sum + stopOne(instance), 0)
   }
   const start = () => takeOver(stopOldCode)
   const own = takeovers.get(directory)?.then(start, start) ?? start()

@@ -24,7 +24,9 @@ export function visible(text: string): string {
 
 /** Keeps newlines. */
 export function visibleLines(text: string): string {
-  return SUSPICIOUS.test(text) ? text.replace(INVISIBLE, one => (one === '\n' ? one : escapeOf(one))) : text
+  return SUSPICIOUS.test(text)
+    ? text.replace(INVISIBLE, character => (character === '\n' ? character : escapeOf(character)))
+    : text
 }
 
 function escapeOf(character: string): string {

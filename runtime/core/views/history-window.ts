@@ -66,9 +66,9 @@ export function withStacks(view: ActorView, journal: Pick<Journal, 'entries'>): 
     }
     to = after
   }
-  const pending = view.pending!.map(one => {
-    const stack = one.error && stacks.get(`${one.task ?? 0} ${one.id}`)
-    return stack === undefined ? one : { ...one, stack }
+  const pending = view.pending!.map(work => {
+    const stack = work.error && stacks.get(`${work.task ?? 0} ${work.id}`)
+    return stack === undefined ? work : { ...work, stack }
   })
   return { ...view, pending }
 }

@@ -76,19 +76,23 @@ export function letterView({ id, command, at, position, error }: StoredDeadLette
 export function typeView(bindings: Bindings, type: string): TypeView {
   const current = bindings.current(type)
   const { version, selectors, kind } = current
-  const previous = bindings.all.filter(one => one.type === type && one.version !== version)
+  const previous = bindings.all.filter(
+    definition => definition.type === type && definition.version !== version,
+  )
   // Clients of earlier releases refuse any fingerprint but their own.
   const unchanged = [current, ...previous].filter(
-    one => bindings.stateOf(type, one.version)?.hasChanged !== true,
+    definition => bindings.stateOf(type, definition.version)?.hasChanged !== true,
   )
   const queues = queuesOf(current)
   return {
     type,
     version,
-    previous: previous.map(one => one.version),
-    fingerprints: Object.fromEntries(unchanged.map(one => [one.version, one.fingerprint])),
+    previous: previous.map(definition => definition.version),
+    fingerprints: Object.fromEntries(
+      unchanged.map(definition => [definition.version, definition.fingerprint]),
+    ),
     stateHashes: Object.fromEntries(
-      [current, ...previous].map(one => [one.version, stateHashOf(one.outline())]),
+      [current, ...previous].map(definition => [definition.version, stateHashOf(definition.outline())]),
     ),
     selectors: Object.keys(selectors),
     kind,
@@ -145,7 +149,7 @@ const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined
 /** @param logic the actor's logic, if available, for the maximum number of attempts. */
 export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
   const { terminated, cancelled, link } = record
-  const pending = itemsOf(record.invocations).flatMap(one => pendingIn(one, logic))
+  const pending = itemsOf(record.invocations).flatMap(invocation => pendingIn(invocation, logic))
   const timers = record.timers.map(timerView)
   const children = itemsOf(record.children).map(({ id }) => childAddress(record.address, id))
   return {

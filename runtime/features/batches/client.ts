@@ -247,12 +247,12 @@ function isTransient(error: unknown): boolean {
 
 /** @throws the first transient error, so that the page is retried */
 function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
-  const failures = outcomes.flatMap(one => {
-    if (typeof one === 'string') return []
-    if ('again' in one) throw one.again
-    return [one.failure]
+  const failures = outcomes.flatMap(outcome => {
+    if (typeof outcome === 'string') return []
+    if ('again' in outcome) throw outcome.again
+    return [outcome.failure]
   })
-  const count = (outcome: Outcome) => outcomes.filter(one => one === outcome).length
+  const count = (outcome: Outcome) => outcomes.filter(candidate => candidate === outcome).length
   return {
     applied: count('applied'),
     ...(isChecked && { skipped: count('skipped') }),

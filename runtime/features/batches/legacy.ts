@@ -42,7 +42,7 @@ export async function completeReleasedRetry(
   to: Recipient,
 ): Promise<void> {
   const commandAt = (at: number) =>
-    service.journal.entries(to.address, at - 1, 1).find(one => one.seq === at)?.command
+    service.journal.entries(to.address, at - 1, 1).find(entry => entry.seq === at)?.command
   const reset = commandAt(seq)
   if (reset?.kind !== 'operator' || reset.order.type !== 'reset' || reset.order.end !== undefined) return
   const failed = commandAt(reset.order.toSeq + 1)

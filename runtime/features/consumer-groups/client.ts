@@ -155,7 +155,7 @@ function sourceOf(address: Address, type: string, options: ConsumerGroupOptions)
   if (from !== 'now' && from !== 'start')
     throw new InvalidEventError(address, "'from' to be 'now' or 'start'", String(from))
   if (events === undefined) return { type }
-  if (!Array.isArray(events) || events.length === 0 || events.some(one => typeof one !== 'string'))
+  if (!Array.isArray(events) || events.length === 0 || events.some(event => typeof event !== 'string'))
     throw new InvalidEventError(address, "'events' to list at least one event type", JSON.stringify(events))
   return { type, events: [...new Set(events)].sort() }
 }

@@ -355,7 +355,9 @@ export class GroupConsumer implements Consumer {
   /** By the newest state, since the event may have been leased before the erasure. */
   #isErased({ offset }: PendingEvent, { newest }: Session): boolean {
     const { erasures, pending } = groupStateIn(newest, this.#deps)
-    return erasures !== undefined && pending.some(one => one.erased !== undefined && one.offset === offset)
+    return (
+      erasures !== undefined && pending.some(event => event.erased !== undefined && event.offset === offset)
+    )
   }
 
   #abortLeases(why: string): void {

@@ -61,9 +61,9 @@ function withoutEvents(
   })
   const context: GroupState = { ...state, pending, erasures: (state.erasures ?? 0) + 1 }
   // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
-  const recent = record.recent.map((one): RecentCommand => {
-    const isErased = one.error !== undefined && roots.has(publisherIn(one.error.message) ?? '')
-    return isErased ? { ...one, error: { name: one.error!.name, message: ERASED } } : { ...one }
+  const recent = record.recent.map((command): RecentCommand => {
+    const isErased = command.error !== undefined && roots.has(publisherIn(command.error.message) ?? '')
+    return isErased ? { ...command, error: { name: command.error!.name, message: ERASED } } : { ...command }
   })
   return { ...record, recent, state: logic.encode({ ...(stored as object), context }) }
 }

@@ -167,7 +167,7 @@ export class EventBuffer {
       if (!page.gap && !page.isLast && isAfter(offset, page.offset)) continue
       const events = this.#wantedIn(page)
       this.#keepPending(events)
-      return events.find(one => one.id === id)?.logged
+      return events.find(event => event.id === id)?.logged
     }
     throw logClosed()
   }
@@ -207,7 +207,7 @@ export class EventBuffer {
     const { signal } = reader.closing
     let pages = 0
     for await (const page of this.#pages(reader.to, signal)) {
-      const events = this.#wantedIn(page).filter(one => !one.isSkipped)
+      const events = this.#wantedIn(page).filter(event => !event.isSkipped)
       for (const event of events) reader.events.push(event)
       const entries = parseOffset(page.offset)[0] - parseOffset(reader.to)[0]
       reader.skipped += page.gap ? SKIPPED_MAX : entries + page.events.length - events.length
@@ -273,7 +273,11 @@ export class EventBuffer {
     this.#catchUp = 'reading'
     for await (const page of this.#pages(after, this.#closing.signal)) {
       if (!isAfter(page.offset, after)) continue
-      this.#catchUp = { after, to: page.offset, events: this.#wantedIn(page).filter(one => !one.isSkipped) }
+      this.#catchUp = {
+        after,
+        to: page.offset,
+        events: this.#wantedIn(page).filter(event => !event.isSkipped),
+      }
       return this.#deps.onPage(page)
     }
     throw logClosed()

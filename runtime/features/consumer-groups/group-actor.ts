@@ -209,7 +209,9 @@ interface Move {
 /** The state after the moves among these commands. A quarantined group has yet to apply that of its last restore. */
 export function afterMoves(state: GroupState, commands: readonly Command[]): GroupState {
   return commands
-    .flatMap(one => (one.kind === 'message' && 'moved' in one.event ? (one.event as unknown as Move) : []))
+    .flatMap(command =>
+      command.kind === 'message' && 'moved' in command.event ? (command.event as unknown as Move) : [],
+    )
     .reduce(applyMove, state)
 }
 

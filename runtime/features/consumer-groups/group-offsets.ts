@@ -27,8 +27,8 @@ export function acknowledgedOffsets(state: GroupState): string[] {
   for (const offset of [
     ...offsetsOf(state),
     ...(state.shards ?? []),
-    ...(state.behind ?? []).map(one => one.offset),
-    ...state.pending.flatMap(one => (one.retried === undefined ? offsetBefore(one.offset) : [])),
+    ...(state.behind ?? []).map(lagging => lagging.offset),
+    ...state.pending.flatMap(event => (event.retried === undefined ? offsetBefore(event.offset) : [])),
   ]) {
     const known = oldest.get(shardIn(offset))
     if (known === undefined || isAfter(known, offset)) oldest.set(shardIn(offset), offset)
@@ -53,9 +53,11 @@ export function withRange(state: GroupState, range: LogRange, mayFallBehind: boo
   if (!isAfter(range.to, from)) return state
   const shard = shardIn(from)
   const shares = new Shares(state.pending)
-  const elsewhere = state.behind?.filter(one => shardIn(one.offset) !== shard) ?? []
+  const elsewhere = state.behind?.filter(lagging => shardIn(lagging.offset) !== shard) ?? []
   const behind = new Map(
-    state.behind?.filter(one => shardIn(one.offset) === shard).map(one => [one.actor, one]),
+    state.behind
+      ?.filter(lagging => shardIn(lagging.offset) === shard)
+      .map(lagging => [lagging.actor, lagging]),
   )
   let reached = from
   const isAllRead = range.events.every(event => {
@@ -79,16 +81,16 @@ export function withRange(state: GroupState, range: LogRange, mayFallBehind: boo
 
 function withCatchUp(state: GroupState, { after, to, events }: LogRange, actors: Set<number>): GroupState {
   const shares = new Shares(state.pending)
-  const behind = (state.behind ?? []).flatMap(one => {
-    const { actor, offset, last } = one
+  const behind = (state.behind ?? []).flatMap(lagging => {
+    const { actor, offset, last } = lagging
     const isCovered = shardIn(offset) === shardIn(after) && !isAfter(after, offset) && isAfter(to, offset)
-    if (!actors.has(actor) || !isCovered) return one
+    if (!actors.has(actor) || !isCovered) return lagging
     for (const event of events) {
       if (event.actor !== actor || !isAfter(event.offset, offset) || isAfter(event.offset, last)) continue
-      if (!shares.hasRoomFor(actor)) return { ...one, offset: offsetBefore(event.offset) }
+      if (!shares.hasRoomFor(actor)) return { ...lagging, offset: offsetBefore(event.offset) }
       shares.add(event)
     }
-    return isAfter(last, to) ? { ...one, offset: to } : []
+    return isAfter(last, to) ? { ...lagging, offset: to } : []
   })
   return { ...state, pending: shares.pending, behind }
 }
@@ -105,9 +107,9 @@ export function withNewLog(state: GroupState, starts: readonly string[], incarna
     ...state,
     incarnation,
     shards: state.shards.map(capped),
-    pending: state.pending.filter(one => one.retried !== undefined || remains(one)),
+    pending: state.pending.filter(event => event.retried !== undefined || remains(event)),
     behind: (state.behind ?? [])
-      .map(one => ({ ...one, last: capped(one.last) }))
+      .map(lagging => ({ ...lagging, last: capped(lagging.last) }))
       .filter(({ offset, last }) => isAfter(last, offset)),
   }
 }

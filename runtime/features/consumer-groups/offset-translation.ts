@@ -105,7 +105,9 @@ export class OffsetTranslation {
       offsets: staysInStream ? [cluster.streamStart] : starts,
       stopped: new Set(),
       referenced: new Map(
-        pending.filter(one => one.retried?.copy === undefined).map(one => [eventIdOf(one.offset), undefined]),
+        pending
+          .filter(event => event.retried?.copy === undefined)
+          .map(event => [eventIdOf(event.offset), undefined]),
       ),
     })
   }
@@ -159,8 +161,8 @@ export class OffsetTranslation {
     const { cluster } = this.#logs
     return [...this.#groups].map(([target, group]) => {
       const { state, offsets, log } = group
-      const pending = state.pending.map(one =>
-        one.retried?.copy ? one.offset : this.#translate(one.offset, group),
+      const pending = state.pending.map(event =>
+        event.retried?.copy ? event.offset : this.#translate(event.offset, group),
       )
       const moved =
         cluster === undefined || log === 'stream'
@@ -205,7 +207,9 @@ function unreadAs(event: OldEvent, { key, state }: Group): Ids | undefined {
   const ifUnread = (ids: Ids | undefined, offset = START_OFFSET) => {
     if (ids === undefined) return undefined
     const actor = state.behind?.length ? actorHashOf(event.address) : undefined
-    const behind = state.behind?.find(one => one.actor === actor && shardIn(one.offset) === shardIn(ids.id))
+    const behind = state.behind?.find(
+      lagging => lagging.actor === actor && shardIn(lagging.offset) === shardIn(ids.id),
+    )
     return isAfter(ids.id, behind?.offset ?? offset) ? ids : undefined
   }
   if (state.shards === undefined || (state.isDraining && inLog !== undefined && !isAfterCut(state, event)))

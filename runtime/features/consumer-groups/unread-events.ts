@@ -51,7 +51,7 @@ export function firstNeeded(
   { source, offsets }: GroupProgress,
   shard: number | undefined,
 ): number {
-  const offset = offsets.find(one => shardIn(one) === shard)
+  const offset = offsets.find(offset => shardIn(offset) === shard)
   if (offset === undefined) return Number.POSITIVE_INFINITY
   const unread = nextWanted(journal, source, offset)
   // Restored entries cannot be compared with the positions of events, so all are kept until the group has passed them.

@@ -123,7 +123,9 @@ export class Coordinator {
 
   /** The computed queues, with their activities, that the shards have last reported. */
   served(): (readonly [queue: string, src: string])[] {
-    const activities = this.#shards.flatMap(({ reply }) => reply?.backlogs.map(one => one.activity) ?? [])
+    const activities = this.#shards.flatMap(
+      ({ reply }) => reply?.backlogs.map(backlog => backlog.activity) ?? [],
+    )
     return activities.flatMap(({ queue, src, isQueueComputed }) =>
       queue === undefined || !isQueueComputed ? [] : [[queue, src] as const],
     )

@@ -234,7 +234,7 @@ function enter(of: ShardKey): void {
   of.candidate = of.waiting > 0 ? { priority, joinedAt: key.joinedAt, turn: key.turn, since, of } : undefined
   if (of.candidate !== undefined) line.candidates.push(of.candidate)
   if (line.candidates.length > 2 * line.keys.size)
-    line.candidates = heapOf(line.candidates.data.filter(one => one.of.candidate === one))
+    line.candidates = heapOf(line.candidates.data.filter(candidate => candidate.of.candidate === candidate))
 }
 
 function limitsOf({ activity: { throttle } }: Line): Partial<NonNullable<QueuedActivity['throttle']>> {

@@ -201,7 +201,7 @@ export class QueueIndex {
         const example =
           count === 0
             ? this.#leftOut(group, type)
-            : offers.toArray().find(one => one.state === 'waiting' && one.type === type)?.token.actor
+            : offers.toArray().find(offer => offer.state === 'waiting' && offer.type === type)?.token.actor
         if (example === undefined) return []
         return {
           group: activity.id,
@@ -431,7 +431,7 @@ export class QueueIndex {
     keyed?.update(attempt, before)
     if (state === 'waiting') offers.push(attempt)
     if (offers.size > 2 * counts.waiting + SCAN_PAGE)
-      offers.replace(offers.toArray().filter(one => one.state === 'waiting'))
+      offers.replace(offers.toArray().filter(offer => offer.state === 'waiting'))
   }
 
   #groupOf(src: string, policy: ActivityPolicy, queue: string | undefined): Group {

@@ -51,8 +51,8 @@ export function queueViews({
   const declared = activitiesOf(definitions).flatMap(([name, { policy }]) => {
     const { queue, throttle } = policy
     if (typeof queue === 'function')
-      return served.flatMap(([one, src]) =>
-        src === name ? { ...row(one, name, throttle), isComputed: true } : [],
+      return served.flatMap(([definition, src]) =>
+        src === name ? { ...row(definition, name, throttle), isComputed: true } : [],
       )
     return queue === undefined && throttle === undefined ? [] : row(queue, name, throttle)
   })

@@ -70,7 +70,7 @@ export function admitReports(
   if (
     !Array.isArray(reports) ||
     reports.length > queueAttemptsPerRequestMax ||
-    reports.some(one => typeof one?.token !== 'string')
+    reports.some(report => typeof report?.token !== 'string')
   )
     throw invalid(
       'reports',

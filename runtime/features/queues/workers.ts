@@ -111,7 +111,7 @@ export class Workers {
   connectedUntil(queue: string, src: string): number {
     const isPolled = this.pollsFor(queue, src).next().done !== true
     const seenAt = [src, undefined].map(
-      one => this.#seenAt.get(keyOf(queue, one)) ?? Number.NEGATIVE_INFINITY,
+      candidate => this.#seenAt.get(keyOf(queue, candidate)) ?? Number.NEGATIVE_INFINITY,
     )
     return (isPolled ? this.#clock.elapsed() : Math.max(...seenAt)) + WORKER_IDLE_MS
   }

@@ -191,10 +191,12 @@ class Starter {
     // No start of a failed attempt is still on its way when the next attempt begins.
     const settled = await Promise.allSettled(ticks.map(tick => this.#start(tick)))
     let result: Started = { after, started: 0, skipped: 0, failed: 0 }
-    for (const [index, one] of settled.entries()) {
-      if (one.status === 'rejected') throw one.reason
-      if (one.value === true) result = { ...result, started: result.started + 1, last: ticks[index]!.key }
-      else if (one.value !== false) result = { ...result, failed: result.failed + 1, ...one.value }
+    for (const [index, settlement] of settled.entries()) {
+      if (settlement.status === 'rejected') throw settlement.reason
+      if (settlement.value === true)
+        result = { ...result, started: result.started + 1, last: ticks[index]!.key }
+      else if (settlement.value !== false)
+        result = { ...result, failed: result.failed + 1, ...settlement.value }
     }
     return result
   }

@@ -246,7 +246,9 @@ class ScheduleHandle implements Schedule {
     const { snapshot, handled } = await this.#actor.ask({ type: 'TRIGGER' })
     const key = snapshot.context.triggered
     if (!handled || key === undefined) throw new NotStartedError(this.#actor.id)
-    const { context } = await this.#actor.waitFor(state => state.context.queue.every(one => one.key !== key))
+    const { context } = await this.#actor.waitFor(state =>
+      state.context.queue.every(tick => tick.key !== key),
+    )
     if (context.failed > snapshot.context.failed)
       throw new UnavailableError(`${key} could not be started: ${context.failure}`, this.#actor.id)
     return key
@@ -258,7 +260,7 @@ class ScheduleHandle implements Schedule {
     const id = this.#service.mintId()
     const event = { type: 'BACKFILL', id, from: from.getTime(), to: to.getTime() } as const
     const { snapshot, handled } = await this.#actor.ask(event, {
-      until: state => state.context.backfills.every(one => one.id !== id),
+      until: state => state.context.backfills.every(backfill => backfill.id !== id),
     })
     if (!handled || snapshot.matches({ clock: 'removed' })) throw new NotStartedError(this.#actor.id)
     const { ticks, error } = snapshot.context.backfilled ?? {}

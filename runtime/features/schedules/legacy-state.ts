@@ -54,7 +54,7 @@ function runsOf({ pattern, missed }: SchedulePlan, ticks: readonly Tick[]): read
   }
   return [...new Set(ticks.map(kindOf))].map((kind, index) => {
     const all = new Set(ticks.flatMap(tick => (kindOf(tick) === kind ? tick.at : [])))
-    const times = [...all].sort((one, other) => one - other)
+    const times = [...all].sort((a, b) => a - b)
     return { id: index + 1, kind, pattern, times, after: times[0]! - 1, until: times.at(-1)! }
   })
 }

@@ -277,7 +277,7 @@ export class ScheduleStep {
     this.#set({
       starting: undefined,
       queue: Array.isArray(starting) ? queue.filter(({ key }) => !starting.includes(key)) : queue,
-      runs: runs.flatMap(one => (one === run ? rest : [one])),
+      runs: runs.flatMap(candidate => (candidate === run ? rest : [candidate])),
       earlierTypes: earlierTypes.filter(type => !endedTypes.includes(type)),
       started: started + result.started,
       skipped: skipped + result.skipped,

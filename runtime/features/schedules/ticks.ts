@@ -124,7 +124,7 @@ function nextIn(calendar: Calendar, offsetAt: Offsets, after: number): number | 
     const horizon = Math.min(tick, time + DAY_MS)
     const later = offsetAt(horizon)
     if (later !== offset) {
-      const change = firstWhere(time, horizon, one => offsetAt(one) === later)
+      const change = firstWhere(time, horizon, at => offsetAt(at) === later)
       if (later > offset && wall < change + later && !calendar.isEveryHour) return change
       time = change - 1
       offset = later
@@ -222,7 +222,9 @@ const VALUE = /(?<![/#\d])\d+/g
 function calendarOf(cron: string): Calendar {
   try {
     const text = cron.trim().toUpperCase()
-    const fields = /^@\w+$/.test(text) ? [text] : fieldsOf(text).map((one, at) => rewritten(one, FIELDS[at]!))
+    const fields = /^@\w+$/.test(text)
+      ? [text]
+      : fieldsOf(text).map((field, at) => rewritten(field, FIELDS[at]!))
     const { hour, minute } = new CronPattern(fields.join(' '))
     const times = new Cron(fields.join(' '), { utcOffset: 0 })
     return {
@@ -243,7 +245,7 @@ export function weekdayWarning(cron: string): string | undefined {
   const [day] = days
   // Quartz has no weekday 0.
   if (day === undefined || days.includes(0)) return undefined
-  const [quartz, usual] = [day - 1, day].map(one => WEEKDAYS[one % 7]!.slice(0, 3))
+  const [quartz, usual] = [day - 1, day].map(number => WEEKDAYS[number % 7]!.slice(0, 3))
   return `the weekday ${day} in '${cron}' means ${usual}, as in Spring; Quartz counts from 1 for Sunday and reads it as ${quartz}. Write the name of the day to avoid this warning`
 }
 
@@ -286,11 +288,11 @@ function numbered(word: string, { min, names = [] }: Field): string {
     [word, ''],
     [word.replace(/(?<=...)L$/, ''), 'L'],
   ] as const) {
-    const index = names.findIndex(one => one.startsWith(name))
+    const index = names.findIndex(candidate => candidate.startsWith(name))
     if (index !== -1) return `${min + index}${suffix}`
   }
   throw new Error(
-    `'${word}' is not ${names.length === 0 ? 'a number' : `one of ${names.map(one => one.slice(0, 3)).join(', ')}`}`,
+    `'${word}' is not ${names.length === 0 ? 'a number' : `one of ${names.map(name => name.slice(0, 3)).join(', ')}`}`,
   )
 }
 

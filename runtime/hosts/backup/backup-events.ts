@@ -71,11 +71,14 @@ function indexIn(
   { address, seq, position, event, json }: Omit<EventInLog, 'id'>,
   id: string | undefined,
 ): number {
-  const isAlike = (one: PublishedEvent) =>
-    one.position === position && one.address === address && one.seq === seq && one.event.type === event.type
-  if (id !== undefined) return events.findIndex(one => isAlike(one) && one.inJournal?.id === id)
+  const isAlike = (candidate: PublishedEvent) =>
+    candidate.position === position &&
+    candidate.address === address &&
+    candidate.seq === seq &&
+    candidate.event.type === event.type
+  if (id !== undefined) return events.findIndex(event => isAlike(event) && event.inJournal?.id === id)
   const text = json === undefined ? toReplyJson(event) : Buffer.from(json).toString()
-  const equal = events.findIndex(one => isAlike(one) && toReplyJson(one.event) === text)
+  const equal = events.findIndex(event => isAlike(event) && toReplyJson(event.event) === text)
   return equal === -1 ? events.findIndex(isAlike) : equal
 }
 

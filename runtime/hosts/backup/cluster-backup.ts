@@ -385,7 +385,7 @@ class ClusterBackup {
       journal.materialize()
       if (cut !== undefined && journal.hasErasure) await journal.compact()
       const { position, historyFrom } = journal
-      const published = () => [...journal.published(position - 1)].flatMap(one => one.published)
+      const published = () => [...journal.published(position - 1)].flatMap(commit => commit.published)
       const unpublished =
         (await this.#outages.retry(async () => last && cut?.unpublishedAt(last, published))) ?? []
       return { position, historyFrom, taken: journal.taken(), unpublished }

@@ -459,9 +459,9 @@ export class Rebuild {
 }
 
 function sumOf(all: readonly JournalTotals[]): JournalTotals {
-  return all.reduce((sum, one) => ({
-    actors: sum.actors + one.actors,
-    checksums: sum.checksums + one.checksums,
-    entries: sum.entries + one.entries,
+  return all.reduce((sum, part) => ({
+    actors: sum.actors + part.actors,
+    checksums: sum.checksums + part.checksums,
+    entries: sum.entries + part.entries,
   }))
 }

@@ -167,7 +167,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   /** Roots that a pending command is on its way to, or that wait for one they have sent. */
   #rootsPending(): ReadonlySet<Address> {
     const { pending } = this.shard.host.waiting
-    return new Set(pending.flatMap(one => [one.target, one.sender ?? one.target]).map(rootOf))
+    return new Set(pending.flatMap(command => [command.target, command.sender ?? command.target]).map(rootOf))
   }
 
   #committed(instances: Iterable<ActorInstance>): void {
@@ -191,8 +191,8 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     this.#ended = error
     this.#waits.stop()
     for (const { next, items, settled } of this.#queues.values())
-      for (const one of [...(next === undefined ? [] : [next]), ...items.toArray(), ...settled])
-        one.reject(error)
+      for (const item of [...(next === undefined ? [] : [next]), ...items.toArray(), ...settled])
+        item.reject(error)
     this.#queues.clear()
     this.#quiet?.reject(error)
   }
@@ -367,7 +367,7 @@ function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Tas
 }
 
 function taskOf(instance: ActorInstance, token: InvocationToken): { invocation: Invocation; task: Task } {
-  const invocation = itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)
+  const invocation = itemsOf(instance.record.invocations).find(invocation => invocation.epoch === token.epoch)
   const task = invocation && taskAt(invocation, token.task)
   invariant(invocation !== undefined && task !== undefined, 'a retry that is due has its task')
   return { invocation, task }

@@ -136,7 +136,7 @@ export class Ownership<Owner extends Resigning> {
       released = this.#released
       await released
       const left = { ...grace, ms: Math.max(0, endsAt - clock.elapsed()) }
-      await Promise.all([...this.#detached].map(one => one.stop(left)))
+      await Promise.all([...this.#detached].map(attempts => attempts.stop(left)))
     }
     this.#isStopped = true
     this.#wakeup.notify()

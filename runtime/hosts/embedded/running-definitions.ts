@@ -16,5 +16,5 @@ export function trackDefinitions(path: string, definitions: readonly Definition[
 }
 
 export function runsHere(path: string, definitions: readonly Definition[]): boolean {
-  return definitions.every(one => running.get(path)?.includes(one) === true)
+  return definitions.every(definition => running.get(path)?.includes(definition) === true)
 }

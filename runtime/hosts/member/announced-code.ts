@@ -49,7 +49,7 @@ export class AnnouncedCode implements Deploy {
 
   isAnnounced(type: string, version?: string): boolean {
     if (version !== undefined) return this.#missing.has(`${type}@${version}`)
-    return [...this.#missing.values()].some(one => one.type === type)
+    return [...this.#missing.values()].some(missing => missing.type === type)
   }
 
   isNewer(type: string, version: string): boolean {
@@ -78,7 +78,9 @@ export class AnnouncedCode implements Deploy {
           this.#others.set(type, (this.#others.get(type) ?? new Set<string>()).add(current))
         const older = Object.hasOwn(previous, type) ? previous[type]! : []
         const succeedsOwn = bindings.has(type) && older.includes(bindings.current(type).version)
-        for (const version of [current, ...older].filter(one => !bindings.hasVersion(type, one))) {
+        for (const version of [current, ...older].filter(
+          announced => !bindings.hasVersion(type, announced),
+        )) {
           const isNewer = (version === current && succeedsOwn) || this.isNewer(type, version)
           this.#missing.set(`${type}@${version}`, { type, isNewer, seenAt: now })
         }

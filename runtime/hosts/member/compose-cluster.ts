@@ -451,7 +451,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       return {
         streams: [sends, commands],
         start: async taken => {
-          const positionIn = (inbox: 'sends' | 'commands') => taken.find(one => one.inbox === inbox)
+          const positionIn = (inbox: 'sends' | 'commands') => taken.find(position => position.inbox === inbox)
           await Promise.all([sends.start(positionIn('sends')), commands.start(positionIn('commands'))])
         },
         backlog: () => sends.backlog + commands.backlog,

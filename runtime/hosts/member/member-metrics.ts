@@ -145,18 +145,18 @@ const NOTHING: Load = {
   unmaterializedMs: 0,
 }
 
-function sumLoads(one: Load, other: Load): Load {
-  const { unmaterialized, unmaterializedMs, ...rest } = one
+function sumLoads(a: Load, b: Load): Load {
+  const { unmaterialized, unmaterializedMs, ...rest } = a
   const sums = Object.fromEntries(
-    (Object.keys(rest) as (keyof typeof rest)[]).map(name => [name, one[name] + other[name]]),
+    (Object.keys(rest) as (keyof typeof rest)[]).map(name => [name, a[name] + b[name]]),
   ) as unknown as typeof rest
   return {
     ...sums,
     unmaterialized: {
-      segments: unmaterialized.segments + other.unmaterialized.segments,
-      bytes: unmaterialized.bytes + other.unmaterialized.bytes,
+      segments: unmaterialized.segments + b.unmaterialized.segments,
+      bytes: unmaterialized.bytes + b.unmaterialized.bytes,
       since: undefined,
     },
-    unmaterializedMs: Math.max(unmaterializedMs, other.unmaterializedMs),
+    unmaterializedMs: Math.max(unmaterializedMs, b.unmaterializedMs),
   }
 }

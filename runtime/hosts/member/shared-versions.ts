@@ -58,17 +58,18 @@ export async function shareVersions(
     return running
   }
   const histories = new Map<Behavior, VersionHistory>()
-  const check = async (one: Behavior) => {
-    const shared = await readShared(one, deps)
-    const known = shared.length > 0 ? shared : firstHistory(one, own.all, await runningShards())
-    const history = withDefinition(known, one)
+  const check = async (definition: Behavior) => {
+    const shared = await readShared(definition, deps)
+    const known = shared.length > 0 ? shared : firstHistory(definition, own.all, await runningShards())
+    const history = withDefinition(known, definition)
     if (history !== known && known.length > 0) {
-      for (const journal of own.all) assertActorsContinue(historyIn(journal, one, history), one, journal)
+      for (const journal of own.all)
+        assertActorsContinue(historyIn(journal, definition, history), definition, journal)
       if (known.at(-1)!.generation !== history.at(-1)!.generation)
-        assertUnused(one, known, await runningShards())
+        assertUnused(definition, known, await runningShards())
     }
-    histories.set(one, history)
-    return { one, history, sharedLength: shared.length }
+    histories.set(definition, history)
+    return { definition, history, sharedLength: shared.length }
   }
   let trial: Promise<void> | undefined
   try {
@@ -78,23 +79,24 @@ export async function shareVersions(
       trial ??= tryCode()
       await trial
       const areWritten = await waitForServers(deps, () =>
-        Promise.all(checked.map(one => writeShared(one, deps))),
+        Promise.all(checked.map(definition => writeShared(definition, deps))),
       )
       left = left.filter((_, index) => !areWritten[index])
     }
   } finally {
     own.close()
   }
-  for (const [one, history] of histories) bindings.setState(one, versionStateOf(history))
+  for (const [definition, history] of histories) bindings.setState(definition, versionStateOf(history))
   return histories
 }
 
 /** For a restored cluster, whose members have empty directories: shares the histories of the versions that a journal has actors of. */
 export async function shareRestoredVersions(journal: Journal, notes: ClusterNotes): Promise<void> {
-  for (const one of journal.counts()) {
-    const history = readHistory(journal, one)
+  for (const count of journal.counts()) {
+    const history = readHistory(journal, count)
     // The first member completes a fingerprint of an earlier release.
-    if (history[0]?.outline !== undefined) await writeShared({ one, history, sharedLength: 0 }, { notes })
+    if (history[0]?.outline !== undefined)
+      await writeShared({ definition: count, history, sharedLength: 0 }, { notes })
   }
 }
 
@@ -110,21 +112,21 @@ export async function refreshVersions(
   deps: Pick<SharedVersionsDeps, 'notes'>,
 ): Promise<void> {
   await Promise.all(
-    [...histories].map(async ([one, known]) => {
-      const history = await readShared(one, deps, known)
-      if (history.length > histories.get(one)!.length) histories.set(one, history)
+    [...histories].map(async ([definition, known]) => {
+      const history = await readShared(definition, deps, known)
+      if (history.length > histories.get(definition)!.length) histories.set(definition, history)
     }),
   )
 }
 
 async function readShared(
-  one: Behavior,
+  definition: Behavior,
   { notes }: Pick<SharedVersionsDeps, 'notes'>,
   known: VersionHistory = [],
 ): Promise<VersionHistory> {
   const history = [...known]
   for (;;) {
-    const packed: string | undefined = await notes.get<string>(keyOf(one, history.length))
+    const packed: string | undefined = await notes.get<string>(keyOf(definition, history.length))
     if (packed === undefined) return history
     history.push(unpackOutline(packed))
   }
@@ -132,12 +134,16 @@ async function readShared(
 
 /** Returns false if another member has written another outline first. */
 async function writeShared(
-  { one, history, sharedLength }: { one: Version; history: VersionHistory; sharedLength: number },
+  {
+    definition,
+    history,
+    sharedLength,
+  }: { definition: Version; history: VersionHistory; sharedLength: number },
   { notes }: Pick<SharedVersionsDeps, 'notes'>,
 ): Promise<boolean> {
   for (const [index, outline] of [...history.entries()].slice(sharedLength)) {
     const packed = packOutline(outline)
-    const stored = await notes.update<string>(keyOf(one, index), known =>
+    const stored = await notes.update<string>(keyOf(definition, index), known =>
       known === undefined ? packed : undefined,
     )
     if (stored !== packed) return false
@@ -147,34 +153,34 @@ async function writeShared(
 
 /** For a version that the bucket does not know: it is new, or was run by an earlier release, or the bucket was lost. */
 function firstHistory(
-  one: Behavior,
+  definition: Behavior,
   journals: readonly Journal[],
   running: readonly RunningShard[],
 ): VersionHistory {
   const [longest = []] = journals
-    .map(journal => readHistory(journal, one))
+    .map(journal => readHistory(journal, definition))
     .sort((a, b) => b.length - a.length)
   if (longest.length > 0) return longest
   const fingerprint = running
-    .map(({ types }) => types.find(({ type }) => type === one.type)?.fingerprints[one.version])
+    .map(({ types }) => types.find(({ type }) => type === definition.type)?.fingerprints[definition.version])
     .find(found => found !== undefined)
   return fingerprint === undefined ? [] : [{ fingerprint }]
 }
 
-function assertUnused(one: Behavior, known: VersionHistory, running: readonly RunningShard[]): void {
+function assertUnused(definition: Behavior, known: VersionHistory, running: readonly RunningShard[]): void {
   const isSame = ({ type, version }: { type: string; version?: string }) =>
-    type === one.type && version === one.version
+    type === definition.type && version === definition.version
   const count = running
     .flatMap(({ actors }) => actors)
     .reduce((sum, actors) => (isSame(actors) && actors.status === 'active' ? sum + actors.count : sum), 0)
   if (count > 0)
     throw structureChanged(
-      one,
+      definition,
       known.at(-1)!,
       `${count} active ${count === 1 ? 'actor' : 'actors'} of the cluster started on`,
     )
   if (running.some(({ types }) => types.some(isSame)))
-    throw structureChanged(one, known.at(-1)!, 'running members start new actors on')
+    throw structureChanged(definition, known.at(-1)!, 'running members start new actors on')
 }
 
 /** Does not wait for shards that have no owner. Their journals are checked when they are claimed. */

@@ -98,7 +98,9 @@ export function purgeCommands(
 function positionsOf(shards: Iterable<MemberShard>): Map<number, InboxPosition> {
   const positions = new Map<number, InboxPosition>()
   for (const shard of shards) {
-    const position = shard.isOwned ? shard.journal?.taken().find(one => one.inbox === 'commands') : undefined
+    const position = shard.isOwned
+      ? shard.journal?.taken().find(position => position.inbox === 'commands')
+      : undefined
     if (position !== undefined) positions.set(shard.number, position)
   }
   return positions

@@ -135,14 +135,14 @@ ${exitCodesHelp}`,
 function withoutExit(command: Command, isQuiet: boolean): void {
   command.exitOverride()
   command.configureOutput({ ...commanderOutput, ...(isQuiet ? { outputError: () => {} } : {}) })
-  for (const one of command.commands) withoutExit(one, isQuiet)
+  for (const subcommand of command.commands) withoutExit(subcommand, isQuiet)
 }
 
 /** `send <actor> <event> [fields]` */
 function termOf(command: Command): string {
-  const given = command.registeredArguments.map(one => {
-    const name = `${one.name()}${one.variadic ? '...' : ''}`
-    return one.required ? `<${name}>` : `[${name}]`
+  const given = command.registeredArguments.map(argument => {
+    const name = `${argument.name()}${argument.variadic ? '...' : ''}`
+    return argument.required ? `<${name}>` : `[${name}]`
   })
   return [command.name(), ...given].join(' ')
 }

@@ -19,7 +19,7 @@ try {
   const { script, style, imports } = FILES
   await Promise.all([
     link('stylesheet', style),
-    ...[script, ...imports].map(one => link('modulepreload', one)),
+    ...[script, ...imports].map(file => link('modulepreload', file)),
   ])
   await import(fileUrl(script))
 } catch (error) {

@@ -186,7 +186,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     }
     this.directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
     this.engine = new EmbeddedRuntime({
-      actors: withActivities(options.actors, replaced).map(one => this.#schemas.attach(one)),
+      actors: withActivities(options.actors, replaced).map(activity => this.#schemas.attach(activity)),
       isFrozen: options.isFrozen ?? true,
       clock: this.clock,
       limits,

@@ -67,7 +67,7 @@ export class VirtualClock implements Clock {
   /** A worker waits for its poll before it stops, also while this clock stands still. */
   forWorker(delayMs: number, task: () => void): () => void {
     const cancel = () => {
-      for (const one of cancels) one()
+      for (const cancel of cancels) cancel()
     }
     const once = () => {
       cancel()

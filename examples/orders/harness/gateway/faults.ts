@@ -57,7 +57,7 @@ export function parseFaults(text: string): Partial<GatewayFaults> {
     .split(',')
     .filter(part => part.trim() !== '')
     .map(part => {
-      const [name = '', number = ''] = part.split('=').map(one => one.trim())
+      const [name = '', number = ''] = part.split('=').map(text => text.trim())
       return [name, number === '' ? Number.NaN : Number(number)] as const
     })
   const given = Object.fromEntries(pairs)

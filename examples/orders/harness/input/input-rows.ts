@@ -94,7 +94,7 @@ function rowOf(item: unknown, place: string): Row {
 
 function tableRows(text: string, path: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/, TITLE_LINES_MAX)
-  const separator = SEPARATORS.find(one => lines.some(line => isHeader(line.split(one))))
+  const separator = SEPARATORS.find(separator => lines.some(line => isHeader(line.split(separator))))
   if (separator === undefined) {
     const [first = ''] = lines.filter(line => line.trim() !== '')
     const expected = `JSON records, or a table with the columns ${REQUIRED.join(', ')}`

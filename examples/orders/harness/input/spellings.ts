@@ -41,18 +41,18 @@ export function timeIn(given: unknown, { dayFirst }: Spelling): number | Unclear
   }
   const slashed = SLASHED.exec(text)
   if (slashed === null) return 'none'
-  const [, one, mark, other, year, clock] = slashed
-  const isDayFirst = mark === '.' || Number(one) > 12 || (Number(other) <= 12 && dayFirst === true)
+  const [, first, mark, other, year, clock] = slashed
+  const isDayFirst = mark === '.' || Number(first) > 12 || (Number(other) <= 12 && dayFirst === true)
   if (
     mark !== '.' &&
-    Number(one) <= 12 &&
+    Number(first) <= 12 &&
     Number(other) <= 12 &&
-    one !== other &&
+    first !== other &&
     typeof dayFirst !== 'boolean'
   )
     return 'ambiguous'
   const whole = year!.length === 2 ? `20${year}` : year!
-  return isDayFirst ? moment(whole, other!, one!, clock) : moment(whole, one!, other!, clock)
+  return isDayFirst ? moment(whole, other!, first!, clock) : moment(whole, first!, other!, clock)
 }
 
 function moment(year: string, month: string, day: string, clock = '0:00'): number | Unclear {
@@ -107,10 +107,10 @@ export function numberIn(given: unknown, { decimal }: Spelling): number | Unclea
 
 /** Learns the format of times from a value. */
 export function learnTime(given: unknown, spelling: Spelling): void {
-  const [, one, mark, other] = SLASHED.exec(String(given ?? '').trim()) ?? []
-  if (one === undefined || mark === '.') return
-  if (Number(one) <= 12 && Number(other) <= 12) return
-  const isDayFirst = Number(one) > 12
+  const [, first, mark, other] = SLASHED.exec(String(given ?? '').trim()) ?? []
+  if (first === undefined || mark === '.') return
+  if (Number(first) <= 12 && Number(other) <= 12) return
+  const isDayFirst = Number(first) > 12
   spelling.dayFirst = (spelling.dayFirst ?? isDayFirst) === isDayFirst ? isDayFirst : 'both'
 }
 

@@ -37,7 +37,7 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
       void notices.push(`${what} could not be read: ${toErrorValue(error).message}`)
     const tables = await deps.tables().catch(orNotice('Members and shards'))
     const parts = await Promise.all(
-      Array.from({ length: deps.shards }, (_, one) => partOf(one, tables, deps)),
+      Array.from({ length: deps.shards }, (_, shard) => partOf(shard, tables, deps)),
     )
     const views = parts.filter(part => typeof part !== 'string')
     const listed = <Item extends { readonly address: string }>(type: string, items: Item[]) => {
@@ -46,11 +46,11 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
     }
     const schedules = listed(
       SCHEDULE_TYPE,
-      views.flatMap(one => one.schedules),
+      views.flatMap(view => view.schedules),
     )
     const read = listed(
       GROUP_TYPE,
-      views.flatMap(one => one.groups),
+      views.flatMap(view => view.groups),
     )
     const counting = views.length === parts.length ? lags.withLag(read) : undefined
     const groups = (await counting?.catch(orNotice('The lag of consumer groups'))) ?? read
@@ -58,7 +58,7 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
       at: deps.clock.now(),
       schedules,
       groups,
-      notices: [...new Set([...missingNotices(parts), ...views.flatMap(one => one.notices), ...notices])],
+      notices: [...new Set([...missingNotices(parts), ...views.flatMap(view => view.notices), ...notices])],
       ...(views.length === parts.length && sumsOf(views)),
       ...(tables && { cluster: clusterView(tables, parts) }),
     }
@@ -101,13 +101,13 @@ function missingNotices(parts: readonly Part[]): string[] {
 
 function sumsOf(views: readonly SystemView[]): Partial<SystemView> {
   const sum = (field: 'position' | 'commandsWaiting' | 'activitiesRunning') =>
-    views.reduce((all, one) => all + (one[field] ?? 0), 0)
+    views.reduce((all, view) => all + (view[field] ?? 0), 0)
   return {
     position: sum('position'),
     commandsWaiting: sum('commandsWaiting'),
     activitiesRunning: sum('activitiesRunning'),
-    load: mergeLoads(views.flatMap(one => one.load ?? [])),
-    queues: mergeQueues(views.flatMap((one): readonly QueueView[] => one.queues ?? [])),
+    load: mergeLoads(views.flatMap(view => view.load ?? [])),
+    queues: mergeQueues(views.flatMap((view): readonly QueueView[] => view.queues ?? [])),
   }
 }
 

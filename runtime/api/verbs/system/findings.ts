@@ -228,7 +228,7 @@ export function versionFindings(
 ): Finding[] {
   const about = VERSIONS
   const active = counts.filter(
-    one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
+    count => count.status === 'active' && count.count > 0 && !count.type.startsWith(BUILT_IN),
   )
   const formatCounts = (some: readonly ActorCount[]) =>
     some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
@@ -241,7 +241,9 @@ export function versionFindings(
   }
   const missing = active.filter(
     ({ type, version }) =>
-      !types.some(one => one.type === type && [one.version, ...one.previous].includes(version)),
+      !types.some(
+        candidate => candidate.type === type && [candidate.version, ...candidate.previous].includes(version),
+      ),
   )
   if (missing.length === 0)
     return [{ about, verdict: 'good', found: 'all active actors have their definition' }]

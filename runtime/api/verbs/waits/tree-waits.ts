@@ -31,10 +31,10 @@ export async function waitsOf(
         all
           .filter(isOpen)
           .reverse()
-          .map(one => [one.target ?? one.place?.group, one]),
+          .map(wait => [wait.target ?? wait.place?.group, wait]),
       ).values(),
     ].reverse()
-    const worst = all.filter(one => !isOpen(one)).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
+    const worst = all.filter(wait => !isOpen(wait)).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
     const waits = [...worst.slice(0, 1), ...open.slice(0, OPEN_WAITS_MAX)]
     if (waits.length > 0)
       actors.push({ id, waits, isPartial: tree.isPartial || open.length > OPEN_WAITS_MAX })

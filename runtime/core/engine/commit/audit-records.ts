@@ -65,9 +65,9 @@ export function erasureRecord(root: Address, caller: Caller | undefined, at: num
 }
 
 /** Whether both belong to one retry by hand, which begins an attempt of each failed task. */
-function isSameRetry(one: AuditRecord | undefined, next: AuditRecord): boolean {
-  const isRetry = next.operation === 'retry' && one?.operation === 'retry'
-  return isRetry && one.address === next.address && one.caller === next.caller && one.via === next.via
+function isSameRetry(last: AuditRecord | undefined, next: AuditRecord): boolean {
+  const isRetry = next.operation === 'retry' && last?.operation === 'retry'
+  return isRetry && last.address === next.address && last.caller === next.caller && last.via === next.via
 }
 
 function isIntervention(command: Command): boolean {
@@ -124,6 +124,6 @@ function planIn(input: unknown): Omit<Action, 'operation'> {
   const { query, order, plan } = Object(input) as Record<string, Record<string, unknown> | undefined>
   if (order === undefined) return plan === undefined ? {} : { detail: `starts ${plan.type}` }
   const what = order.send === undefined ? Object.keys(order)[0] : `send ${Object(order.send).type}`
-  const reason = [order.cancel, order.terminate].find(one => typeof one === 'string')
+  const reason = [order.cancel, order.terminate].find(value => typeof value === 'string')
   return { detail: `${what} on ${query?.type}`, reason }
 }

@@ -64,7 +64,7 @@ export type ExtensionsWith = Readonly<
 >
 
 export function byMember(extensions: readonly Extension[]): ExtensionsWith {
-  const having = (member: keyof Extension) => extensions.filter(one => member in one)
+  const having = (member: keyof Extension) => extensions.filter(extension => member in extension)
   return {
     canAdvance: having('canAdvance'),
     advance: having('advance'),
@@ -95,7 +95,7 @@ export interface Chooser {
 }
 
 export function chooserOf(extensions: readonly Extension[]): Chooser | undefined {
-  const [chooser, other] = extensions.flatMap(one => one.chooser ?? [])
+  const [chooser, other] = extensions.flatMap(extension => extension.chooser ?? [])
   invariant(other === undefined, 'at most one extension chooses commands')
   return chooser
 }

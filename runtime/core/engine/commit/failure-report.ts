@@ -99,7 +99,8 @@ function activityFailure(command: ResultCommand, applied: Applied): FailureRepor
 
 /** If the actor's code threw on the activity's error, the invocation is still in the record. */
 function parkedAttempt({ token }: ResultCommand, { instance, thrown }: Applied): FailedAttempt | undefined {
-  const invocation = thrown && itemsOf(instance.record.invocations).find(one => one.epoch === token.epoch)
+  const invocation =
+    thrown && itemsOf(instance.record.invocations).find(invocation => invocation.epoch === token.epoch)
   return invocation && policyOf(instance, invocation) && { activity: invocation.src, retry: false }
 }
 

@@ -30,7 +30,7 @@ export function abandonSent(sent: OpenCommit, reason: string, next?: OpenCommit)
 }
 
 export function deliveriesOf(open: OpenCommit | undefined): readonly Delivery[] {
-  return open?.taken.flatMap(one => one.delivery ?? []) ?? []
+  return open?.taken.flatMap(taken => taken.delivery ?? []) ?? []
 }
 
 export function refuseAll(deliveries: readonly Delivery[], reason: string): void {

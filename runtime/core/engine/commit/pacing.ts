@@ -129,7 +129,7 @@ export class CommitScheduler {
   }
 
   forget(commitSlot: CommitSlot): void {
-    this.#waiting = this.#waiting.filter(one => one !== commitSlot)
+    this.#waiting = this.#waiting.filter(slot => slot !== commitSlot)
   }
 
   completed(group: CommitGroup): void {

@@ -242,7 +242,10 @@ export class Stepper implements Steps {
 
   /** Asks the extension that has held this command to release it. False if none does: then it must not be stepped. */
   #releaseIfHeld({ heldAs }: Command): boolean {
-    return heldAs === undefined || this.#extensions.release.some(one => one.release?.(heldAs, this.open))
+    return (
+      heldAs === undefined ||
+      this.#extensions.release.some(extension => extension.release?.(heldAs, this.open))
+    )
   }
 
   /** Steps the commands that extensions need the target to get before this one. */

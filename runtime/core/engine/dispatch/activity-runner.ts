@@ -570,7 +570,7 @@ export class ActivityRunner {
   }
 
   #unended(): Attempt[] {
-    return [...this.#attempts.values()].flatMap(attempts => attempts.all().filter(one => !one.isOver))
+    return [...this.#attempts.values()].flatMap(attempts => attempts.all().filter(attempt => !attempt.isOver))
   }
 
   /** Starts no further attempts; resolves when the running ones have ended. */

@@ -39,7 +39,7 @@ export class Dispatcher {
   readonly #logged = new BoundedMap<string, true>(ONCE_LINES_MAX)
 
   constructor(options: RunnerOptions, host: Host, runner: ActivityRunner, extensions: readonly Extension[]) {
-    this.#extensions = extensions.filter(one => one.dispatch !== undefined)
+    this.#extensions = extensions.filter(extension => extension.dispatch !== undefined)
     this.#options = options
     this.#runner = runner
     this.#waitingReplies = new WaitingReplies(options)

@@ -101,7 +101,7 @@ export class Suspects {
     const group: Suspect[] = []
     while (group.length === 0 && this.#waiting.size > 0) {
       const deaths = Math.max(...Array.from(this.#waiting.values(), deathsOf))
-      const most = [...this.#waiting].filter(([, one]) => deathsOf(one) === deaths)
+      const most = [...this.#waiting].filter(([, suspect]) => deathsOf(suspect) === deaths)
       const size = Math.ceil(most.length / SUSPECT_GROUPS_MAX)
       this.#groupSize = deaths === this.#deaths ? Math.max(this.#groupSize, size) : size
       this.#deaths = deaths

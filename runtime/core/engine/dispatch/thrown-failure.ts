@@ -15,7 +15,7 @@ export function failureOf(
   heartbeat: unknown,
 ): Failure {
   const causes = causesOf(thrown)
-  const retryAfterMs = causes.map(one => toMs(read(one, 'retryAfterMs'))).find(isWait)
+  const retryAfterMs = causes.map(cause => toMs(read(cause, 'retryAfterMs'))).find(isWait)
   // The stored error may have the name of its class instead.
   const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
   return {
@@ -23,7 +23,7 @@ export function failureOf(
     ...storedError(thrown),
     retry:
       !isPlainError &&
-      !causes.some(one => isNamed(one, nonRetryable) || isInstance(one, nonRetryableClasses)),
+      !causes.some(cause => isNamed(cause, nonRetryable) || isInstance(cause, nonRetryableClasses)),
     ...(heartbeat === undefined ? {} : { heartbeat }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   }
@@ -31,7 +31,7 @@ export function failureOf(
 
 /** Whether the error was thrown because a signal was aborted for that reason. */
 export function isAbortError(thrown: unknown, reason: unknown): boolean {
-  return causesOf(thrown).some(one => one === reason || read(one, 'name') === 'AbortError')
+  return causesOf(thrown).some(cause => cause === reason || read(cause, 'name') === 'AbortError')
 }
 
 /** The error followed by its chain of causes. */
@@ -55,13 +55,13 @@ function isNamed(error: object, names: readonly string[]): boolean {
   return (
     (typeof name === 'string' && name !== 'Error' && names.includes(name)) ||
     ((typeof code === 'string' || typeof code === 'number') && names.includes(String(code))) ||
-    classesOf(error).some(one => names.includes(one))
+    classesOf(error).some(name => names.includes(name))
   )
 }
 
 function isInstance(error: object, classes: readonly ErrorClass[]): boolean {
   try {
-    return classes.some(one => error instanceof one)
+    return classes.some(errorClass => error instanceof errorClass)
   } catch {
     // A revoked proxy, or one that throws.
     return false

@@ -88,7 +88,9 @@ export class CommandSources {
   remainingInternal(): readonly Command[] {
     const left = this.#internal.toArray()
     this.#internal.replace([])
-    return left.filter(one => (one.kind === 'operator' ? one.order.type !== 'away' : one.kind !== 'message'))
+    return left.filter(command =>
+      command.kind === 'operator' ? command.order.type !== 'away' : command.kind !== 'message',
+    )
   }
 
   /** Deliveries of the inbox that will not be taken any more. */
@@ -109,10 +111,10 @@ export class CommandSources {
    * are kept and taken again, since a later command would overtake them or mark them as read.
    */
   putBack(taken: readonly Taken[]): readonly Delivery[] {
-    this.#internal.unshift(taken.filter(one => one.delivery === undefined).map(one => one.command))
-    const deliveries = taken.flatMap(one => one.delivery ?? [])
+    this.#internal.unshift(taken.filter(item => item.delivery === undefined).map(item => item.command))
+    const deliveries = taken.flatMap(item => item.delivery ?? [])
     this.#priority.unshift(deliveries.filter(isAcknowledged))
-    return deliveries.filter(one => !isAcknowledged(one))
+    return deliveries.filter(delivery => !isAcknowledged(delivery))
   }
 
   /** Whether commands are due that were not fetched yet. */

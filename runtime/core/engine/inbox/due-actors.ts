@@ -82,7 +82,7 @@ export class DueActors {
         ? this.#journal.nextDueAt(this.#kind)
         : this.#journal
             .due(this.#kind, Number.MAX_SAFE_INTEGER, size + 1)
-            .find(one => !this.#unloadable.has(one.address))?.dueAt
+            .find(actor => !this.#unloadable.has(actor.address))?.dueAt
     this.nextAt = Math.min(nextAt ?? Number.POSITIVE_INFINITY, this.#retryAt)
   }
 }

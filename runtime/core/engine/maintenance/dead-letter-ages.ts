@@ -72,7 +72,7 @@ export class DeadLetterAges {
     const stored = this.#journal.read(command.target)
     if (stored === undefined) return false
     if (command.kind === 'result') return awaits(stored, command)
-    return stored.record.timers.some(one => one.number === command.timer)
+    return stored.record.timers.some(timer => timer.number === command.timer)
   }
 
   /** When the first letter after that id is dropped for its age; undefined unless that is within a week. */

@@ -53,9 +53,9 @@ export class LoadHistory {
 /** The sum over shards, for the periods of which all of them know. */
 export function mergeLoads(loads: readonly LoadView[]): LoadView {
   // A shard that has moved knows only a part of the period in which it did.
-  const since = periodOf(Math.max(...loads.map(one => one.since)) + PERIOD_MS - 1)
+  const since = periodOf(Math.max(...loads.map(load => load.since)) + PERIOD_MS - 1)
   const merged = new Map<number, Sample>()
-  for (const { at, commands, failures, histogram } of loads.flatMap(one => one.samples)) {
+  for (const { at, commands, failures, histogram } of loads.flatMap(load => load.samples)) {
     if (at < since) continue
     const sum = merged.get(at) ?? { at, commands: 0, failures: 0, histogram: [] }
     sum.commands += commands

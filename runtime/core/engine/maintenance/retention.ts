@@ -262,7 +262,7 @@ export class Retention implements Extension {
       this.#unread ??= this.#askGroups()
       const unread = this.#unread?.(type) ?? 0
       this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
-      return ended.filter(one => one.position < unread && !one.hasActiveChild)
+      return ended.filter(actor => actor.position < unread && !actor.hasActiveChild)
     })
   }
 }

@@ -111,8 +111,8 @@ export class LostAttempts implements Extension {
     this.#earlier = losses.filter(loss => loss !== left)
     // The mark of the orderly stop is obsolete after any commit, which therefore removes it.
     this.#isChanged = left !== undefined
-    const results = journal.pending().filter(one => one.kind === 'result')
-    this.#inherited = new Set(results.map(one => `${one.target} ${one.commandId}`))
+    const results = journal.pending().filter(command => command.kind === 'result')
+    this.#inherited = new Set(results.map(result => `${result.target} ${result.commandId}`))
     this.#ended = new Set(results.map(({ target, token }) => attemptOf(target, token)))
   }
 
@@ -137,14 +137,14 @@ export class LostAttempts implements Extension {
     const { record } = actor
     if (record.status !== 'active' || !this.#concerns(record)) return false
     return itemsOf(record.invocations).some(
-      one => this.times(record, one) > 0 && policyOf(actor, one) !== undefined,
+      invocation => this.times(record, invocation) > 0 && policyOf(actor, invocation) !== undefined,
     )
   }
 
   /** Whether counting the losses may change a task of the record. Needs no code of its actor. */
   mayHaveLost(record: ActorRecord): boolean {
     return itemsOf(record.invocations).some(
-      one => this.times(record, one) > 0 && itemsOf(one.tasks).some(isRunning),
+      invocation => this.times(record, invocation) > 0 && itemsOf(invocation.tasks).some(isRunning),
     )
   }
 
@@ -152,7 +152,7 @@ export class LostAttempts implements Extension {
   lostWith({ record, binding }: ActorWork): readonly string[] {
     return itemsOf(record.invocations)
       .filter(({ position, tasks }) => position <= this.until && itemsOf(tasks).some(isRunning))
-      .filter(one => policyOf({ record, binding }, one) !== undefined)
+      .filter(invocation => policyOf({ record, binding }, invocation) !== undefined)
       .map(({ src }) => `${record.address} ${src}`)
   }
 
@@ -207,8 +207,10 @@ export class LostAttempts implements Extension {
     const { record, binding } = actor
     if (this.isOver || !this.#concerns(record)) return actor
     if (record.address <= this.#begun)
-      return withLosses(this.#withoutEnded(actor), this.#formats, one => this.times(record, one))
-    const invocations = itemsOf(record.invocations).filter(one => this.times(record, one) === 0)
+      return withLosses(this.#withoutEnded(actor), this.#formats, invocation =>
+        this.times(record, invocation),
+      )
+    const invocations = itemsOf(record.invocations).filter(invocation => this.times(record, invocation) === 0)
     return { record: { ...record, invocations }, binding }
   }
 
@@ -219,12 +221,12 @@ export class LostAttempts implements Extension {
     const invocations = itemsOf(record.invocations).map(invocation => {
       const { epoch } = invocation
       if (this.times(record, invocation) === 0) return invocation
-      const tasks = itemsOf(invocation.tasks).map((one, task): Task => {
-        const { attempt } = one
+      const tasks = itemsOf(invocation.tasks).map((stored, task): Task => {
+        const { attempt } = stored
         const isEnded = this.#ended.has(attemptOf(address, { incarnation, epoch, task, attempt }))
-        return isEnded && (one.state === 'ready' || one.state === 'started')
-          ? { ...one, state: 'parked' }
-          : one
+        return isEnded && (stored.state === 'ready' || stored.state === 'started')
+          ? { ...stored, state: 'parked' }
+          : stored
       })
       return { ...invocation, tasks }
     })

@@ -131,18 +131,20 @@ export class PoisonDetector implements Extension, Chooser {
     const { pending, taken } = open
     const { commitCommandsMax, pendingBytesMax, soloCommandsMax } = this.#limits
     while (pending.size < commitCommandsMax && pending.bytes < pendingBytesMax / 2) {
-      const one = sources.take()
-      if (one === undefined) break
-      taken.push(one)
-      pending.push(one.command)
+      const next = sources.take()
+      if (next === undefined) break
+      taken.push(next)
+      pending.push(next.command)
     }
     if (pending.size === 0) return
     this.#progress.left -= pending.size
     clearPending(stepper)
     for (const { delivery } of taken) if (delivery !== undefined) open.consume(delivery)
     // The event of a custom action is admitted with the next commit. A command that is held is not stepped, so it cannot crash.
-    const admitted = taken.filter(one => !stepper.forward(one) && !stepper.hold(one.command, one.delivery))
-    const commands = open.base.pending.map(one => this.#mark(one))
+    const admitted = taken.filter(
+      item => !stepper.forward(item) && !stepper.hold(item.command, item.delivery),
+    )
+    const commands = open.base.pending.map(command => this.#mark(command))
     for (const { command, delivery } of admitted) {
       if (delivery?.refusal !== undefined) continue
       // Its step may happen in another process, which has no delivery.
@@ -201,7 +203,7 @@ export class PoisonDetector implements Extension, Chooser {
       this.#letters.forget()
     }
     // Commands that the actor has held are suspects too. No client waits for them.
-    const suspects = released.map((one): Command => ({ ...one, unheard: true }))
+    const suspects = released.map((command): Command => ({ ...command, unheard: true }))
     if (stepper.isPostponed) {
       // The crashes so far were not its own.
       const { attempts: _, ...postponed } = withoutDeployFields(head)

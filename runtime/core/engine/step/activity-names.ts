@@ -56,7 +56,7 @@ export function warnOfIgnoredOptions(
   logger: WarningLogger,
 ): void {
   warnOfUnusedQueues(actors, queues, logger)
-  for (const one of behaviorsOf(actors)) warnOfUnawaitedStops(one, logger)
+  for (const behavior of behaviorsOf(actors)) warnOfUnawaitedStops(behavior, logger)
 }
 
 /** Only a workflow can delay a stop. It may share the activity with a machine, so this is only a warning. */
@@ -115,7 +115,7 @@ export function checkServedNames(
     )
   }
   const unserved = [...known].filter(name => !served.includes(name))
-  for (const name of served.filter(one => !known.has(one))) {
+  for (const name of served.filter(queue => !known.has(queue))) {
     const problem = `the runtime has no activity '${name}' on queue '${queue}'`
     const meant = nearMiss(
       name,

@@ -241,10 +241,10 @@ function select(draft: Draft, name: string, argument: unknown): unknown {
 function performTimer(draft: Draft, number: number): void {
   const { record } = draft
   const timer = required(
-    record.timers.find(one => one.number === number),
+    record.timers.find(timer => timer.number === number),
     'a timer that fires is set',
   )
-  record.timers = record.timers.filter(one => one !== timer)
+  record.timers = record.timers.filter(candidate => candidate !== timer)
   if (timer.to === undefined) stepLogic(draft, { type: 'timer', id: timer.id, event: timer.event })
   else sendEvent(draft, timer.to, timer.event, timer.instance)
 }
@@ -330,15 +330,15 @@ function stateValueOf({ binding, state }: Pick<ActorInstance, 'binding' | 'state
   return binding.logic.snapshot(state).value
 }
 
-function isSameValue(one: unknown, other: unknown): boolean {
-  if (one === other) return true
-  if (!isNested(one) || !isNested(other)) return false
-  const keys = Object.keys(one)
-  const others = Object.keys(other)
+function isSameValue(a: unknown, b: unknown): boolean {
+  if (a === b) return true
+  if (!isNested(a) || !isNested(b)) return false
+  const keys = Object.keys(a)
+  const others = Object.keys(b)
   if (keys.length !== others.length) return false
   for (let index = 0; index < keys.length; index++) {
     const key = keys[index]!
-    if (key !== others[index] || !isSameValue(one[key], other[key])) return false
+    if (key !== others[index] || !isSameValue(a[key], b[key])) return false
   }
   return true
 }

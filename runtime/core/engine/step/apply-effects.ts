@@ -185,8 +185,8 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   const startable = source?.kind === 'each' ? source.concurrency : 1
   const tasks: readonly Task[] =
     source?.kind === 'each'
-      ? inputsOf(draft, id, stored).map((one, index) => ({
-          input: one,
+      ? inputsOf(draft, id, stored).map((input, index) => ({
+          input: input,
           attempt: 1,
           state: index < startable ? startState(of, draft) : 'queued',
         }))
@@ -367,7 +367,7 @@ function traced(draft: Draft): { readonly trace?: string } {
 }
 
 function cancelTimer(draft: Draft, id: string): void {
-  const index = draft.record.timers.findLastIndex(one => one.id === id)
+  const index = draft.record.timers.findLastIndex(timer => timer.id === id)
   if (index !== -1) draft.record.timers = draft.record.timers.filter((_, at) => at !== index)
 }
 

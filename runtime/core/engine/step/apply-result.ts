@@ -100,7 +100,9 @@ function settle(draft: Draft, { token, outcome }: ResultCommand): Stimulus | und
 function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: Failure): Stimulus {
   const child = itemIn(draft.record.children, id)
   if (child?.epoch === epoch) draft.record.children = withoutItem(draft.record.children, child)
-  draft.record.invocations = itemsOf(draft.record.invocations).filter(one => one.epoch !== epoch)
+  draft.record.invocations = itemsOf(draft.record.invocations).filter(
+    invocation => invocation.epoch !== epoch,
+  )
   return ends === 'actor' ? { type: 'fatal', error } : { type: 'error', id, error }
 }
 
@@ -176,7 +178,7 @@ function applyItem(
   }
   if (hasUnfinishedTask(now)) return undefined
   draft.record.invocations = withoutItem(draft.record.invocations, now)
-  const error = isEnding() ? itemsOf(now.tasks).findLast(one => one.state === 'failed')?.error : undefined
+  const error = isEnding() ? itemsOf(now.tasks).findLast(task => task.state === 'failed')?.error : undefined
   if (error !== undefined) return { type: 'error', id: now.id, error, isOfCleanUp: true }
   return { type: 'done', id: now.id, output: itemsOf(now.tasks).map(settledResult) }
 }

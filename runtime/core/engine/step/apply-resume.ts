@@ -77,7 +77,9 @@ function forgetIds(draft: Draft, ids: readonly string[]): void {
   const { record } = draft
   const older = new Set(ids)
   // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
-  record.recent = record.recent.filter(({ commandId }) => !older.delete(commandId)).map(one => ({ ...one }))
+  record.recent = record.recent
+    .filter(({ commandId }) => !older.delete(commandId))
+    .map(recent => ({ ...recent }))
   if (record.hasOlderIds !== true) return
   const { seq, position, at } = record
   for (const commandId of older) {
@@ -89,7 +91,9 @@ function forgetIds(draft: Draft, ids: readonly string[]): void {
 
 function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perform']): void {
   const { record } = draft
-  const hasResult = new Set(point.commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
+  const hasResult = new Set(
+    point.commands.map(command => (command.kind === 'result' ? command.token.epoch : undefined)),
+  )
   const timers = new Map(point.timers.map(timer => [timer.number, restoredTimer(draft, timer)]))
   record.timers = [...timers.values()]
   record.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))

@@ -60,7 +60,7 @@ function copyArchive(draft: Draft, { children }: Archive): void {
   const { address, version } = draft.record
   const rerun = new Set(itemsOf(draft.record.children).map(({ id }) => id))
   draft.mayUse(FORMAT_OF.forkedArchives)
-  for (const { id, src, input } of children.filter(one => !rerun.has(one.id)))
+  for (const { id, src, input } of children.filter(child => !rerun.has(child.id)))
     sendOperation(draft, childAddress(address, id), {
       type: 'spawn',
       srcs: [src],
@@ -148,7 +148,7 @@ function restore(
   const isSameActor = point.address === now.address && point.incarnation === now.incarnation
   const present = [...now.invocations, ...now.children]
   const running = isSameActor ? continuing(now, point.state) : new Set<number>()
-  const then = new Map([...point.invocations, ...point.children].map(one => [one.epoch, one]))
+  const then = new Map([...point.invocations, ...point.children].map(work => [work.epoch, work]))
   const again = [...then.values()].filter(({ epoch }) => !running.has(epoch))
   assertMayRerun(point, command.order.rerun, again)
   const epochOf = (index: number): number => now.epoch + 1 + index
@@ -176,20 +176,23 @@ function restore(
   draft.mayUse(adjusted === undefined ? FORMAT_OF.revisions : FORMAT_OF.restoredCalls)
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // An upgrade since the point may have renamed them.
-  record.invocations = itemsOf(record.invocations).map(one => {
-    const { id, src } = required(then.get(one.epoch), 'an invocation that continues ran at the restore point')
-    return { ...one, id, src }
+  record.invocations = itemsOf(record.invocations).map(invocation => {
+    const { id, src } = required(
+      then.get(invocation.epoch),
+      'an invocation that continues ran at the restore point',
+    )
+    return { ...invocation, id, src }
   })
   record.timers = point.timers.map(timer => restoredTimer(draft, timer, relocate))
   record.epoch += again.length
-  const spawns = again.flatMap((one, index) => {
+  const spawns = again.flatMap((work, index) => {
     const epoch = epochOf(index)
-    if ('tasks' in one) {
-      beginAgain(draft, { ...relocate(one), epoch, tasks: relocate(one.tasks).map(asNewCall) })
+    if ('tasks' in work) {
+      beginAgain(draft, { ...relocate(work), epoch, tasks: relocate(work.tasks).map(asNewCall) })
       return []
     }
-    const start = relocate(required(one.start, 'a child that runs again has its input'))
-    return { type: 'spawn' as const, id: one.id, src: one.src, epoch, ...start }
+    const start = relocate(required(work.start, 'a child that runs again has its input'))
+    return { type: 'spawn' as const, id: work.id, src: work.src, epoch, ...start }
   })
   draft.addSize([record.timers, record.invocations])
   applyEffects(draft, spawns)
@@ -237,13 +240,13 @@ function assertMayRerun(
   )
   refuse(
     again.filter(
-      one => 'tasks' in one && one.tasks.some(({ state, resumes }) => state === 'linked' || resumes),
+      work => 'tasks' in work && work.tasks.some(({ state, resumes }) => state === 'linked' || resumes),
     ),
     'which started an actor whose key cannot be started twice: choose another entry',
   )
   if (!rerun) refuse(again, "which would run a second time: choose another entry, or allow that with 'rerun'")
   refuse(
-    again.filter(one => !('tasks' in one) && one.start === undefined),
+    again.filter(work => !('tasks' in work) && work.start === undefined),
     'a child whose input is no longer kept: choose another entry',
   )
 }

@@ -176,11 +176,11 @@ export function detach(draft: Draft, { at, running }: OperationOf<'away'>): void
     for (const [index, task] of itemsOf(tasks).entries()) {
       if (!isHere(task)) continue
       const runs = running.some(
-        one =>
-          one.incarnation === incarnation &&
-          one.epoch === epoch &&
-          one.task === index &&
-          one.attempt === task.attempt,
+        candidate =>
+          candidate.incarnation === incarnation &&
+          candidate.epoch === epoch &&
+          candidate.task === index &&
+          candidate.attempt === task.attempt,
       )
       const now = invocationOf(draft, { id, epoch })
       if (runs) replaceTask(draft, now, index, { ...task, away: at })
@@ -218,7 +218,7 @@ export function recover(draft: Draft, { until, earlier = [] }: OperationOf<'reco
   const { record } = draft
   for (const invocation of itemsOf(record.invocations)) {
     if (invocation.position > until) continue
-    const lost = [...earlier, until].filter(one => invocation.position <= one).length
+    const lost = [...earlier, until].filter(mark => invocation.position <= mark).length
     const now: Invocation = { ...invocation, position: record.position }
     record.invocations = withItem(record.invocations, now)
     loseAttempts(draft, now, (task, policy) => afterLosses(task, lost, policy, draft))

@@ -88,32 +88,32 @@ export class Bindings {
           `two definitions of actor type '${given.type}': list older versions under 'previous'`,
         )
       this.#current.set(given.type, given)
-      for (const one of [given, ...given.previous]) this.#addVersion(given.type, one)
+      for (const definition of [given, ...given.previous]) this.#addVersion(given.type, definition)
     }
     this.types = definitions.map(({ type }) => type)
-    this.reopensAny = definitions.some(one => one[behavior].reopen !== undefined)
+    this.reopensAny = definitions.some(definition => definition[behavior].reopen !== undefined)
   }
 
-  #addVersion(type: string, one: Behavior): void {
-    if (one.type !== type)
+  #addVersion(type: string, definition: Behavior): void {
+    if (definition.type !== type)
       throw new SetupError(
         'InvalidDefinition',
-        `'previous' of '${type}' lists a definition of another type, '${one.type}'`,
+        `'previous' of '${type}' lists a definition of another type, '${definition.type}'`,
       )
-    const name = `${type}@${one.version}`
+    const name = `${type}@${definition.version}`
     if (this.#versions.has(name))
       throw new SetupError(
         'InvalidDefinition',
         `two definitions of ${name}: give the newer one another version`,
       )
-    this.#versions.set(name, one)
+    this.#versions.set(name, definition)
   }
 
   /** On first use, because the logic of a built-in type is made when it is read. */
   #bindRoot(type: string, version: string): Binding | undefined {
-    const one = this.#versions.get(`${type}@${version}`)
-    if (one?.type !== type) return undefined
-    const binding = this.#bind(one, one, [])
+    const definition = this.#versions.get(`${type}@${version}`)
+    if (definition?.type !== type) return undefined
+    const binding = this.#bind(definition, definition, [])
     this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
     return binding
   }
@@ -133,9 +133,9 @@ export class Bindings {
   }
 
   /** Registers the version if it is not yet. To be called before its actors are loaded. */
-  setState(one: Behavior, state: VersionState): void {
-    const name = `${one.type}@${one.version}`
-    this.#versions.set(name, one)
+  setState(definition: Behavior, state: VersionState): void {
+    const name = `${definition.type}@${definition.version}`
+    this.#versions.set(name, definition)
     this.#states.set(name, state)
     this.#lacksActors ||= state.missingActors !== undefined
     this.#roots.clear()

@@ -27,7 +27,7 @@ export function addCaller(draft: Draft, id: string, token: InvocationToken): voi
   const { callers = [] } = draft.record
   const caller = { id, token }
   draft.addSize(caller)
-  draft.record.callers = [...callers.filter(one => one.id !== id), caller]
+  draft.record.callers = [...callers.filter(caller => caller.id !== id), caller]
 }
 
 /** Sends their results to the callers whose calls are no longer pending. */

@@ -83,8 +83,8 @@ export function failedStart(
 
 function park(draft: Draft, command: Command): void {
   if (command.kind === 'timer')
-    draft.record.timers = draft.record.timers.map(one =>
-      one.number === command.timer ? { ...one, dueAt: Number.POSITIVE_INFINITY } : one,
+    draft.record.timers = draft.record.timers.map(timer =>
+      timer.number === command.timer ? { ...timer, dueAt: Number.POSITIVE_INFINITY } : timer,
     )
   if (command.kind === 'result') parkResult(draft, command.token)
 }

@@ -118,7 +118,7 @@ function isEndRequest(command: Command): boolean {
 function repetitionOfHeld(record: ActorRecord, command: Command): StepResult | undefined {
   const { address, seq, position, at, undelivered } = record
   const { commandId } = command
-  const same = undelivered?.find(one => one.commandId === commandId && one.sender === command.sender)
+  const same = undelivered?.find(held => held.commandId === commandId && held.sender === command.sender)
   if (same === undefined) return undefined
   const payload = commandHash(same)
   return payload === commandHash(command)
@@ -147,7 +147,7 @@ export function isForSuccessor(record: ActorRecord, command: Command): boolean {
  */
 export function releaseUndelivered(draft: Draft, { status, undelivered: held = [] }: ActorRecord): void {
   if ((draft.record.status === 'error' || draft.record.status === status) && !draft.before.isNew) return
-  const isReleased = (one: Command) => (draft.before.isNew ? one.kind === 'message' : !isTermination(one))
+  const isReleased = (held: Command) => (draft.before.isNew ? held.kind === 'message' : !isTermination(held))
   delete draft.record.undelivered
   draft.released = [...held.filter(isReleased), ...draft.released]
 }

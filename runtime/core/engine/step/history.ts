@@ -61,8 +61,8 @@ export function replay(
 /** The entry shows that the actor had forgotten this id by then, even if today's limits would keep it. */
 function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
   const { record } = before
-  if (sender !== undefined || !record.recent.some(one => one.commandId === commandId)) return before
-  const recent = record.recent.filter(one => one.commandId !== commandId)
+  if (sender !== undefined || !record.recent.some(recent => recent.commandId === commandId)) return before
+  const recent = record.recent.filter(recent => recent.commandId !== commandId)
   return { ...before, record: { ...record, recent } }
 }
 

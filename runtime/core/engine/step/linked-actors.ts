@@ -102,7 +102,7 @@ function startIn(given: unknown): Start<unknown> {
     throw new TypeError(`an actor is started with { key, input }: expected a string key, found ${typeof key}`)
   if (cancel !== undefined && !CANCEL.includes(cancel))
     throw new TypeError(
-      `cancel: expected ${CANCEL.map(one => `'${one}'`).join(', ')}, found ${String(cancel)}`,
+      `cancel: expected ${CANCEL.map(mode => `'${mode}'`).join(', ')}, found ${String(cancel)}`,
     )
   return given as Start<unknown>
 }

@@ -61,8 +61,8 @@ export async function awaitSchemas(command: Command, bindings: Bindings, isCopy:
   const start = command.kind === 'message' ? command.start : command.kind === 'start' ? command : undefined
   if (start !== undefined) await parser?.checkInput(start.input, isCopy)
   if (command.kind !== 'message') return
-  for (const one of [parser, ...previous.map(older => older.parser)])
-    await one?.checkEvent(command.event, isCopy)
+  for (const candidate of [parser, ...previous.map(older => older.parser)])
+    await candidate?.checkEvent(command.event, isCopy)
 }
 
 /** Where the record of an actor is looked up. */
@@ -77,7 +77,7 @@ export function awaitHeldSchemas(
   records: Records,
 ): Promise<unknown> | undefined {
   const held = heldForSchemas(command, bindings, records)
-  return held && Promise.all(held.map(one => awaitSchemas(one, bindings, true)))
+  return held && Promise.all(held.map(command => awaitSchemas(command, bindings, true)))
 }
 
 /** The commands that an actor with schemas holds, if this one may release them. */

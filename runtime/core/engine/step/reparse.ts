@@ -84,10 +84,10 @@ export class SchemaReparser implements Reparser {
     const { parser, version } = this.#to
     if (parser === undefined) return stored
     const { address, position, at } = this.#moment
-    const run = (one: Parser): Parsed => {
+    const run = (schemas: Parser): Parsed => {
       const seed = seedWithActor(position, `${address} ${index}`)
-      const { value, problem } = runDeterministically({ at, seed }, () => parse(one))
-      const key = `${one === parser} ${what === INPUT} ${digest(stored)}`
+      const { value, problem } = runDeterministically({ at, seed }, () => parse(schemas))
+      const key = `${schemas === parser} ${what === INPUT} ${digest(stored)}`
       if (problem !== undefined) return this.#passed.get(key) ?? { problem }
       const passed = { value: storable(address, `what the schema returns for ${what}`, value, this.#limits) }
       this.#passed.set(key, passed)
@@ -138,8 +138,8 @@ function hasParts(value: unknown): value is Readonly<Record<string, unknown>> {
   return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
 }
 
-function isEqual(one: unknown, other: unknown): boolean {
-  return one === other || digest(one) === digest(other)
+function isEqual(a: unknown, b: unknown): boolean {
+  return a === b || digest(a) === digest(b)
 }
 
 /** Runs the asynchronous ones among the schemas that an upgrade will ask, since its step cannot wait. */

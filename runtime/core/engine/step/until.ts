@@ -54,14 +54,14 @@ export function matchesUntil(actor: Address, until: string): (snapshot: Conditio
 /** @throws InvalidEventError, listing the valid states, if no version of the actor has this one. */
 export function assertKnownState(actor: Address, until: string, of: Versioned): void {
   const versions = [of, ...of.previous]
-  if (versions.some(one => mayHave(one, until))) return
+  if (versions.some(version => mayHave(version, until))) return
   throw new InvalidEventError(actor, `'until' as ${listStateNames(until, versions)}`, `'${until}'`)
 }
 
 /** Explains that no version has the state or `#tag` of a filter; undefined if one may have it. */
 export function unknownStateProblem(name: string, of: Versioned): string | undefined {
   const versions = [of, ...of.previous]
-  if (versions.some(one => mayHave(one, name))) return undefined
+  if (versions.some(version => mayHave(version, name))) return undefined
   const nearest = nearMiss(name, [...stateNamesIn(versions)])
   return `has no state or tag '${name}'${nearest === undefined ? '' : `; did you mean '${nearest}'?`}`
 }
@@ -89,7 +89,7 @@ export function unreachableError(
   if (status === 'error') return stepFailed(actor, seq, toErrorValue(error))
   if (status !== 'active') return never(`${ENDED[status]}${inState(value)}`)
   if (until === undefined || of === undefined) return undefined
-  const own = of.version === version ? of : of.previous.find(one => one.version === version)
+  const own = of.version === version ? of : of.previous.find(older => older.version === version)
   if (own === undefined || mayHave(own, until)) return undefined
   return never(`it runs version '${version}', which has ${listStateNames(until, [own])}`)
 }
@@ -114,7 +114,7 @@ function namesOf({ kind, logic }: Versioned): Pick<StateNames, 'paths' | 'tags'>
 
 function stateNamesIn(versions: readonly Versioned[]): Set<string> {
   const all = new Set<string>()
-  for (const { paths, tags } of versions.flatMap(one => namesOf(one) ?? [])) {
+  for (const { paths, tags } of versions.flatMap(version => namesOf(version) ?? [])) {
     for (const path of paths) all.add(path)
     for (const tag of tags) all.add(`#${tag}`)
   }

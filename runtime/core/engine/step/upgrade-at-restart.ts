@@ -62,7 +62,9 @@ class Upgrader implements RestartUpgrader {
         input: reparser.input(stored),
         events: mailbox().map(event => reparser.event(event, 'in its mailbox')),
       }
-      const delayed = new Map(convertDelayed(record.timers, reparser).map(one => [one.number, one.event]))
+      const delayed = new Map(
+        convertDelayed(record.timers, reparser).map(timer => [timer.number, timer.event]),
+      )
       this.#converted = { reparser, delayed }
       return next
     } catch (error) {
@@ -84,7 +86,10 @@ class Upgrader implements RestartUpgrader {
     const { behavior, generation } = this.#binding
     const reparsed = reparser.changed
     draft.mayUse(FORMAT_OF.workflowUpgrades)
-    record.timers = record.timers.map(one => ({ ...one, event: delayed.get(one.number) ?? one.event }))
+    record.timers = record.timers.map(timer => ({
+      ...timer,
+      event: delayed.get(timer.number) ?? timer.event,
+    }))
     draft.addSize(reparsed)
     draft.binding = this.#binding
     record.version = behavior.version

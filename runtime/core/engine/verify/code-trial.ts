@@ -84,12 +84,12 @@ export async function logBrokenRuns(owner: RunOwner, journal: () => Journal, dep
   const { bindings, logger, shards = 1 } = deps
   try {
     const rewritten = replayingVersions(bindings).filter(
-      one => lastTried(one, journal()).sources !== one.sources,
+      version => lastTried(version, journal()).sources !== version.sources,
     )
     if (deps.isTried !== true)
       logProblems(await tryRuns([owner], rewritten, SAMPLE_RUNS / shards, deps), logger)
-    for (const one of rewritten)
-      journal().fingerprint(one.type, lastTried(one, journal()).nextKey, one.sources)
+    for (const definition of rewritten)
+      journal().fingerprint(definition.type, lastTried(definition, journal()).nextKey, definition.sources)
   } catch (error) {
     // If the runtime has stopped meanwhile, the next start tries again.
     if (!(error instanceof UnavailableError)) logger.warn({ reason: toErrorValue(error).message }, INCOMPLETE)
@@ -153,7 +153,9 @@ async function sharesOf(
   const groups = owners.flatMap((owner, index) =>
     (stats[index]?.actors ?? [])
       .filter(({ status, count }) => status === 'active' && count > 0)
-      .filter(({ type, version }) => versions.some(one => one.type === type && one.version === version))
+      .filter(({ type, version }) =>
+        versions.some(candidate => candidate.type === type && candidate.version === version),
+      )
       .map(actors => ({ owner, actors })),
   )
   const shareSize = Math.max(SHARE_RUNS_MIN, Math.floor(size / groups.length))

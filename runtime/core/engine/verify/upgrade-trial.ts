@@ -75,7 +75,7 @@ async function count(trial: UpgradeTrial, actor: Address, deps: TrialDeps): Prom
   for (const activity of [...repeats, ...mayRepeat]) {
     const isCertain = repeats.includes(activity)
     trial.repeats ??= []
-    const known = trial.repeats.find(one => one.activity === activity && one.isCertain === isCertain)
+    const known = trial.repeats.find(repeat => repeat.activity === activity && repeat.isCertain === isCertain)
     if (known === undefined) trial.repeats.push({ activity, isCertain, actors: 1, actor })
     else known.actors++
   }

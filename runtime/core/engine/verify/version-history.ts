@@ -76,15 +76,16 @@ export function writeHistory(journal: Journal, { type, version }: Version, histo
 }
 
 /** The history, ending with this definition. The same object if it does so already. */
-export function withDefinition(history: VersionHistory, one: Behavior): VersionHistory {
-  const { fingerprint } = one
+export function withDefinition(history: VersionHistory, definition: Behavior): VersionHistory {
+  const { fingerprint } = definition
   const last = history.at(-1)
   if (last?.fingerprint === fingerprint && last.outline !== undefined) return history
   // A fingerprint alone is completed when its definition is seen.
   const isFirst = last === undefined || (history.length === 1 && last.fingerprint === fingerprint)
   const earlier = isFirst ? [] : history
   const compatible = earlier.findLast(
-    stored => stored === lastOf(earlier, stored.generation) && breakingChanges(stored, one)?.length === 0,
+    stored =>
+      stored === lastOf(earlier, stored.generation) && breakingChanges(stored, definition)?.length === 0,
   )
   const generation =
     isFirst || compatible !== undefined ? compatible?.generation : fingerprint.slice(0, GENERATION_CHARS)
@@ -93,8 +94,8 @@ export function withDefinition(history: VersionHistory, one: Behavior): VersionH
   )
   const stored = {
     fingerprint,
-    outline: one.outline(),
-    ...defined({ generation, policies: hasPolicies ? undefined : policiesOf(one.logic) }),
+    outline: definition.outline(),
+    ...defined({ generation, policies: hasPolicies ? undefined : policiesOf(definition.logic) }),
   }
   const fits = packOutline(stored).length <= OUTLINE_CHARS_MAX
   return [...earlier, fits ? stored : { ...stored, outline: digest(stored.outline) }]
@@ -111,11 +112,11 @@ function lastOf(history: VersionHistory, generation: string | undefined): Stored
 /** Undefined if something has changed and the outline is not known. */
 function breakingChanges(
   { fingerprint, outline }: StoredOutline,
-  one: Behavior,
+  definition: Behavior,
 ): readonly string[] | undefined {
-  if (fingerprint === one.fingerprint) return []
-  if (typeof outline === 'string') return outline === digest(one.outline()) ? [] : undefined
-  return outline && outlineChanges(outline, one.outline()).breaking
+  if (fingerprint === definition.fingerprint) return []
+  if (typeof outline === 'string') return outline === digest(definition.outline()) ? [] : undefined
+  return outline && outlineChanges(outline, definition.outline()).breaking
 }
 
 /** @param history ends with the definition that runs */
@@ -130,52 +131,56 @@ export function versionStateOf(history: VersionHistory): VersionState {
 }
 
 /**
- * @param history ends with `one`
+ * @param history ends with `definition`
  * @throws SetupError `InvalidDefinition` if active actors of the journal cannot continue with the definition
  */
-export function assertActorsContinue(history: VersionHistory, one: Behavior, journal: Journal): void {
-  assertSameGeneration(history, one, journal)
-  assertNoneRemoved(history, one, journal)
+export function assertActorsContinue(history: VersionHistory, definition: Behavior, journal: Journal): void {
+  assertSameGeneration(history, definition, journal)
+  assertNoneRemoved(history, definition, journal)
 }
 
 /** @throws SetupError `InvalidDefinition` */
-export function assertSameGeneration(history: VersionHistory, one: Behavior, journal: Journal): void {
+export function assertSameGeneration(history: VersionHistory, definition: Behavior, journal: Journal): void {
   if (history.length === 1) return
-  const { type, version } = one
-  const [first] = activeRecords(one, journal, 1)
+  const { type, version } = definition
+  const [first] = activeRecords(definition, journal, 1)
   if (first === undefined) return
   if (first.generation !== newestOf(history).generation) {
     const count = journal.count({ type, version, status: 'active', roots: true })
     const affected =
       count > 1 ? `${count} active actors, such as ${first.address},` : `the active actor ${first.address}`
-    throw structureChanged(one, lastOf(history, first.generation) ?? history[0]!, `${affected} started on`)
+    throw structureChanged(
+      definition,
+      lastOf(history, first.generation) ?? history[0]!,
+      `${affected} started on`,
+    )
   }
 }
 
-function assertNoneRemoved(history: VersionHistory, one: Behavior, journal: Journal): void {
-  const { type, version } = one
+function assertNoneRemoved(history: VersionHistory, definition: Behavior, journal: Journal): void {
+  const { type, version } = definition
   const checked = `${version} checked ${history.length}`
-  const removed = removedActors(history, one)
+  const removed = removedActors(history, definition)
   if (removed.size === 0 || journal.findFingerprint(type, checked) !== undefined) return
-  for (const record of activeRecords(one, journal, PAGE_ACTORS)) {
+  for (const record of activeRecords(definition, journal, PAGE_ACTORS)) {
     const used = calledOf(record, removed)
     if (used !== undefined)
-      throw refusal(one, history[0]!, `the active actor ${record.address} started on`, [
+      throw refusal(definition, history[0]!, `the active actor ${record.address} started on`, [
         `actors.${used} was removed, and that actor has called it`,
       ])
   }
-  journal.fingerprint(type, checked, one.fingerprint)
+  journal.fingerprint(type, checked, definition.fingerprint)
 }
 
 /** The names that other outlines of the definition's generation have under a workflow's `actors`, and it lacks. */
-export function removedActors(history: VersionHistory, one: Behavior): ReadonlySet<string> {
+export function removedActors(history: VersionHistory, definition: Behavior): ReadonlySet<string> {
   const { generation } = newestOf(history)
   return new Set(
     history.flatMap(stored =>
       stored.generation === generation &&
-      stored.fingerprint !== one.fingerprint &&
+      stored.fingerprint !== definition.fingerprint &&
       stored.outline !== undefined
-        ? outlineChanges(stored.outline, one.outline()).removedActors
+        ? outlineChanges(stored.outline, definition.outline()).removedActors
         : [],
     ),
   )
@@ -199,8 +204,8 @@ function readableRecord(journal: Journal, address: Address): ActorRecord | undef
 }
 
 /** @param users who uses the stored structure, completing "the one that …" */
-export function structureChanged(one: Behavior, stored: StoredOutline, users: string): SetupError {
-  return refusal(one, stored, users, breakingChanges(stored, one))
+export function structureChanged(definition: Behavior, stored: StoredOutline, users: string): SetupError {
+  return refusal(definition, stored, users, breakingChanges(stored, definition))
 }
 
 function refusal(

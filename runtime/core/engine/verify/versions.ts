@@ -63,19 +63,19 @@ export function checkDefinitions(
   shared?: SharedHistories,
 ): readonly Behavior[] {
   const histories = bindHistories(bindings, journal, shared)
-  for (const [one, history] of histories) {
+  for (const [definition, history] of histories) {
     if (shared === undefined) {
-      assertActorsContinue(history, one, journal)
+      assertActorsContinue(history, definition, journal)
       continue
     }
     // An older member may get a shard from a newer one. Only the actors that have called a new activity must wait then.
-    assertSameGeneration(history, one, journal)
-    const missingActors = removedActors(history, one)
-    if (missingActors.size > 0) bindings.setState(one, { ...versionStateOf(history), missingActors })
+    assertSameGeneration(history, definition, journal)
+    const missingActors = removedActors(history, definition)
+    if (missingActors.size > 0) bindings.setState(definition, { ...versionStateOf(history), missingActors })
   }
-  return [...histories].flatMap(([one, history]) => {
-    writeHistory(journal, one, history)
-    return wasEdited(one, history, journal) ? [one] : []
+  return [...histories].flatMap(([definition, history]) => {
+    writeHistory(journal, definition, history)
+    return wasEdited(definition, history, journal) ? [definition] : []
   })
 }
 
@@ -83,8 +83,8 @@ export function checkDefinitions(
  * Whether the functions of a version were edited since it first ran; another build is no edit. Stores their hash and profile if the
  * journal lacks them. Earlier releases stored only the hash, which cannot distinguish the two.
  */
-function wasEdited(one: Behavior, history: VersionHistory, journal: Journal): boolean {
-  const { type, version, fingerprint, sources, sourceProfile } = one
+function wasEdited(definition: Behavior, history: VersionHistory, journal: Journal): boolean {
+  const { type, version, fingerprint, sources, sourceProfile } = definition
   const suffix = fingerprint === history[0]?.fingerprint ? '' : ` ${fingerprint}`
   const isSameText = journal.fingerprint(type, `${version} sources${suffix}`, sources) === sources
   if (sourceProfile === undefined) return false
@@ -100,25 +100,29 @@ export function bindHistories(
   shared?: SharedHistories,
 ): SharedHistories {
   const histories = new Map<Behavior, VersionHistory>()
-  for (const one of [...bindings.defined, ...continuedVersions(bindings, journal)]) {
-    const history = historyIn(journal, one, shared?.get(one))
-    bindings.setState(one, versionStateOf(history))
-    histories.set(one, history)
+  for (const definition of [...bindings.defined, ...continuedVersions(bindings, journal)]) {
+    const history = historyIn(journal, definition, shared?.get(definition))
+    bindings.setState(definition, versionStateOf(history))
+    histories.set(definition, history)
   }
   return histories
 }
 
 /** The history that counts for a journal, ending with the definition. */
-export function historyIn(journal: Journal, one: Behavior, shared: VersionHistory = []): VersionHistory {
-  const own = readHistory(journal, one)
-  return withDefinition(isPrefix(own, shared) ? shared : own, one)
+export function historyIn(
+  journal: Journal,
+  definition: Behavior,
+  shared: VersionHistory = [],
+): VersionHistory {
+  const own = readHistory(journal, definition)
+  return withDefinition(isPrefix(own, shared) ? shared : own, definition)
 }
 
 /** For a standby's journal. Versions that have never changed need no history to be replayed. */
 export function copyHistories(journal: Journal, shared: SharedHistories): void {
-  for (const [one, history] of shared)
-    if (history.length > 1 && isPrefix(readHistory(journal, one), history))
-      writeHistory(journal, one, history)
+  for (const [definition, history] of shared)
+    if (history.length > 1 && isPrefix(readHistory(journal, definition), history))
+      writeHistory(journal, definition, history)
 }
 
 /** If not, the journal's own history counts: it has come from a backup, and its entries refer to it. */
@@ -138,23 +142,23 @@ function continuedVersions(bindings: Bindings, journal: Journal): readonly Behav
   return [...versions.values()].flatMap(({ type, version }) => {
     if (!bindings.has(type) || bindings.current(type).versioned || bindings.hasVersion(type, version))
       return []
-    const one = { ...bindings.current(type), version }
-    const own = readHistory(journal, one)
+    const definition = { ...bindings.current(type), version }
+    const own = readHistory(journal, definition)
     if (own[0]?.fingerprint !== version) return []
-    const history = withDefinition(own, one)
+    const history = withDefinition(own, definition)
     try {
-      assertActorsContinue(history, one, journal)
+      assertActorsContinue(history, definition, journal)
     } catch (error) {
       if (error instanceof SetupError && error.code === 'InvalidDefinition') return []
       throw error
     }
-    return history.at(-1)!.generation === undefined ? [one] : []
+    return history.at(-1)!.generation === undefined ? [definition] : []
   })
 }
 
 /** In production a version must be given. @throws SetupError */
 export function assertVersioned(bindings: Bindings): void {
-  const unversioned = bindings.all.find(one => !one.versioned)
+  const unversioned = bindings.all.find(definition => !definition.versioned)
   if (unversioned === undefined) return
   throw new SetupError(
     'InvalidDefinition',

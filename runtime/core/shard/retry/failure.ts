@@ -56,8 +56,8 @@ function isOwnStep({ command }: ReplayedStep['entry']): boolean {
 
 /** Whether the step has only put an event into a workflow's mailbox. */
 function onlyBuffers({ entry, before, after }: ReplayedStep): boolean {
-  const count = (one: ActorInstance | undefined) =>
-    one?.binding.logic.reader?.mailbox(one.record.state)?.length ?? 0
+  const count = (actor: ActorInstance | undefined) =>
+    actor?.binding.logic.reader?.mailbox(actor.record.state)?.length ?? 0
   return entry.command.kind === 'message' && after?.record.status === 'active' && count(after) > count(before)
 }
 

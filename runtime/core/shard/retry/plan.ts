@@ -76,7 +76,9 @@ export async function planOf(
     missedEvent(record, undone, waiter, history)
   if (why !== undefined) throw leave(why)
   const repeated = index === failure ? commandToRepeat([...steps.slice(0, index), ...undone], index) : []
-  const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(one => !isCall(one))
+  const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(
+    command => !isCall(command),
+  )
   const again = publishedAgain(undone, commands) ?? failsAgain(undone[0]!, commands, history)
   if (again !== undefined) throw leave(again)
   const plan = await planBefore(undone, commands, now, history)
@@ -93,7 +95,7 @@ function publishedAgain(undone: readonly ReplayedStep[], again: readonly Command
     if (command.kind === 'timer') return timers.has(command.timer)
     return step.before === undefined || ids.has(command.commandId) || bringsSuccesses(step)
   }
-  const step = undone.find(one => one.published.length > 0 && isRepeated(one))
+  const step = undone.find(candidate => candidate.published.length > 0 && isRepeated(candidate))
   return step && `it would publish '${step.published[0]}' of entry ${step.entry.seq} a second time`
 }
 
@@ -173,13 +175,17 @@ async function planBefore(
     return { point: { ...pointOf(after!.record), start: { input } }, children: [], started: [], calls: [] }
   }
   const { record, binding, state } = before
-  const hasResult = new Set(commands.map(one => (one.kind === 'result' ? one.token.epoch : undefined)))
+  const hasResult = new Set(
+    commands.map(command => (command.kind === 'result' ? command.token.epoch : undefined)),
+  )
   const invocations: Invocation[] = []
   const started: Address[] = []
   const calls: RepeatedCall[] = []
-  for (const one of record.invocations) {
-    const resumed = hasResult.has(one.epoch) ? undefined : await resumedInvocation(one, undone, now, history)
-    invocations.push(resumed?.invocation ?? one)
+  for (const invocation of record.invocations) {
+    const resumed = hasResult.has(invocation.epoch)
+      ? undefined
+      : await resumedInvocation(invocation, undone, now, history)
+    invocations.push(resumed?.invocation ?? invocation)
     for (const address of resumed?.started ?? []) started.push(address)
     for (const call of resumed?.calls ?? []) calls.push(call)
   }

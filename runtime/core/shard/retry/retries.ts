@@ -86,7 +86,7 @@ export class Retries {
       // The message of its starter resumes it, and cannot wait for a schema.
       const { bindings } = this.#deps.history()
       const held = tree.actors.flatMap(({ record }) => record.undelivered ?? [])
-      await Promise.all(held.map(one => awaitSchemas(one, bindings, true)))
+      await Promise.all(held.map(command => awaitSchemas(command, bindings, true)))
       return tree
     })
   }

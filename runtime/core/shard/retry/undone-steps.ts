@@ -83,7 +83,7 @@ function withOwnContext(undone: readonly ReplayedStep[], ended: ActorInstance): 
   const stored = hashesOf(ended)
   // The step in which a machine fails changes neither its states nor its context, and corrected code need not fail there.
   const ends = record.status === 'error' ? [last.after, last.before] : [last.after]
-  if (ends.some(one => one && hashesOf(one).every((hash, index) => hash === stored[index]))) return before
+  if (ends.some(end => end && hashesOf(end).every((hash, index) => hash === stored[index]))) return before
   const isUntouched = undone.length === 1 && record.status !== 'done' && hashesOf(before)[0] === stored[0]
   if (!isUntouched || binding.behavior.kind !== 'machine') return undefined
   const state = machineWithContextOf(joined(before.record.state), joined(record.state))

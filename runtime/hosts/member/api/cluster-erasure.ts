@@ -186,8 +186,8 @@ export class ClusterErasure {
       await this.#until('every shard to have an owner', () =>
         [...Array(layout.shards).keys()].every(shard => membership.owner(shard) !== undefined),
       )
-      results.push(...(await this.#askAll<Result>(step(results.map(one => one.shard)))))
-      if (new Set(results.map(one => one.shard)).size === layout.shards) return results
+      results.push(...(await this.#askAll<Result>(step(results.map(result => result.shard)))))
+      if (new Set(results.map(result => result.shard)).size === layout.shards) return results
       await this.#pause(this.#deps.limits.shardRetryMs)
     }
     throw new UnavailableError(`could not ${what} every shard`)
@@ -205,7 +205,7 @@ export class ClusterErasure {
       let stopWatching = () => {}
       const gone = new Promise<never>((_, reject) => {
         stopWatching = membership.onChange(() => {
-          if (membership.members().every(one => one.id !== id))
+          if (membership.members().every(member => member.id !== id))
             reject(new UnavailableError(`member ${id} left the cluster`))
         })
       })
@@ -225,14 +225,16 @@ export class ClusterErasure {
   async #clean(root: Address, number: number): Promise<void> {
     const deps = this.#deps
     await deps.discardCopies(number)
-    const shard = deps.shards().find(one => one.number === number)
+    const shard = deps.shards().find(shard => shard.number === number)
     // Its journal may have been replaced by a fetched one since it caught up.
     await shard?.followedToEnd()
     if (shard === undefined && hasJournal(number, deps)) setAside(number, 'erasure', deps)
     if (shard?.journal?.hasErasure === true) await shard.journal.compact()
     // A checkpoint in progress may be of the journal as it was.
     await deps.keeper.inTurn(async () => {
-      for (const name of readdirSync(deps.path).filter(one => one.startsWith(`shard-${number}.set-aside-`))) {
+      for (const name of readdirSync(deps.path).filter(file =>
+        file.startsWith(`shard-${number}.set-aside-`),
+      )) {
         const journal = openDataDirectory({ ...deps, path: join(deps.path, name), acceptLoss: true })
         await eraseOffline(root, { ...deps, journal, ...offlineFeatures() }).finally(() => journal.close())
       }
@@ -252,7 +254,8 @@ export class ClusterErasure {
       } as const
       await this.#deps.send(number, marker)
       await this.#sendMarker(number, 1)
-      const readTo = (inbox: string) => shard.journal?.taken().find(one => one.inbox === inbox)?.sequence ?? 0
+      const readTo = (inbox: string) =>
+        shard.journal?.taken().find(position => position.inbox === inbox)?.sequence ?? 0
       const isPast = () => readTo('commands') > marks.commands && readTo('sends') > marks.journal
       await this.#until(`shard ${number} to read its inboxes`, () => !shard.isOwned || isPast())
       const checkpoint = shard.isOwned && isPast() ? await this.#deps.keeper.makeNow(shard) : undefined

@@ -100,7 +100,7 @@ export class EventFeed {
     this.#position = journal.position
     for (const { seq, published } of page) {
       if (seq > this.#after + 1) throw new HistoryPrunedError(this.#address, this.#after + 1, seq)
-      const events = published.map(one => one.event)
+      const events = published.map(item => item.event)
       send(eventsMessage(this.#address, seq, events, this.#position))
       this.#after = seq
     }

@@ -91,7 +91,9 @@ export class JournalTransfers {
 
   /** Ends the transfers of a shard, and deletes their copies. */
   async endAll(shard: number): Promise<void> {
-    await Promise.all([...this.#transfers].flatMap(([id, one]) => (one.shard === shard ? this.#end(id) : [])))
+    await Promise.all(
+      [...this.#transfers].flatMap(([id, transfer]) => (transfer.shard === shard ? this.#end(id) : [])),
+    )
   }
 
   async close(): Promise<void> {

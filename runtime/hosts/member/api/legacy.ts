@@ -11,8 +11,8 @@ export function describedToOlderClient(
   isExported: (type: string) => boolean,
 ): Description {
   const why = "(with 'exportEvents: false', for which this client needs a newer version of Perdure)"
-  const types = description.types.map(one =>
-    isExported(one.type) ? one : { ...one, version: `${one.version} ${why}`, previous: [] },
+  const types = description.types.map(type =>
+    isExported(type.type) ? type : { ...type, version: `${type.version} ${why}`, previous: [] },
   )
   return { ...description, types }
 }

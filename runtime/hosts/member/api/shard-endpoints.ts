@@ -123,7 +123,7 @@ export class ShardEndpoints {
       verbs.end()
       events.end()
     })
-    const taken = shard.journal.taken().find(one => one.inbox === 'commands')
+    const taken = shard.journal.taken().find(position => position.inbox === 'commands')
     client.ownershipNotices.announce(number, taken?.sequence ?? 0)
     void logBrokenRuns(api, () => service.journal, { bindings, clock, logger, shards: client.shards })
   }

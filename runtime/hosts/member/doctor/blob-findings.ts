@@ -16,7 +16,7 @@ export async function blobFindings(
   members: readonly MemberCopies[],
 ): Promise<Finding[]> {
   const store = streams.find(({ stream }) => stream === `OBJ_${cluster.layout.names.blobsBucket}`)
-  const responding = members.filter(one => one.requestError === undefined).map(one => one.member)
+  const responding = members.filter(member => member.requestError === undefined).map(member => member.member)
   return [...(await lossFindings(cluster, responding)), ...(store ? await quotaFindings(cluster, store) : [])]
 }
 

@@ -50,7 +50,7 @@ export async function clusterFindings(
   ])
   const memberCopies = await copiesOf(
     cluster,
-    tables.members.map(one => one.id),
+    tables.members.map(member => member.id),
   )
   return [
     ...(await serverFindings(server, options.cluster)),
@@ -91,7 +91,7 @@ function operatorFindings({ pause, format, members }: ClusterTables): Finding[] 
   if (format?.heldSince !== undefined)
     findings.push({
       about: 'format',
-      verdict: members.every(one => (one.format ?? 0) > format.written) ? STORED_NAME.warning : 'note',
+      verdict: members.every(member => (member.format ?? 0) > format.written) ? STORED_NAME.warning : 'note',
       found: `held at ${format.written} since ${new Date(format.heldSince).toISOString()}`,
       advice:
         "what needs a newer format waits for 'perdure format release', after which there is no way back",
@@ -121,23 +121,23 @@ function heldFindings(members: readonly MemberCopies[]): Finding[] {
 
 async function serverFindings(first: ServerRow, options: ClusterOptions): Promise<Finding[]> {
   const others = await Promise.all(first.others.map(url => otherServer(url, options)))
-  const known = [first, ...others.filter(one => 'version' in one)]
-  const named = new Map(known.map(one => [one.name, one]))
+  const known = [first, ...others.filter(server => 'version' in server)]
+  const named = new Map(known.map(server => [server.name, server]))
   const findings: Finding[] = [...named.values()].map(({ name, server, version, roundTripMs }) => ({
     about: `server ${name}`,
     verdict: 'good',
     found: `${version} at ${server}, round trip ${roundTripMs} ms`,
   }))
-  for (const one of others)
-    if ('error' in one)
+  for (const server of others)
+    if ('error' in server)
       findings.push({
-        about: `server at ${one.url}`,
+        about: `server at ${server.url}`,
         verdict: STORED_NAME.warning,
-        found: one.error,
+        found: server.error,
         advice:
           'this server of the NATS cluster is unreachable from here: check that the members can reach it',
       })
-  const versions = new Set(known.map(one => one.version))
+  const versions = new Set(known.map(server => server.version))
   if (versions.size > 1)
     findings.push({
       about: 'server versions',
@@ -170,7 +170,7 @@ async function durabilityFindings(
   monitors: readonly string[],
 ): Promise<Finding[]> {
   const { replicas } = layout.durability
-  const asynchronous = streams.filter(one => one.isAsynchronous).map(one => one.stream)
+  const asynchronous = streams.filter(stream => stream.isAsynchronous).map(stream => stream.stream)
   return [
     replicas >= 3
       ? { about: 'copies of the log', verdict: 'good', found: String(replicas) }
@@ -232,7 +232,7 @@ function streamFinding(row: StreamRow, logReplicas: number): Finding {
 function clockFindings({ members, aheadMs }: ClusterTables): Finding[] {
   const clocks = [
     { about: 'clock of this machine', ms: aheadMs },
-    ...members.map(one => ({ about: `clock of member ${one.id}`, ms: one.aheadMs })),
+    ...members.map(member => ({ about: `clock of member ${member.id}`, ms: member.aheadMs })),
   ]
   return clocks.map(({ about, ms }) => {
     const found = `${Math.abs(Math.round(ms))} ms ${ms < 0 ? 'behind' : 'ahead of'} the servers'`
@@ -251,10 +251,10 @@ function memberFindings(
   { members, shards }: ClusterTables,
   memberCopies: readonly MemberCopies[],
 ): Finding[] {
-  const unowned = shards.filter(one => one.owner === undefined).map(one => one.shard)
-  const alone = shards.filter(one => one.standby === undefined).length
-  const silent = memberCopies.filter(one => one.requestError !== undefined)
-  const outdated = members.filter(one => one.isOutdated)
+  const unowned = shards.filter(shard => shard.owner === undefined).map(shard => shard.shard)
+  const alone = shards.filter(shard => shard.standby === undefined).length
+  const silent = memberCopies.filter(copy => copy.requestError !== undefined)
+  const outdated = members.filter(member => member.isOutdated)
   return [
     members.length === 0
       ? {
@@ -263,7 +263,7 @@ function memberFindings(
           found: 'none',
           advice: "start one: 'perdure run <module> --nats …'",
         }
-      : { about: 'members', verdict: 'good', found: members.map(one => one.id).join(', ') },
+      : { about: 'members', verdict: 'good', found: members.map(member => member.id).join(', ') },
     ...silent.map(
       ({ member, requestError }): Finding => ({
         about: `member ${member}`,
@@ -341,7 +341,7 @@ async function journalFindings(
     }),
   )
   if (findings.length > 0) return findings
-  const copies = memberCopies.reduce((sum, one) => sum + one.copies.length, 0)
+  const copies = memberCopies.reduce((sum, copy) => sum + copy.copies.length, 0)
   return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none ahead of the log` }]
 }
 

@@ -53,15 +53,15 @@ async function ofShard(cluster: CheckedCluster, shard: number, copies: readonly 
   let request = { shard, after: Math.max(0, to - COMPARED_MAX), to }
   let digests = await digestsOf(cluster, copies, request)
   // A copy that was restored from a checkpoint has no earlier entries.
-  if (typeof digests !== 'string' && new Set(digests.map(one => one.first)).size > 1) {
-    request = { ...request, after: Math.max(...digests.map(one => one.first)) - 1 }
+  if (typeof digests !== 'string' && new Set(digests.map(digest => digest.first)).size > 1) {
+    request = { ...request, after: Math.max(...digests.map(digest => digest.first)) - 1 }
     digests = await digestsOf(cluster, copies, request)
   }
   if (typeof digests === 'string') return [{ about, verdict: 'note', found: digests }]
   const [first, ...others] = digests
   const different = others.filter(other => differs(first!, other))
   if (different.length === 0) return []
-  const members = [first!, ...different].map(one => one.member).join(' and ')
+  const members = [first!, ...different].map(copy => copy.member).join(' and ')
   return [
     {
       about,
@@ -91,11 +91,11 @@ async function digestsOf(
 }
 
 /** Only records that both copies have are compared: another one has changed since. */
-function differs(one: CopyDigest, other: CopyDigest): boolean {
+function differs(a: CopyDigest, b: CopyDigest): boolean {
   // Copies take removed entries out of their commits at different times.
-  if (one.entries === other.entries && one.digest !== other.digest) return true
-  return Object.entries(one.records).some(
-    ([address, digest]) => other.records[address] !== undefined && other.records[address] !== digest,
+  if (a.entries === b.entries && a.digest !== b.digest) return true
+  return Object.entries(a.records).some(
+    ([address, digest]) => b.records[address] !== undefined && b.records[address] !== digest,
   )
 }
 
@@ -131,7 +131,7 @@ export async function checkpointFindings(
     floorFinding(rows, now),
     ...historyFindings(
       await historiesOf(cluster, rows, memberCopies),
-      members.filter(one => !one.draining).length,
+      members.filter(member => !member.draining).length,
     ),
   ]
 }
@@ -142,7 +142,7 @@ function freshnessFinding(
   now: number,
 ): Finding {
   const about = STORED_NAME.checkpoints
-  const incomplete = rows.filter(one => !one.areComplete).map(one => one.shard)
+  const incomplete = rows.filter(row => !row.areComplete).map(row => row.shard)
   if (incomplete.length > 0)
     return {
       about,
@@ -153,7 +153,7 @@ function freshnessFinding(
     }
   const overdue = rows
     .filter(row => isOverdue(row, positionOf(row.shard, memberCopies)))
-    .map(one => one.shard)
+    .map(row => row.shard)
   if (overdue.length > 0)
     return {
       about,
@@ -163,9 +163,9 @@ function freshnessFinding(
     }
   const newest = rows.flatMap(({ checkpoints }) => checkpoints[0] ?? [])
   if (newest.length === 0) return { about, verdict: 'good', found: 'no checkpoint is due yet' }
-  const oldest = Math.min(...newest.map(one => one.at))
+  const oldest = Math.min(...newest.map(checkpoint => checkpoint.at))
   const bytes = rows.reduce(
-    (sum, { checkpoints }) => sum + checkpoints.reduce((all, one) => all + one.bytes, 0),
+    (sum, { checkpoints }) => sum + checkpoints.reduce((all, checkpoint) => all + checkpoint.bytes, 0),
     0,
   )
   const found = `${newest.length} of ${rows.length} shards have a checkpoint, ${bytes.toLocaleString('en')} bytes in total; the least recent shard was checkpointed ${ago(now - oldest)}`
@@ -179,15 +179,15 @@ function isOverdue({ checkpoints }: CheckpointRow, position: number): boolean {
 }
 
 function positionOf(shard: number, memberCopies: readonly MemberCopies[]): number {
-  const copies = memberCopies.flatMap(one => one.copies).filter(one => one.shard === shard)
-  return Math.max(0, ...copies.map(one => one.position))
+  const copies = memberCopies.flatMap(copy => copy.copies).filter(member => member.shard === shard)
+  return Math.max(0, ...copies.map(copy => copy.position))
 }
 
 function floorFinding(rows: readonly CheckpointRow[], now: number): Finding {
   const about = 'floor of the log'
   const floors = rows.flatMap(({ floor }) => floor ?? [])
   if (floors.length === 0) return { about, verdict: 'good', found: 'none: the log has every commit' }
-  const oldest = Math.min(...floors.map(one => one.at))
+  const oldest = Math.min(...floors.map(floor => floor.at))
   const found = `${floors.length} of ${rows.length} shard logs are purged up to a checkpoint; the least recent was purged ${ago(now - oldest)}`
   return { about, verdict: 'good', found }
 }

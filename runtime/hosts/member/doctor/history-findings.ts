@@ -29,13 +29,13 @@ export async function historiesOf(
   memberCopies: readonly MemberCopies[],
 ): Promise<ShardHistory[]> {
   const accepted = await new ClusterNotes(connection, layout.names).get<Accepted>(ACCEPTED_KEY)
-  const all = memberCopies.flatMap(one => one.copies).filter(one => one.role !== 'broken')
+  const all = memberCopies.flatMap(copy => copy.copies).filter(member => member.role !== 'broken')
   return rows.flatMap(({ shard, floor }) => {
-    const copies = all.filter(one => one.shard === shard)
-    if (floor === undefined && copies.every(one => one.historyFrom === undefined)) return []
+    const copies = all.filter(copy => copy.shard === shard)
+    if (floor === undefined && copies.every(copy => copy.historyFrom === undefined)) return []
     const starts = copies
-      .filter(one => one.position >= (floor?.position ?? 0))
-      .map(one => one.historyFrom ?? 1)
+      .filter(copy => copy.position >= (floor?.position ?? 0))
+      .map(copy => copy.historyFrom ?? 1)
     const whole = starts.filter(from => from <= (accepted?.[shard] ?? 1)).length
     return { shard, copies, whole, from: starts.length === 0 ? undefined : Math.min(...starts) }
   })
@@ -51,13 +51,14 @@ export async function acceptHistoryLoss(
   memberCopies: readonly MemberCopies[],
 ): Promise<{ readonly shard: number; readonly from: number }[]> {
   const refusal = (why: string) => new UnavailableError(`no loss was accepted, since ${why}: try again later`)
-  const silent = memberCopies.find(one => one.requestError !== undefined)
+  const silent = memberCopies.find(copy => copy.requestError !== undefined)
   if (silent !== undefined) throw refusal(`member ${silent.member} does not say which histories it has`)
   const lost = (await historiesOf(cluster, rows, memberCopies))
     .filter(({ whole }) => whole === 0)
     .map(({ shard, from, copies }) => {
       if (from === undefined) throw refusal(`no running member has shard ${shard}`)
-      if (copies.some(one => one.isFetching)) throw refusal(`the history of shard ${shard} is being fetched`)
+      if (copies.some(copy => copy.isFetching))
+        throw refusal(`the history of shard ${shard} is being fetched`)
       return { shard, from }
     })
   if (lost.length > 0)
@@ -90,7 +91,7 @@ export function historyFindings(shards: readonly ShardHistory[], members: number
       about,
       verdict: 'bad',
       found: `only one member has the whole history of shards ${single.map(({ shard }) => shard).join(', ')}`,
-      advice: single.every(({ copies }) => copies.some(one => one.isFetching))
+      advice: single.every(({ copies }) => copies.some(copy => copy.isFetching))
         ? 'a second member is fetching it: remove no member until that is done'
         : "remove no member. A second one fetches it unless either runs an earlier release of Perdure; check the members' logs",
     })

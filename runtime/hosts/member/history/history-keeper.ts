@@ -108,7 +108,9 @@ export class HistoryKeeper {
 
   /** Starts a round if the members or the open shards have changed. */
   review(): void {
-    const members = this.#deps.membership.members().map(one => [one.id, one.since, one.draining, one.skewed])
+    const members = this.#deps.membership
+      .members()
+      .map(member => [member.id, member.since, member.draining, member.skewed])
     const situation = String(members)
     const shards = this.#member?.shards() ?? []
     if (situation === this.#situation && shards.every(shard => this.#states.has(shard))) return
@@ -149,7 +151,9 @@ export class HistoryKeeper {
     if (
       this.#member
         ?.shards()
-        .some(one => one.number === shard && this.#isAssigned(shard) && this.isFetching(one))
+        .some(
+          candidate => candidate.number === shard && this.#isAssigned(shard) && this.isFetching(candidate),
+        )
     )
       return true
     const others = membership.assignedTo(shard).filter(member => member !== membership.id)
@@ -172,11 +176,13 @@ export class HistoryKeeper {
         const handOver = this.#states.get(shard)?.handOver
         return this.retains(shard.number, shard) ? { shard: shard.number, isExpected: true, ...handOver } : []
       })
-      if (clock.elapsed() >= deadline || !left.some(one => one.isExpected))
+      if (clock.elapsed() >= deadline || !left.some(history => history.isExpected))
         return {
-          histories: left.filter(one => one.isExpected || one.isLast).map(one => one.shard),
-          lastCopies: left.filter(one => one.isLast).map(one => one.shard),
-          fetched: left.filter(one => one.isFetched).map(one => one.shard),
+          histories: left
+            .filter(history => history.isExpected || history.isLast)
+            .map(history => history.shard),
+          lastCopies: left.filter(history => history.isLast).map(history => history.shard),
+          fetched: left.filter(history => history.isFetched).map(history => history.shard),
         }
       await sleep(clock, limits.clusterRetryMs)
     }
@@ -252,7 +258,7 @@ export class HistoryKeeper {
     const situation = this.#situation
     const isSettled = (number: number) =>
       this.#isAssigned(number) &&
-      this.#member?.shards().find(one => one.number === number)?.journal?.historyFrom === 1
+      this.#member?.shards().find(shard => shard.number === number)?.journal?.historyFrom === 1
     if (this.unready === undefined && shardsIn(path).every(isSettled)) return false
     const others = membership.members().flatMap(({ id }) => (id === membership.id ? [] : id))
     const replies = await copiesOf(this.#deps, others)
@@ -415,7 +421,7 @@ export class HistoryKeeper {
   #findMissing(shards: readonly MemberShard[], replies: readonly MemberCopies[]): number[] {
     const { own, standby } = this.#deps.membership.wanted()
     const isMissing = (number: number) => {
-      const shard = shards.find(one => one.number === number)
+      const shard = shards.find(shard => shard.number === number)
       if (shard?.journal === undefined) return true
       const state = this.#stateOf(shard)
       const owner = copiesIn(replies, number).find(copy => copy.role === 'owner')

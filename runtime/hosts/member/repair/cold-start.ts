@@ -85,7 +85,7 @@ export class ColdStart {
     let isAwaited = incarnation > 1
     for (let tries = 0; tries < CLAIM_ATTEMPTS_MAX; tries++) {
       // Checkpoints may have been replaced by newer ones meanwhile.
-      const checkpoint = (await checkpoints.kept(shard)).find(one => !refused.has(one.id))
+      const checkpoint = (await checkpoints.kept(shard)).find(candidate => !refused.has(candidate.id))
       if (checkpoint === undefined) break
       if (checkpoint.log.incarnation !== incarnation) {
         refused.set(
@@ -124,7 +124,7 @@ export class ColdStart {
       return undefined
     } catch (error) {
       if (!isCheckpointFault(error)) throw error
-      const isKept = (await checkpoints.kept(shard)).some(one => one.id === checkpoint.id)
+      const isKept = (await checkpoints.kept(shard)).some(candidate => candidate.id === checkpoint.id)
       // If newer checkpoints have replaced it, nothing is wrong.
       if (isKept)
         logger.error(

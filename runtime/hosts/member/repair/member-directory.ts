@@ -153,7 +153,7 @@ export class MemberDirectory {
   }
 }
 
-function sameKeys(one: object, other: object): boolean {
-  const keys = Object.keys(one)
-  return keys.length === Object.keys(other).length && keys.every(key => Object.hasOwn(other, key))
+function sameKeys(a: object, b: object): boolean {
+  const keys = Object.keys(a)
+  return keys.length === Object.keys(b).length && keys.every(key => Object.hasOwn(b, key))
 }

@@ -122,7 +122,7 @@ export class CheckpointKeeper {
     const { clock, limits, incarnation } = this.#deps
     this.#cancelFirst = clock.after(pauseMs, async () => {
       let nextMs = limits.shardRetryMs
-      for (const shard of [...this.#shards()].filter(one => !this.#checkpointed.has(one.number)))
+      for (const shard of [...this.#shards()].filter(shard => !this.#checkpointed.has(shard.number)))
         await this.#loggingFailure(shard.number, async () => {
           if (shard.journal?.logPosition?.incarnation !== incarnation) return
           nextMs = Math.min(2 * pauseMs, limits.checkpointCheckMs)
@@ -181,7 +181,7 @@ export class CheckpointKeeper {
     const { checkpoints, incarnation } = this.#deps
     return await checkpoints.complete(
       number,
-      kept.filter(one => one.log.incarnation === incarnation),
+      kept.filter(checkpoint => checkpoint.log.incarnation === incarnation),
     )
   }
 
@@ -217,7 +217,7 @@ export class CheckpointKeeper {
 
   #isAlone(): boolean {
     const { membership } = this.#deps
-    return membership.members().every(one => one.id === membership.id || one.draining)
+    return membership.members().every(member => member.id === membership.id || member.draining)
   }
 
   /** @param before sequence of the newest manifest. */
@@ -254,7 +254,7 @@ export class CheckpointKeeper {
     const { floors, membership, clock } = this.#deps
     const oldest = kept[CHECKPOINTS_KEPT - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
-    if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
+    if (!this.#isAlone() && kept.every(checkpoint => checkpoint.member === membership.id)) return
     if ((await this.#deps.isNeededByBackup('commits')) || (await this.#deps.isFetched(number))) return
     for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)
     const { log, position } = oldest
@@ -269,7 +269,7 @@ export class CheckpointKeeper {
     for (const { isOwned, journal, number } of this.#shards()) {
       if (!isOwned) continue
       hasFirst ||= number === 0
-      const position = journal?.taken().find(one => one.inbox === 'sends')
+      const position = journal?.taken().find(position => position.inbox === 'sends')
       if (position !== undefined && position.sequence > 0) positions.set(number, position)
     }
     if (!(await this.#deps.isNeededByBackup('messages'))) await sent.purgeSent(positions, limits.logPurgeSpan)

@@ -263,7 +263,8 @@ export class ShardBlobs implements BlobStore {
     const deadline = clock.elapsed() + limits.remoteReplyMsMax
     for (const [inbox, end] of Object.entries(await this.#bucket.inboxEnds(this.#deps.shard))) {
       for (;;) {
-        const { sequence = 0, index } = this.#deps.journal.taken().find(one => one.inbox === inbox) ?? {}
+        const { sequence = 0, index } =
+          this.#deps.journal.taken().find(position => position.inbox === inbox) ?? {}
         if (sequence > end || (sequence === end && index === undefined)) break
         if (clock.elapsed() > deadline)
           throw new UnavailableError(

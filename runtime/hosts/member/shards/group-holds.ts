@@ -79,7 +79,9 @@ export class GroupHolds {
       const asked = new ClusterEvents(client, limits).groups()
       // While such a member runs, all groups read the stream.
       const groups = await Promise.all(
-        asked.map(one => one.catch(error => (error instanceof OlderOwnerError ? [] : Promise.reject(error)))),
+        asked.map(request =>
+          request.catch(error => (error instanceof OlderOwnerError ? [] : Promise.reject(error))),
+        ),
       )
       this.#failures = 0
       return await Promise.all(

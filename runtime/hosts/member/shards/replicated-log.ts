@@ -103,7 +103,9 @@ export function assertNext(
 
 /** For the first commit in a recreated log: the place before its first message gets the hash of the journal's last commit. */
 export function namingEnd(taken: readonly InboxPosition[], { logPosition }: Journal): InboxPosition[] {
-  return taken.map(one => (isLogStart(one) ? { ...one, hash: logPosition?.hash ?? '' } : one))
+  return taken.map(position =>
+    isLogStart(position) ? { ...position, hash: logPosition?.hash ?? '' } : position,
+  )
 }
 
 /**

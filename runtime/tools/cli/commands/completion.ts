@@ -6,7 +6,7 @@ import { withHelp } from '../input/with-help.js'
 /** Must be called last, since it reads all commands added so far. */
 export function addCompletion(program: Command): void {
   tab(program, { completionCommandName: 'completion' })
-  const command = program.commands.find(one => one.name() === 'completion')!
+  const command = program.commands.find(command => command.name() === 'completion')!
   command.summary('script for command completion in your shell')
   withHelp(command, [
     'completion zsh > ~/.perdure.zsh && echo source ~/.perdure.zsh >> ~/.zshrc',

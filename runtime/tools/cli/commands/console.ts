@@ -133,7 +133,7 @@ function redactedAsDescribed(api: Api, hidden: Set<string>, clock: Clock): Api {
   }
   return forwardingApi((name, input) =>
     verbOf(name).stream === undefined
-      ? current(name).then(one => callOn(one, name, input))
+      ? current(name).then(api => callOn(api, name, input))
       : stream(name, input),
   )
 }

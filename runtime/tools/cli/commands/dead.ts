@@ -116,13 +116,13 @@ async function list(flags: SourceFlags & Filter & { readonly limit?: number }): 
       return
     }
     const rows = []
-    for await (const one of letters)
+    for await (const letter of letters)
       rows.push({
-        id: one.id,
-        time: formatTime(one.at),
-        actor: one.address,
-        event: one.event,
-        error: errorText(one),
+        id: letter.id,
+        time: formatTime(letter.at),
+        actor: letter.address,
+        event: letter.event,
+        error: errorText(letter),
       })
     if (rows.length === 0) return printLine('no dead letters')
     printTable(rows, fields('id', 'time', 'actor', 'event', 'error'))
@@ -145,10 +145,10 @@ async function count(flags: SourceFlags & Filter): Promise<void> {
       causes.set(key, { count: (causes.get(key)?.count ?? 0) + 1, ...cause })
     }
   })
-  const rows = [...causes.values()].sort((one, other) => other.count - one.count)
+  const rows = [...causes.values()].sort((a, b) => b.count - a.count)
   if (flags.json) for (const row of rows) printJson(row)
   else if (rows.length === 0) printLine('no dead letters')
-  else printTable(rows, { letters: one => String(one.count), ...fields('type', 'event', 'error') })
+  else printTable(rows, { letters: group => String(group.count), ...fields('type', 'event', 'error') })
 }
 
 function showSubcommand(): Command {
@@ -192,7 +192,7 @@ function actionSubcommand(name: string, description: string, how: LetterAction):
     .option('--all', 'all letters')
     .action(async (ids: readonly string[], flags: LetterActionFlags) => {
       const { all, type, event, error, since, before } = flags
-      const isFiltered = [all, type, event, error, since, before].some(one => one !== undefined)
+      const isFiltered = [all, type, event, error, since, before].some(filter => filter !== undefined)
       if (isFiltered === ids.length > 0)
         command.error(
           'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',

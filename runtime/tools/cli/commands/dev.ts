@@ -93,10 +93,10 @@ function spawnRuntime(args: readonly string[], files: SourceWatch): ChildProcess
 
 function loadedFiles(message: unknown): string[] {
   const { 'watch:import': urls = [], 'watch:require': paths = [] } = message as Record<string, unknown[]>
-  return [...urls, ...paths].flatMap(one => {
-    if (typeof one !== 'string') return []
-    if (one.startsWith('file:')) return fileURLToPath(one)
-    return one.startsWith('/') || /^[A-Za-z]:\\/.test(one) ? one : []
+  return [...urls, ...paths].flatMap(location => {
+    if (typeof location !== 'string') return []
+    if (location.startsWith('file:')) return fileURLToPath(location)
+    return location.startsWith('/') || /^[A-Za-z]:\\/.test(location) ? location : []
   })
 }
 
@@ -146,7 +146,7 @@ class SourceWatch {
   /** @param name name of the changed file; some systems do not provide it. */
   #receive(folder: string, name: string | null): void {
     const file = [...this.#files].find(
-      one => dirname(one) === folder && (name === null || basename(one) === name),
+      file => dirname(file) === folder && (name === null || basename(file) === name),
     )
     if (file === undefined) return
     clearTimeout(this.#debounce)

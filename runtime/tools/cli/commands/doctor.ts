@@ -120,13 +120,14 @@ async function findingsOf(flags: Flags, command: Command): Promise<readonly Find
 
 async function doctor(flags: Flags, command: Command): Promise<void> {
   const findings = await findingsOf(flags, command)
-  if (findings.some(one => one.verdict === 'bad')) process.exitCode = exitCodes.no
-  if (flags.json) return findings.map(one => ({ ...one, severity: SEVERITY[one.verdict] })).forEach(printJson)
-  printTable(findings, { '': one => one.verdict, ...fields('about', 'found') })
+  if (findings.some(finding => finding.verdict === 'bad')) process.exitCode = exitCodes.no
+  if (flags.json)
+    return findings.map(finding => ({ ...finding, severity: SEVERITY[finding.verdict] })).forEach(printJson)
+  printTable(findings, { '': finding => finding.verdict, ...fields('about', 'found') })
   // Scripts match the verdict at the beginning of a line, so the table keeps that word.
-  if (findings.some(one => one.verdict === STORED_NAME.warning))
+  if (findings.some(finding => finding.verdict === STORED_NAME.warning))
     printLine(`('${STORED_NAME.warning}' is a warning)`)
-  const advised = findings.filter(one => one.advice !== undefined && one.verdict !== 'good')
+  const advised = findings.filter(finding => finding.advice !== undefined && finding.verdict !== 'good')
   if (advised.length === 0) return
   printLine('')
   for (const { about, advice } of advised) printLine(`${about}: ${advice}`)

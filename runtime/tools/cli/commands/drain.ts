@@ -67,7 +67,7 @@ function selectedMember(named: string | undefined, members: readonly MemberRow[]
     throw new PerdureError('NotFound', `no member '${named}': expected one of ${known}`)
   }
   const pid = holderPid(dataDirectory(path))
-  const here = members.find(one => one.host === hostname() && one.pid === pid)
+  const here = members.find(member => member.host === hostname() && member.pid === pid)
   if (here !== undefined) return here.id
   throw new PerdureError(
     'NotFound',

@@ -166,10 +166,10 @@ function selectDefinition(
   type: string | undefined,
   module: string,
 ): Definition {
-  const types = definitions.map(one => one.type).join(', ')
+  const types = definitions.map(definition => definition.type).join(', ')
   if (type === undefined && definitions.length > 1)
     throw new SetupError('InvalidDefinition', `${module} exports ${types}: select one with --type`)
-  const found = type === undefined ? definitions[0] : definitions.find(one => one.type === type)
+  const found = type === undefined ? definitions[0] : definitions.find(definition => definition.type === type)
   if (found === undefined)
     throw new SetupError('InvalidDefinition', `${module} exports no '${type}': it exports ${types}`)
   return found

@@ -34,7 +34,7 @@ async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlag
       // Only the first release runs without the key. Any other cluster would be held at that release's format.
       if (
         found.format === undefined &&
-        found.members.every(one => (one.format ?? FIRST_FORMAT) > FIRST_FORMAT)
+        found.members.every(member => (member.format ?? FIRST_FORMAT) > FIRST_FORMAT)
       )
         throw new UnavailableError(`the cluster has no format to ${action} yet: start a member first`)
       return {

@@ -71,7 +71,7 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
       return flags.json ? printJson({ count }) : printLine(String(count))
     }
     if (!flags.json) return printRows(api, asked, flags)
-    for await (const one of listed(api, asked, flags)) printJson(one)
+    for await (const actor of listed(api, asked, flags)) printJson(actor)
   })
 }
 
@@ -118,18 +118,20 @@ async function printRows(
   printTable(
     shown,
     {
-      actor: one => one.id,
-      state: one => formatState(one.value),
-      status: one =>
-        [one.status, one.quarantined && 'quarantined', one.retrying && 'retrying'].filter(Boolean).join(', '),
-      tags: one => one.tags.join(' '),
-      version: one => one.version,
-      entries: one => one.seq,
-      started: isByAge && (one => formatTime(one.startedAt)),
-      last: one => formatTime(one.at),
+      actor: actor => actor.id,
+      state: actor => formatState(actor.value),
+      status: actor =>
+        [actor.status, actor.quarantined && 'quarantined', actor.retrying && 'retrying']
+          .filter(Boolean)
+          .join(', '),
+      tags: actor => actor.tags.join(' '),
+      version: actor => actor.version,
+      entries: actor => actor.seq,
+      started: isByAge && (actor => formatTime(actor.startedAt)),
+      last: actor => formatTime(actor.at),
       attributes:
-        shown.some(one => one.attributes !== undefined) && (one => formatAttributes(one.attributes)),
-      why: why && (one => one.why),
+        shown.some(actor => actor.attributes !== undefined) && (actor => formatAttributes(actor.attributes)),
+      why: why && (actor => actor.why),
     },
     ['entries'],
   )

@@ -28,16 +28,16 @@ async function members(flags: ClusterFlags): Promise<void> {
   printTable(
     rows,
     {
-      member: one => one.id,
+      member: member => member.id,
       state: stateOf,
-      owns: one => one.owns.length,
-      standby: one => one.standsBy.length,
-      'heartbeat ms ago': one => one.silentMs,
-      since: one => formatTime(one.since),
-      host: one => one.host,
-      pid: one => String(one.pid),
-      versions: one =>
-        Object.entries(one.versions)
+      owns: member => member.owns.length,
+      standby: member => member.standsBy.length,
+      'heartbeat ms ago': member => member.silentMs,
+      since: member => formatTime(member.since),
+      host: member => member.host,
+      pid: member => String(member.pid),
+      versions: member =>
+        Object.entries(member.versions)
           .map(pair => pair.join('@'))
           .join(' '),
     },

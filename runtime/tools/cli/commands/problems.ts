@@ -84,9 +84,9 @@ async function listProblems(flags: Flags): Promise<void> {
     printTable(
       problems,
       {
-        problem: one => one.id,
+        problem: row => row.id,
         ...fields('count', 'type', 'activity'),
-        last: one => formatTime(one.lastAt),
+        last: row => formatTime(row.lastAt),
         cause: causeText,
       },
       ['count'],
@@ -116,15 +116,15 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
       for await (const member of members(flags.limit)) printJson(member)
       return
     }
-    const problem = (await api.problems({ type })).problems.find(one => one.id === id)
+    const problem = (await api.problems({ type })).problems.find(problem => problem.id === id)
     if (problem !== undefined) printText(`${problemText(problem)}\n`)
     const limit = flags.limit ?? defaultRows
     const rows = await all(members(limit + 1))
     printTable(rows.slice(0, limit), {
-      actor: one => one.address,
-      'dead letter': rows[0]?.letter !== undefined && (one => one.letter),
-      last: one => formatTime(one.at),
-      error: one => one.error?.message,
+      actor: row => row.address,
+      'dead letter': rows[0]?.letter !== undefined && (row => row.letter),
+      last: row => formatTime(row.at),
+      error: row => row.error?.message,
     })
     if (rows.length > limit) printError(`showing the first ${limit} members: use --limit for more`)
   })
@@ -173,7 +173,7 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
   for (const [type, count] of published)
     printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
   if (left === 0) return
-  printTable(reasons, { left: one => one.count, ...fields('example', 'reason') }, ['left'])
+  printTable(reasons, { left: row => row.count, ...fields('example', 'reason') }, ['left'])
 }
 
 /** @throws PerdureError `NotFound` */

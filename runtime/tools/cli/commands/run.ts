@@ -256,8 +256,8 @@ function banner(
   path: string,
   addresses: Readonly<Record<string, string | undefined>>,
 ): string {
-  const actors = definitions.map(one => {
-    const { type, version: current, previous } = one[behavior]
+  const actors = definitions.map(definition => {
+    const { type, version: current, previous } = definition[behavior]
     const older = previous.map(each => each.version)
     return older.length === 0 ? `${type}@${current}` : `${type}@${current} (and ${older.join(', ')})`
   })
@@ -296,14 +296,14 @@ async function withNewVersions<Result>(
   try {
     return await begin(definitions)
   } catch (error) {
-    const changed = definitions.find(one => isChanged(one, error))
+    const changed = definitions.find(definition => isChanged(definition, error))
     if (changed === undefined) throw error
     const { type, version, fingerprint } = changed[behavior]
     const now = `${version}-${fingerprint.slice(0, 6)}`
     printNewVersion(type, version, now)
     const renamed = { ...changed, version: now, [behavior]: { ...changed[behavior], version: now } }
     return withNewVersions(
-      definitions.map(one => (one === changed ? renamed : one)),
+      definitions.map(definition => (definition === changed ? renamed : definition)),
       begin,
     )
   }

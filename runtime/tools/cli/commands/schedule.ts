@@ -138,13 +138,14 @@ async function list(flags: SourceFlags): Promise<void> {
   printTable(
     schedules,
     {
-      schedule: one => one.id,
-      starts: one => one.type,
-      cron: one => one.cron,
-      'time zone': one => one.timeZone,
-      next: one => (one.paused === undefined ? formatTime(one.next) : `paused: ${one.paused}`),
+      schedule: schedule => schedule.id,
+      starts: schedule => schedule.type,
+      cron: schedule => schedule.cron,
+      'time zone': schedule => schedule.timeZone,
+      next: schedule =>
+        schedule.paused === undefined ? formatTime(schedule.next) : `paused: ${schedule.paused}`,
       ...fields('started', 'skipped', 'failed'),
-      'last failure': one => formatValue(one.failure),
+      'last failure': schedule => formatValue(schedule.failure),
     },
     ['started', 'skipped', 'failed'],
   )
@@ -191,7 +192,9 @@ async function backfill(id: string, from: number, to: number, flags: SourceFlags
   const period = `${from}/${to}`
   await withApi(flags, async api => {
     const { snapshot } = await askSchedule(api, id, { type: 'BACKFILL', id: period, from, to })
-    const view = await firstView(api, snapshot, ({ backfills }) => backfills.every(one => one.id !== period))
+    const view = await firstView(api, snapshot, ({ backfills }) =>
+      backfills.every(backfill => backfill.id !== period),
+    )
     if (isRemoved(view)) throw new NotStartedError(view.id)
     const { ticks, error } = contextOf(view).backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(view.id, 'ticks to start', error ?? 'none')

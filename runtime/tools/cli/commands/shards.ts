@@ -26,16 +26,18 @@ async function shards(flags: ClusterFlags): Promise<void> {
   const reports = await withCluster(flags, shardReports)
   // `image` and `trouble` are the former names, which scripts may read.
   if (flags.json)
-    return reports.map(one => ({ ...one, image: one.checkpoint, trouble: one.problem })).forEach(printJson)
+    return reports
+      .map(report => ({ ...report, image: report.checkpoint, trouble: report.problem }))
+      .forEach(printJson)
   printTable(
     reports,
     {
-      shard: one => one.shard,
-      owner: one => one.owner ?? '-',
-      standby: one => one.standby ?? '-',
+      shard: row => row.shard,
+      owner: row => row.owner ?? '-',
+      standby: row => row.standby ?? '-',
       ...fields('position', 'lag', 'waiting', 'epoch'),
-      log: one => one.incarnation,
-      sequence: one => one.sequence,
+      log: row => row.incarnation,
+      sequence: row => row.sequence,
       ...fields('checkpoint', 'floor', 'problem'),
     },
     ['shard', 'position', 'lag', 'waiting', 'epoch', 'log', 'sequence', 'checkpoint', 'floor'],

@@ -42,7 +42,7 @@ export const MODULE_OPTIONS = "Only with a module, as in 'perdure run':"
 async function forward(first: string, input: string | undefined, _: object, command: Command): Promise<void> {
   const { commands, args } = command.parent!
   const name = isModule(first, input) ? 'run' : 'create'
-  await commands.find(one => one.name() === name)!.parseAsync(args.slice(1), { from: 'user' })
+  await commands.find(command => command.name() === name)!.parseAsync(args.slice(1), { from: 'user' })
 }
 
 /** A module takes no input. A mistyped path of a module counts as a module, so that it never starts an actor. */

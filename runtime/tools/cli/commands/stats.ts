@@ -24,7 +24,7 @@ async function stats(flags: SourceFlags): Promise<void> {
   printText(formatFields(fieldsOf(description, numbers)))
   if (numbers.actors.length === 0) return
   printLine('')
-  printTable(numbers.actors, { ...fields('type', 'version', 'status'), actors: one => one.count }, ['actors'])
+  printTable(numbers.actors, { ...fields('type', 'version', 'status'), actors: row => row.count }, ['actors'])
 }
 
 function fieldsOf(

@@ -31,21 +31,21 @@ async function system(flags: SourceFlags): Promise<void> {
   const { schedules, queues = [], groups, notices } = view
   printText(formatFields(fieldsOf(view)))
   printSection(schedules, {
-    schedule: one => one.id,
-    starts: one => one.type,
-    cron: one => one.cron,
-    'time zone': one => one.timeZone,
+    schedule: row => row.id,
+    starts: row => row.type,
+    cron: row => row.cron,
+    'time zone': row => row.timeZone,
     'next tick': ({ paused, ticks }) => (paused === undefined ? formatTime(ticks[0]) : `paused: ${paused}`),
   })
   printSection(queues, {
     ...fields('queue', 'activity'),
-    waiting: one => (one.isPartial ? `${one.waiting} or more` : one.waiting),
-    running: one => one.running,
+    waiting: row => (row.isPartial ? `${row.waiting} or more` : row.waiting),
+    running: row => row.running,
     'runs on': runsOn,
   })
   printSection(groups, {
-    'consumer group': one => one.name,
-    reads: one => one.type,
+    'consumer group': row => row.name,
+    reads: row => row.type,
     unread: unreadOf,
     ...fields('pending', 'retrying', 'handled'),
   })
@@ -54,14 +54,14 @@ async function system(flags: SourceFlags): Promise<void> {
 }
 
 function fieldsOf({ at, position, commandsWaiting, activitiesRunning, load, cluster }: SystemView) {
-  const last = load?.samples.findLast(one => one.at > at - 2 * load.periodMs)
+  const last = load?.samples.findLast(sample => sample.at > at - 2 * load.periodMs)
   return [
     ['position', position],
     ['commands per second', load && ((last?.commands ?? 0) * 1_000) / load.periodMs],
     ['commit latency', last && `${last.p50Ms} ms median, ${last.p99Ms} ms 99th percentile`],
     ['commands waiting', commandsWaiting],
     ['activities running', activitiesRunning],
-    ['members', cluster?.members.map(one => one.id).join(', ')],
+    ['members', cluster?.members.map(member => member.id).join(', ')],
   ] as const
 }
 

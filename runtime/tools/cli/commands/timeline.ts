@@ -54,12 +54,14 @@ async function timeline(actor: Address, flags: Flags): Promise<void> {
 /** A single attempt says nothing that its row does not, except for its worker. */
 function linesOf(row: TimelineRow): Record<string, string>[] {
   const { kind, name, task, status, attempts = [] } = row
-  const isListed = attempts.some(one => one.attempt > 1 || one.worker !== undefined || one.status !== status)
-  const attemptLine = (one: TimelineAttempt) => ({
-    ...spanOf(one),
-    name: `  attempt ${one.attempt}`,
-    status: one.status,
-    details: [one.worker && `on ${one.worker}`, errorText(one)].filter(Boolean).join(': '),
+  const isListed = attempts.some(
+    attempt => attempt.attempt > 1 || attempt.worker !== undefined || attempt.status !== status,
+  )
+  const attemptLine = (attempt: TimelineAttempt) => ({
+    ...spanOf(attempt),
+    name: `  attempt ${attempt.attempt}`,
+    status: attempt.status,
+    details: [attempt.worker && `on ${attempt.worker}`, errorText(attempt)].filter(Boolean).join(': '),
   })
   const label = task === undefined ? name : `${name}[${task}]`
   return [

@@ -160,7 +160,10 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
 function checkShard(shard: number, path: string): JournalCheck {
   const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), () => [])
   const advice = `stop the member and move shard-${shard} away: the shard is then read again from the cluster's log`
-  return { ...check, findings: check.findings.map(one => (one.verdict === 'bad' ? { ...one, advice } : one)) }
+  return {
+    ...check,
+    findings: check.findings.map(finding => (finding.verdict === 'bad' ? { ...finding, advice } : finding)),
+  }
 }
 
 function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): Finding[] {
@@ -218,8 +221,8 @@ function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
     }
   }
   const needs = checks.flatMap(({ integrity }) => integrity ?? [])
-  const toCommit = needs.reduce((sum, one) => sum + one.bytesToContinue, 0)
-  const toCompact = needs.reduce((sum, one) => sum + one.bytesToCompact, 0)
+  const toCommit = needs.reduce((sum, need) => sum + need.bytesToContinue, 0)
+  const toCompact = needs.reduce((sum, need) => sum + need.bytesToCompact, 0)
   const { bavail, bsize } = statfsSync(path)
   return spaceFinding(bavail * bsize, { toCommit, toCompact })
 }

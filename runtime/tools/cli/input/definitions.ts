@@ -36,8 +36,8 @@ export async function definitionsOf(module: string): Promise<readonly Definition
         module,
       },
     )
-  const older = new Set([...found].flatMap(one => one[behavior].previous))
-  return [...found].filter(one => !older.has(one[behavior]))
+  const older = new Set([...found].flatMap(definition => definition[behavior].previous))
+  return [...found].filter(definition => !older.has(definition[behavior]))
 }
 
 /**

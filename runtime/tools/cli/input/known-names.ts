@@ -35,14 +35,14 @@ function noSuchEvent(actor: Address, event: string, events: readonly string[]): 
 async function eventsOf(api: Api, actor: Address): Promise<TypeView['events']> {
   // The machine of a child is not described.
   if (parentOf(actor) !== undefined) return undefined
-  const events = (await typesOf(api)).find(one => one.type === typeOf(actor))?.events
+  const events = (await typesOf(api)).find(type => type.type === typeOf(actor))?.events
   // The names of the events that a wildcard handles are unknown.
   return Object.keys(events ?? {}).some(type => type.includes('*')) ? undefined : events
 }
 
 /** @throws InvalidEventError about `actor` if the runtime does not have the type */
 export async function assertKnownType(api: Api, actor: Address, type: string): Promise<void> {
-  const types = (await typesOf(api)).map(one => one.type)
+  const types = (await typesOf(api)).map(type => type.type)
   if (!types.includes(type)) throw new InvalidEventError(actor, `a type of ${types.join(', ')}`, `'${type}'`)
 }
 
@@ -56,7 +56,7 @@ export async function unknownFilter(
 }
 
 async function unknownState(api: Api, type: string | undefined, state: string): Promise<string | undefined> {
-  const types = (await typesOf(api)).filter(one => type === undefined || one.type === type)
+  const types = (await typesOf(api)).filter(candidate => type === undefined || candidate.type === type)
   const names = new Set<string>()
   for (const { states } of types) {
     if (states === undefined) return undefined

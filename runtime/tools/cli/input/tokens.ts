@@ -56,7 +56,7 @@ export function listeningOf(
     ...(file === undefined ? [] : tokensIn(contentOf(file), file)),
   ]
   const repeated = tokens.find(
-    (one, index) => tokens.findIndex(other => other.digest.equals(one.digest)) < index,
+    (token, index) => tokens.findIndex(other => other.digest.equals(token.digest)) < index,
   )
   if (repeated !== undefined)
     refuse(`the token of '${repeated.name}' has the secret of another: give each its own`)
@@ -91,12 +91,12 @@ function tokensIn(text: string, source: string): Token[] {
   const written = text
     .replace(/^\s*#.*$/gm, '')
     .split(/[\s,]+/)
-    .filter(one => one !== '')
+    .filter(part => part !== '')
   if (written.length === 0)
     refuse(`${source} has no token: write NAME:ROLE:SECRET, or remove it to allow every request`)
-  return written.map((one, index) => {
+  return written.map((part, index) => {
     const what = `token ${index + 1} of ${source}`
-    const [, name, roles = '', secret = ''] = /^([^:]+):([^:]+):([!-~]+)$/.exec(one) ?? []
+    const [, name, roles = '', secret = ''] = /^([^:]+):([^:]+):([!-~]+)$/.exec(part) ?? []
     if (name === undefined)
       refuse(`${what}: expected NAME:ROLE:SECRET, with a secret of printable ASCII characters`)
     const granted = roles

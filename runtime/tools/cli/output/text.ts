@@ -37,7 +37,7 @@ export function viewText(view: ActorView): string {
     ['terminated', view.terminated],
     ['started by', view.startedBy],
     ['quarantine', quarantine && quarantineText(quarantine)],
-    ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
+    ...heartbeats.map((heartbeat): [string, string] => ['heartbeat', heartbeatText(heartbeat)]),
     ...firstLines('activity', pending, pendingText),
     ...firstLines('timer', timers, timerText),
     ...firstLines('child', children, String),
@@ -61,7 +61,7 @@ function firstLines<Item>(
   text: (item: Item) => string,
 ): [string, string][] {
   const more = items.length - LINES_MAX
-  const lines = items.slice(0, LINES_MAX).map((one): [string, string] => [name, text(one)])
+  const lines = items.slice(0, LINES_MAX).map((item): [string, string] => [name, text(item)])
   return more > 0 ? [...lines, ['', `and ${more.toLocaleString('en')} more: --json shows all`]] : lines
 }
 

@@ -34,7 +34,7 @@ export async function shardReports(cluster: ConnectedCluster): Promise<readonly 
   const tables = await cluster.tables()
   const memberCopies = await copiesOf(
     cluster,
-    tables.members.map(one => one.id),
+    tables.members.map(member => member.id),
   )
   const copies = new Map(
     memberCopies.flatMap(({ member, copies }) =>

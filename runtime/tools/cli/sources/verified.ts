@@ -61,9 +61,13 @@ function assertStartable(bindings: Bindings, journal: Journal): readonly string[
 
 /** With definitions of other actors that have the same type names, every actor would differ. */
 function assertOfDemo(path: string, journal: Journal, bindings: Bindings): void {
-  const areKnown = journal.counts().every(({ type }) => bindings.all.some(one => one.type === type))
+  const areKnown = journal
+    .counts()
+    .every(({ type }) => bindings.all.some(definition => definition.type === type))
   const isSame = bindings.all.every(
-    one => journal.fingerprint(one.type, one.version, one.fingerprint) === one.fingerprint,
+    definition =>
+      journal.fingerprint(definition.type, definition.version, definition.fingerprint) ===
+      definition.fingerprint,
   )
   if (areKnown && isSame) return
   throw new SetupError(

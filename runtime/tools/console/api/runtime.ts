@@ -48,7 +48,7 @@ export function useProblems(): Query<ProblemsReply> {
     )
     const queues = replies.flatMap(reply => reply.queues ?? [])
     return {
-      problems: replies.flatMap(reply => reply.problems).sort((one, other) => other.count - one.count),
+      problems: replies.flatMap(reply => reply.problems).sort((a, b) => b.count - a.count),
       more: replies.reduce((sum, { more }) => sum + more, 0),
       ...(queues.length > 0 && { queues }),
     }

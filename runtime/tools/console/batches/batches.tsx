@@ -39,7 +39,10 @@ export function batchStarter(): (
     const address = addresses.get(key) ?? addressOf(BATCH_TYPE, newId())
     addresses.set(key, address)
     await call('start', { address, input, id: 'batch', reason: reason || undefined })
-    started.value = [...started.value.filter(one => one.address !== address), { address, title, expected }]
+    started.value = [
+      ...started.value.filter(batch => batch.address !== address),
+      { address, title, expected },
+    ]
   }
 }
 
@@ -50,7 +53,7 @@ export function Batches() {
     { everyMs: 5_000 },
   )
   const others = (running.data ?? [])
-    .filter(({ id }) => !started.value.some(one => one.address === id))
+    .filter(({ id }) => !started.value.some(batch => batch.address === id))
     .map(({ id, key }) => ({ address: id, title: `Batch ${key}` }))
   return (
     <>
@@ -76,7 +79,7 @@ function BatchProgress({ batch: { address, title, expected } }: { batch: Started
   const lastFailure = error?.message ?? Object(view?.error).message ?? failure
   const tone: Tone = !isOver ? 'info' : view?.status === 'done' && failed === 0 ? 'success' : 'warning'
   const dismiss = () => {
-    started.value = started.value.filter(one => one.address !== address)
+    started.value = started.value.filter(batch => batch.address !== address)
   }
   useEffect(() => void (isOver && refresh()), [isOver])
   // Another user's batch, on a type that this one may not see.

@@ -162,7 +162,9 @@ function StateList({ boxes, marks }: { boxes: readonly Box[]; marks: Marks }) {
             </div>
             {[
               ...invokes.map(name => `invoke ${name}`),
-              ...transitions.map(one => [labelOf(one), one.targets.join(', ')].filter(Boolean).join(' → ')),
+              ...transitions.map(transition =>
+                [labelOf(transition), transition.targets.join(', ')].filter(Boolean).join(' → '),
+              ),
             ].map((text, index) => (
               <div key={index} class="muted small">
                 <Text>{text}</Text>

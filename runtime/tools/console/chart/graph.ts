@@ -70,16 +70,16 @@ export function graphOf(chart: ChartState): Graph {
     }
     for (const link of others) write(link, `→ ${target.state.key}`)
     const groups = [...groupBy(others, link => outermostWithout(link.source, target))]
-    const [source, own] = groups.reduce((most, one) => (one[1].length >= most[1].length ? one : most))
+    const [source, own] = groups.reduce((most, group) => (group[1].length >= most[1].length ? group : most))
     draw(source, target, own.length > 1 ? [`from ${own.length} states`] : labelsOf(own[0]!), own)
   }
   return { root, boxes, links, arrows }
 }
 
 function ownLines({ invokes, transitions }: ChartState): Line[] {
-  const internal = transitions.filter(one => one.targets.length === 0)
+  const internal = transitions.filter(transition => transition.targets.length === 0)
   const causes = (isDelayed: boolean) => [
-    ...new Set(internal.filter(one => (one.delay !== undefined) === isDelayed).map(causeOf)),
+    ...new Set(internal.filter(transition => (transition.delay !== undefined) === isDelayed).map(causeOf)),
   ]
   return [
     ...invokes.map(name => ({ text: `invoke ${name}` })),
@@ -140,8 +140,9 @@ function groupBy<Item, Key>(items: readonly Item[], keyOf: (item: Item) => Key):
 /** The states of these paths, with their ancestors. */
 export function boxesAt({ boxes }: Graph, paths: readonly string[]): Set<Box> {
   const found = new Set<Box>()
-  for (const box of boxes.filter(one => paths.includes(one.state.path)))
-    for (let one: Box | undefined = box; one !== undefined; one = one.parent) found.add(one)
+  for (const box of boxes.filter(box => paths.includes(box.state.path)))
+    for (let ancestor: Box | undefined = box; ancestor !== undefined; ancestor = ancestor.parent)
+      found.add(ancestor)
   return found
 }
 
@@ -190,7 +191,7 @@ function waysBetween(before: Set<Box>, after: Set<Box>, outgoing: Map<Box, Link[
       if (after.has(target)) found.push(own[0]!)
       else
         for (const link of outgoing.get(target) ?? [])
-          if (link.transitions.some(one => one.event === '')) next.push([...own[0]!, link])
+          if (link.transitions.some(transition => transition.event === '')) next.push([...own[0]!, link])
     }
     ways = next
   }

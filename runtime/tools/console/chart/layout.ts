@@ -92,7 +92,10 @@ function nodeOf(box: Box, hasCounts: boolean): ElkNode {
   const top = parent === undefined ? 16 : headerHeight(box) + 6
   return {
     id,
-    children: [...(state.initial === undefined ? [] : [dot]), ...children.map(one => nodeOf(one, hasCounts))],
+    children: [
+      ...(state.initial === undefined ? [] : [dot]),
+      ...children.map(child => nodeOf(child, hasCounts)),
+    ],
     layoutOptions: {
       ...OPTIONS,
       'elk.alignment': 'TOP',
@@ -135,7 +138,11 @@ export async function layoutOf(graph: Graph, hasCounts: boolean): Promise<Layout
   }
   visit(placed)
   const routes = (placed.edges ?? []).map(({ id, sections = [], labels }) => {
-    const points = sections.flatMap(one => [one.startPoint, ...(one.bendPoints ?? []), one.endPoint])
+    const points = sections.flatMap(section => [
+      section.startPoint,
+      ...(section.bendPoints ?? []),
+      section.endPoint,
+    ])
     return [id, { points, label: labels?.[0] as Rect | undefined }] as const
   })
   return { width: placed.width!, height: placed.height!, rects, routes: new Map(routes) }

@@ -42,8 +42,8 @@ export function formOf(schema: JsonSchema | undefined, isJson: boolean): Field {
     const choices =
       'const' in schema ? [schema.const] : (schema.enum ?? (schema.type === 'boolean' ? [true, false] : []))
     const kind = isJson ? 'json' : choices.length > 0 ? 'choice' : kindOf(schema, depth)
-    const fields = Object.entries(kind === 'object' ? schema.properties! : {}).map(([key, one]) =>
-      fieldOf(`${id}/${pointerTo(key)}`, key, one, schema.required?.includes(key) === true, depth + 1),
+    const fields = Object.entries(kind === 'object' ? schema.properties! : {}).map(([key, property]) =>
+      fieldOf(`${id}/${pointerTo(key)}`, key, property, schema.required?.includes(key) === true, depth + 1),
     )
     return { id, name, kind, schema, isRequired, isNullable, choices, fields }
   }
@@ -63,20 +63,22 @@ function kindOf(schema: Schema, depth: number): Field['kind'] {
 
 /** Follows a reference within the schema, and separates `null` from the other type. */
 function plainSchema(given: unknown, root: Schema): { schema: Schema; isNullable: boolean } {
-  const resolved = (one: unknown): Schema => {
-    const { $ref, ...own } = Object(one) as Schema
+  const resolved = (part: unknown): Schema => {
+    const { $ref, ...own } = Object(part) as Schema
     const name = /^#\/\$defs\/([^/]+)$/.exec($ref ?? '')?.[1]
     return { ...(name === undefined ? {} : root.$defs?.[name]), ...own }
   }
   const { anyOf, ...schema } = resolved(given)
   const types = Array.isArray(schema.type) ? schema.type.map(type => ({ type })) : undefined
   const alternatives = (anyOf ?? types ?? []).map(resolved)
-  const others = alternatives.filter(one => one.type !== 'null')
+  const others = alternatives.filter(alternative => alternative.type !== 'null')
   const isNullable = others.length < alternatives.length
   if (others.length === 1) return { schema: { ...schema, ...others[0] }, isNullable }
-  const isChoice = others.length > 1 && others.every(one => 'const' in one)
+  const isChoice = others.length > 1 && others.every(alternative => 'const' in alternative)
   return {
-    schema: isChoice ? { ...schema, enum: others.map(one => one.const) } : { ...schema, anyOf },
+    schema: isChoice
+      ? { ...schema, enum: others.map(alternative => alternative.const) }
+      : { ...schema, anyOf },
     isNullable,
   }
 }
@@ -89,7 +91,7 @@ export function textsOf(field: Field, value: unknown): Texts {
   const { id, kind, fields, choices, isRequired } = field
   if (kind === 'object') {
     const own = (name: string) => (Object.hasOwn(Object(value), name) ? Object(value)[name] : undefined)
-    return Object.assign({}, ...fields.map(one => textsOf(one, own(keyOf(one)))))
+    return Object.assign({}, ...fields.map(field => textsOf(field, own(keyOf(field)))))
   }
   if (value === undefined)
     return kind === 'choice' && isRequired && choices.length === 1 ? textsOf(field, choices[0]) : {}
@@ -109,7 +111,7 @@ export function unescaped(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(unescaped)
   return Object.fromEntries(
-    Object.entries(value).map(([key, one]) => [key.replace(/^\$(?=\$)/, ''), unescaped(one)]),
+    Object.entries(value).map(([key, item]) => [key.replace(/^\$(?=\$)/, ''), unescaped(item)]),
   )
 }
 
@@ -117,7 +119,7 @@ export function unescaped(value: unknown): unknown {
 export function canHold(form: Field, value: unknown): boolean {
   const isIn = (part: unknown, whole: unknown): boolean =>
     typeof part === 'object' && part !== null
-      ? whole !== undefined && Object.entries(part).every(([key, one]) => isIn(one, Object(whole)[key]))
+      ? whole !== undefined && Object.entries(part).every(([key, item]) => isIn(item, Object(whole)[key]))
       : part === undefined || part === whole
   return isIn(value, read(form, textsOf(form, value), undefined).value)
 }
@@ -140,7 +142,9 @@ export function read(form: Field, texts: Texts, schema: JsonSchema | undefined):
     if (isEmpty(field) && (!isRequired || isNullable)) return isRequired ? null : undefined
     if (kind === 'object')
       return Object.fromEntries(
-        field.fields.map(one => [keyOf(one), readField(one)]).filter(([, value]) => value !== undefined),
+        field.fields
+          .map(field => [keyOf(field), readField(field)])
+          .filter(([, value]) => value !== undefined),
       )
     if (isEmpty(field)) return void problems.set(id, 'This is required.')
     try {
@@ -167,9 +171,9 @@ const SUMMARIES = new Set(['properties', 'items', 'prefixItems', 'allOf', 'anyOf
 function schemaErrors(schema: JsonSchema | undefined, value: unknown): OutputUnit[] {
   try {
     const { errors } = new Validator(structuredClone(schema) as Schema, '2020-12', false).validate(value)
-    const details = errors.filter(one => !SUMMARIES.has(one.keyword))
+    const details = errors.filter(error => !SUMMARIES.has(error.keyword))
     // The validator also reports a field with a wrong value as an additional one.
-    const own = details.filter(one => one.keyword !== 'additionalProperties')
+    const own = details.filter(detail => detail.keyword !== 'additionalProperties')
     const found = [own, details, errors].find(list => list.length > 0) ?? []
     return found.toSorted((a, b) => Number(b.keyword === 'format') - Number(a.keyword === 'format'))
   } catch {
@@ -203,7 +207,7 @@ function messageOf({ keyword, error, instanceLocation }: OutputUnit, { id, kind,
 /** A value of the right shape, to show in an empty JSON field. */
 export function exampleOf(given: unknown, root: JsonSchema | undefined, depth = 0): unknown {
   const { schema } = plainSchema(given, (root ?? {}) as Schema)
-  const inner = (one: unknown) => exampleOf(one, root, depth + 1)
+  const inner = (part: unknown) => exampleOf(part, root, depth + 1)
   if (depth > DEPTH_MAX) return null
   if ('const' in schema || schema.enum !== undefined) return schema.const ?? schema.enum?.[0]
   if (schema[TAG_KEYWORD] !== undefined) return { [`$${schema[TAG_KEYWORD]}`]: '…' }
@@ -213,5 +217,5 @@ export function exampleOf(given: unknown, root: JsonSchema | undefined, depth = 
   if (schema.type === 'number' || schema.type === 'integer') return 0
   const first = (schema.anyOf ?? schema.oneOf)?.[0]
   if (first !== undefined) return inner(first)
-  return Object.fromEntries(Object.entries(schema.properties ?? {}).map(([key, one]) => [key, inner(one)]))
+  return Object.fromEntries(Object.entries(schema.properties ?? {}).map(([key, part]) => [key, inner(part)]))
 }

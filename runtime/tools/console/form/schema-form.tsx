@@ -126,7 +126,7 @@ function Input({ field, editor }: { field: Field; editor: Editor }) {
     </span>
   )
   if (kind === 'object') {
-    const inputs = fields.map(one => <Input key={one.id} field={one} editor={editor} />)
+    const inputs = fields.map(field => <Input key={field.id} field={field} editor={editor} />)
     if (isRoot) return <>{[note, ...inputs]}</>
     return (
       <fieldset class="stack">

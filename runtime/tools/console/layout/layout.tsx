@@ -139,7 +139,7 @@ function PauseNotice() {
 
 function ProblemCount() {
   const { problems = [], queues = [] } = useProblems().data ?? {}
-  const count = [...problems, ...queues].reduce((sum, one) => sum + one.count, 0)
+  const count = [...problems, ...queues].reduce((sum, item) => sum + item.count, 0)
   if (count === 0) return null
   const tone = problems.every(({ kind }) => kind === 'retrying') ? 'warning' : 'danger'
   return <Badge tone={tone}>{count.toLocaleString('en-US', { notation: 'compact' })}</Badge>

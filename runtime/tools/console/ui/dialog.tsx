@@ -146,10 +146,10 @@ function Confirm({ confirmation }: { confirmation: Confirmation }) {
 const toasts = signal<readonly { readonly text: string; readonly tone: Tone }[]>([])
 
 export function toast(text: string, tone: Tone = 'success'): void {
-  const one = { text, tone }
-  toasts.value = [...toasts.value.slice(-2), one]
+  const added = { text, tone }
+  toasts.value = [...toasts.value.slice(-2), added]
   setTimeout(() => {
-    toasts.value = toasts.value.filter(other => other !== one)
+    toasts.value = toasts.value.filter(other => other !== added)
   }, TOAST_MS)
 }
 
@@ -159,10 +159,10 @@ export function Overlays() {
     <>
       {asked.value && <Confirm key={asked.value} confirmation={asked.value} />}
       <div class="toasts" role="status">
-        {toasts.value.map(one => (
-          <div key={one} class="toast" data-tone={one.tone}>
-            <Icon name={one.tone === 'success' ? 'check' : 'alert'} />
-            <Text>{one.text}</Text>
+        {toasts.value.map(toast => (
+          <div key={toast} class="toast" data-tone={toast.tone}>
+            <Icon name={toast.tone === 'success' ? 'check' : 'alert'} />
+            <Text>{toast.text}</Text>
           </div>
         ))}
       </div>

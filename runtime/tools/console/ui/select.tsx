@@ -16,7 +16,7 @@ interface SelectProps {
 
 /** A value that is not among the options, as from a link, is shown too. */
 export function Select({ label, none, options, value = '', onChange }: SelectProps) {
-  const texts = new Map(options.map(one => (typeof one === 'string' ? [one, one] : one)))
+  const texts = new Map(options.map(option => (typeof option === 'string' ? [option, option] : option)))
   if (value !== '' && !texts.has(value)) texts.set(value, value)
   return (
     <select

@@ -39,9 +39,10 @@ export function decoded(part: string): string {
 
 /** A state value as paths: `paying.charging, shipping`. */
 export function stateText(value: unknown): string {
-  const paths = (one: unknown): string[] => {
-    if (typeof one !== 'object' || one === null) return one === undefined || one === null ? [] : [String(one)]
-    return Object.entries(one).flatMap(([key, inner]) => {
+  const paths = (part: unknown): string[] => {
+    if (typeof part !== 'object' || part === null)
+      return part === undefined || part === null ? [] : [String(part)]
+    return Object.entries(part).flatMap(([key, inner]) => {
       const below = paths(inner)
       return below.length === 0 ? key : below.map(path => `${key}.${path}`)
     })
@@ -54,8 +55,8 @@ export function formatCount(count: number): string {
 }
 
 /** `1 actor`, `1,200 actors`. */
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${formatCount(count)} ${count === 1 ? one : many}`
+export function plural(count: number, singular: string, many = `${singular}s`): string {
+  return `${formatCount(count)} ${count === 1 ? singular : many}`
 }
 
 const UNITS = [

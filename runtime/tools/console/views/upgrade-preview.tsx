@@ -40,7 +40,8 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
   return (
     <Loaded query={useLoaded(['upgrade', query], load, { everyMs: EVERY_MS })}>
       {previews => {
-        const having = (status: UpgradePreview['status']) => previews.filter(one => one.status === status)
+        const having = (status: UpgradePreview['status']) =>
+          previews.filter(preview => preview.status === status)
         const [failed] = having('failed')
         return (
           <>
@@ -64,14 +65,16 @@ export function UpgradeOfBatch({ query, count }: { query: Input<'list'>; count: 
 
 function Repeats({ previews }: { previews: readonly UpgradePreview[] }) {
   const lines = (field: 'repeats' | 'mayRepeat', verb: string) => {
-    const names = previews.flatMap(one => one[field])
+    const names = previews.flatMap(preview => preview[field])
     return [...new Set(names)].map(name => (
       <p key={`${field} ${name}`}>
         <strong>
           <Text>{name}</Text>
         </strong>{' '}
         {verb} run again
-        {previews.length > 1 && ` in ${plural(names.filter(one => one === name).length, 'actor')}`}.
+        {previews.length > 1 &&
+          ` in ${plural(names.filter(candidate => candidate === name).length, 'actor')}`}
+        .
       </p>
     ))
   }

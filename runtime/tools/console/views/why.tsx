@@ -31,7 +31,7 @@ export function useWhyEach(actors: readonly ListedView[]): ReadonlyMap<string, W
     { enabled: addresses.length > 0, everyMs: LIST_EVERY_MS, keepsPrevious: true },
   )
   return new Map(
-    error === undefined ? data.filter(({ id }) => addresses.includes(id)).map(one => [one.id, one]) : [],
+    error === undefined ? data.filter(({ id }) => addresses.includes(id)).map(wait => [wait.id, wait]) : [],
   )
 }
 
@@ -65,7 +65,7 @@ export function WhyLine({ actor: { id } }: { actor: ActorView }) {
 }
 
 function LastError({ address }: { address: string }) {
-  const step = useQuery('get', { address }).data?.pending?.find(one => one.error !== undefined)
+  const step = useQuery('get', { address }).data?.pending?.find(work => work.error !== undefined)
   return step?.error === undefined ? null : <Thrown error={{ ...step.error, stack: step.stack }} />
 }
 

@@ -83,8 +83,8 @@ export class Points {
       ...(policy.once ? [] : [repeat]),
       ...(call.attempt === 1 && canFail(policy) ? [fail] : []),
       ...(call.attempt === 1 && canRunOut(policy) ? [lostReply] : []),
-      ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(one => ({
-        ...one,
+      ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(cancellation => ({
+        ...cancellation,
         activity,
       })),
     ]

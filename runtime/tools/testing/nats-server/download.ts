@@ -119,6 +119,6 @@ async function fromMirror(mirror: string, folder: string): Promise<string> {
 
 function aptError(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error)
-  const line = text.split('\n').find(one => one.startsWith('E: ')) ?? text.split('\n', 1).join()
+  const line = text.split('\n').find(candidate => candidate.startsWith('E: ')) ?? text.split('\n', 1).join()
   return line.replace(/\w+:\/\/\S+/g, '<mirror>').replace(/'[^']*\.[^']*'/g, '<mirror>')
 }

@@ -50,7 +50,7 @@ async function serverGiven(path: string): Promise<FoundServer> {
 }
 
 async function serverOnPath(path: string, tried: string[]): Promise<FoundServer | undefined> {
-  for (const folder of path.split(delimiter).filter(one => one !== '')) {
+  for (const folder of path.split(delimiter).filter(entry => entry !== '')) {
     const found = await serverAt(join(folder, 'nats-server'))
     if (found === undefined) continue
     if (isSupported(found)) return found
@@ -106,7 +106,7 @@ export class BinaryCache {
   async newest(): Promise<FoundServer | undefined> {
     const names = await readdir(this.folder).catch(() => [])
     const found: FoundServer[] = []
-    for (const name of names.filter(one => /^nats-server-\d[^/]*$/.test(one))) {
+    for (const name of names.filter(name => /^nats-server-\d[^/]*$/.test(name))) {
       const server = await serverAt(join(this.folder, name))
       if (server !== undefined && isSupported(server)) found.push(server)
     }

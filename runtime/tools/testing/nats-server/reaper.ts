@@ -13,9 +13,9 @@ export interface Reaped {
 
 let send: ((line: string) => void) | undefined
 
-export function reapLater(one: Reaped): void {
+export function reapLater(reaped: Reaped): void {
   send ??= startReaper()
-  send(JSON.stringify({ add: one }))
+  send(JSON.stringify({ add: reaped }))
 }
 
 export function cancelReaping(pid: number): void {

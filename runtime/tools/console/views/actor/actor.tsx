@@ -173,7 +173,7 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
         <Copy what="the id" text={() => id} />
         <StatusBadge status={status} />
         {quarantine && <Badge tone="warning">Quarantined</Badge>}
-        {pending?.some(one => one.error !== undefined && one.state !== 'parked') && (
+        {pending?.some(work => work.error !== undefined && work.state !== 'parked') && (
           <Badge tone="warning">Retrying</Badge>
         )}
       </>

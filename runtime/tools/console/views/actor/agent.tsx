@@ -102,10 +102,10 @@ export function Approvals({
 }) {
   const send = useSend(actor.id)
   if (actor.status !== 'active') return null
-  const actionsOf = (one: WaitingCall) =>
-    one.for === 'approval' ? (
+  const actionsOf = (waitingCall: WaitingCall) =>
+    waitingCall.for === 'approval' ? (
       <>
-        <Button verb="send" onClick={() => decide(one, false, send)}>
+        <Button verb="send" onClick={() => decide(waitingCall, false, send)}>
           Deny
         </Button>
         <Button
@@ -113,41 +113,46 @@ export function Approvals({
           onClick={() =>
             onSend({
               type: 'TOOL_APPROVAL',
-              fields: { toolCallId: one.toolCallId, approved: true, input: one.input },
+              fields: { toolCallId: waitingCall.toolCallId, approved: true, input: waitingCall.input },
             })
           }
         >
           Edit input
         </Button>
-        <Button verb="send" variant="primary" icon="check" onClick={() => decide(one, true, send)}>
+        <Button verb="send" variant="primary" icon="check" onClick={() => decide(waitingCall, true, send)}>
           Approve
         </Button>
       </>
     ) : (
       <Button
         verb="send"
-        onClick={() => onSend({ type: 'TOOL_OUTPUT', fields: { toolCallId: one.toolCallId, output: null } })}
+        onClick={() =>
+          onSend({ type: 'TOOL_OUTPUT', fields: { toolCallId: waitingCall.toolCallId, output: null } })
+        }
       >
         Give its result
       </Button>
     )
   return (
     <>
-      {agent.waiting.map(one => (
+      {agent.waiting.map(waitingCall => (
         <Line
-          key={one.toolCallId}
+          key={waitingCall.toolCallId}
           tone="warning"
           icon="user"
           title={
             <>
-              <Name>{one.toolName}</Name> waits for {one.for === 'approval' ? 'approval' : 'its result'}
-              {one.reason !== undefined && <Text>{`: ${one.reason}`}</Text>}
+              <Name>{waitingCall.toolName}</Name> waits for{' '}
+              {waitingCall.for === 'approval' ? 'approval' : 'its result'}
+              {waitingCall.reason !== undefined && <Text>{`: ${waitingCall.reason}`}</Text>}
             </>
           }
-          actions={actionsOf(one)}
+          actions={actionsOf(waitingCall)}
         >
-          <Json value={one.input} />
-          {one.error !== undefined && <Text lines>{`The edited input was refused: ${one.error}`}</Text>}
+          <Json value={waitingCall.input} />
+          {waitingCall.error !== undefined && (
+            <Text lines>{`The edited input was refused: ${waitingCall.error}`}</Text>
+          )}
         </Line>
       ))}
       {agent.error !== undefined && (

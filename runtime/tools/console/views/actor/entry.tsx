@@ -187,7 +187,7 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
     everyMs: false,
     enabled: isShortened === true,
   })
-  const given = row.input ?? whole.data?.rows.find(one => one.key === key)?.input
+  const given = row.input ?? whole.data?.rows.find(row => row.key === key)?.input
   const input = inputOf({ kind, name, input: given })
   return (
     <>
@@ -207,7 +207,11 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
         </Section>
       )}
       {attempts.some(
-        one => one.attempt > 1 || one.worker !== undefined || one.status !== row.status || one.error,
+        attempt =>
+          attempt.attempt > 1 ||
+          attempt.worker !== undefined ||
+          attempt.status !== row.status ||
+          attempt.error,
       ) && <Attempts attempts={attempts} seq={seq} />}
     </>
   )

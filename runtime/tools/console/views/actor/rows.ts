@@ -114,7 +114,7 @@ export function callerText({ name, via }: NonNullable<TimelineRow['caller']>): s
 /** The entry that a click on the row selects: where a state begins, and the last outcome of anything else. */
 export function entryOf({ kind, seq, endSeq, attempts, status }: TimelineRow, fallback: number): number {
   if (kind === 'state' || kind === 'wait' || (kind === 'timer' && status !== 'done')) return seq ?? fallback
-  return endSeq ?? attempts?.findLast(one => one.endSeq !== undefined)?.endSeq ?? seq ?? fallback
+  return endSeq ?? attempts?.findLast(attempt => attempt.endSeq !== undefined)?.endSeq ?? seq ?? fallback
 }
 
 /** The index of the row with that key that contains the entry, or without a key of the first row that the entry is part of; -1 if none. */
@@ -128,7 +128,8 @@ export function indexAt(rows: readonly TimelineRow[], entry: number, key: string
   return rows.findIndex(
     row =>
       row.kind !== 'state' &&
-      (row.endSeq === entry || row.attempts?.some(one => one.endSeq === entry || one.seq === entry)),
+      (row.endSeq === entry ||
+        row.attempts?.some(attempt => attempt.endSeq === entry || attempt.seq === entry)),
   )
 }
 
@@ -179,7 +180,7 @@ const TICK_GAP_PERCENT = 22
  * so that a step of milliseconds stays visible beside a wait of days.
  */
 export function scaleOf(times: readonly number[], isLinear: boolean): Scale {
-  const points = [...new Set(times)].sort((one, other) => one - other)
+  const points = [...new Set(times)].sort((a, b) => a - b)
   const offsets = new Map<number, number>()
   let length = 0
   for (const [index, at] of points.entries()) {

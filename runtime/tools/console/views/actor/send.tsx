@@ -58,14 +58,14 @@ export function SendDialog({ actor, definition, draft, commands, onClose }: Send
           Type
           <input list={list} value={type} onInput={event => setType(event.currentTarget.value.trim())} />
           <datalist id={list}>
-            {events.map(one => (
-              <option key={one.type} value={one.type} />
+            {events.map(event => (
+              <option key={event.type} value={event.type} />
             ))}
           </datalist>
         </label>
       )}
       <SchemaForm
-        schema={events.find(one => one.type === type)?.schema}
+        schema={events.find(event => event.type === type)?.schema}
         initial={draft.fields}
         submitLabel="Send"
         onSubmit={fields =>

@@ -68,8 +68,8 @@ interface StatusProps {
 export function Status({ actor, rows, events, onSend, summary, children: first }: StatusProps) {
   const { pending = [], timers = [], children = [], quarantine, cancelled, status } = actor
   const isUrgent = ({ state, error }: PendingView) => Number(state === 'parked' || error !== undefined)
-  const steps = pending.toSorted((one, other) => isUrgent(other) - isUrgent(one))
-  const soonest = timers.toSorted((one, other) => (one.dueAt ?? 0) - (other.dueAt ?? 0))
+  const steps = pending.toSorted((a, b) => isUrgent(b) - isUrgent(a))
+  const soonest = timers.toSorted((a, b) => (a.dueAt ?? 0) - (b.dueAt ?? 0))
   const hidden = Math.max(0, steps.length - LINES_SHOWN) + Math.max(0, timers.length - LINES_SHOWN)
   return (
     <ul class="card status" aria-label={status === 'active' ? 'What it waits for' : 'How it ended'}>
@@ -152,7 +152,9 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
     toast(begun === 0 ? 'The attempt has begun already.' : `${plural(begun, 'attempt')} started.`)
   })
   const isWaiting = state === 'waiting'
-  const heartbeat = actor.heartbeats?.find(one => one.id === id && one.task === task)?.details
+  const heartbeat = actor.heartbeats?.find(
+    heartbeat => heartbeat.id === id && heartbeat.task === task,
+  )?.details
   const number = `attempt ${formatCount(attempt)}${attempts === undefined ? '' : ` of ${formatCount(attempts)}`}`
   const title = (
     <>

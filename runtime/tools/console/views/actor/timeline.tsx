@@ -247,10 +247,10 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
 function Track({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number }) {
   const { kind, attempts, seq, endSeq } = row
   const isInstant = (seq !== undefined && seq === endSeq) || kind === 'end'
-  const edgesOf = (one: TimelineRow | TimelineAttempt) => {
-    const right = scale.percentOf(one.endedAt ?? end)
-    if (one.startedAt !== undefined) return [scale.percentOf(one.startedAt), right] as const
-    return [isOpen(one) ? 0 : right, right] as const
+  const edgesOf = (span: TimelineRow | TimelineAttempt) => {
+    const right = scale.percentOf(span.endedAt ?? end)
+    if (span.startedAt !== undefined) return [scale.percentOf(span.startedAt), right] as const
+    return [isOpen(span) ? 0 : right, right] as const
   }
   const place = ([left, right]: readonly [number, number]) => ({
     left: `${left}%`,
@@ -266,15 +266,17 @@ function Track({ row, scale, end }: { row: TimelineRow; scale: Scale; end: numbe
         data-open={isOpen(row) || undefined}
         style={isInstant ? { left: `${left}%` } : place([left, right])}
       />
-      {attempts?.slice(-BARS_MAX).map((one, index) => (
+      {attempts?.slice(-BARS_MAX).map((attempt, index) => (
         <span
           key={index}
           class="timeline-bar"
-          data-tone={OUTCOMES[one.status].tone}
-          data-open={isOpen(one) || undefined}
-          data-seq={one.endSeq ?? one.seq}
-          style={place(edgesOf(one))}
-          title={visible(`Attempt ${one.attempt}: ${one.error?.message ?? OUTCOMES[one.status].label}`)}
+          data-tone={OUTCOMES[attempt.status].tone}
+          data-open={isOpen(attempt) || undefined}
+          data-seq={attempt.endSeq ?? attempt.seq}
+          style={place(edgesOf(attempt))}
+          title={visible(
+            `Attempt ${attempt.attempt}: ${attempt.error?.message ?? OUTCOMES[attempt.status].label}`,
+          )}
         />
       ))}
       {summary !== '' && (

@@ -18,8 +18,8 @@ export function AttributeHint({ type }: { type: string | undefined }) {
   const prefixes = [undefined, ...new Set(wordsOf(text).flatMap(({ attribute }) => attribute ?? []))]
   const load = (signal: AbortSignal) =>
     Promise.all(
-      types.flatMap(one =>
-        prefixes.map(prefix => call('suggest', { type: one, prefix, limit: NAMES_MAX }, signal)),
+      types.flatMap(type =>
+        prefixes.map(prefix => call('suggest', { type: type, prefix, limit: NAMES_MAX }, signal)),
       ),
     )
   const found = useLoaded(['attributes', types, prefixes], load, {

@@ -67,13 +67,13 @@ export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
         </Labeled>
       )}
       <div class="row find-filters">
-        {Object.entries(OPERATIONS).map(([name, one]) => (
+        {Object.entries(OPERATIONS).map(([name, choice]) => (
           <Button
             key={name}
             aria-pressed={name === operation}
             onClick={() => setOperation(name as Operation)}
           >
-            {one.label}
+            {choice.label}
           </Button>
         ))}
       </div>
@@ -177,14 +177,14 @@ export function EventForm({ type, count, run, onClose }: FormProps & { type: str
               <Labeled label="Event">
                 <Select
                   label="Event"
-                  options={events.map(one => one.type)}
+                  options={events.map(event => event.type)}
                   value={name}
                   onChange={setChosen}
                 />
               </Labeled>
             )}
             <SchemaForm
-              schema={events.find(one => one.type === name)?.schema}
+              schema={events.find(event => event.type === name)?.schema}
               submitLabel={`Send to ${formatCount(count)}`}
               onSubmit={send}
               onCancel={onClose}

@@ -68,12 +68,12 @@ export function FindView() {
 
 function Filters({ filter }: { filter: Filter }) {
   const { type, state, status, version, retrying, quarantined } = filter
-  const described = useDescription().data?.types.find(one => one.type === type)
+  const described = useDescription().data?.types.find(candidate => candidate.type === type)
   const stored =
     useQuery('states', { type: type! }, { enabled: type !== undefined, everyMs: 10_000 }).data ?? []
   const states = [
-    ...(described?.states ?? []).filter(one => !one.startsWith('#')),
-    ...stored.map(one => one.state),
+    ...(described?.states ?? []).filter(state => !state.startsWith('#')),
+    ...stored.map(group => group.state),
   ]
   const versions = described?.version === undefined ? [] : [described.version, ...described.previous]
   const toggle = (name: string, label: string, isOn = false) => (
@@ -103,7 +103,7 @@ function Filters({ filter }: { filter: Filter }) {
         <Select
           label="Version"
           none="Any version"
-          options={versions.map(one => [one, `Version ${one}`] as const)}
+          options={versions.map(version => [version, `Version ${version}`] as const)}
           value={version}
           onChange={version => choose({ version })}
         />
@@ -134,7 +134,7 @@ interface FoundProps {
 
 /** Problems counts each child, and a list their root once. Empty if the search has other conditions. */
 function useRetryingNote({ retrying, type, ...others }: Filter): string {
-  const enabled = retrying === true && Object.values(others).every(one => one === undefined)
+  const enabled = retrying === true && Object.values(others).every(value => value === undefined)
   const problems = useQuery('problems', { type }, { enabled }).data?.problems ?? []
   const total = problems.reduce((sum, { kind, count }) => sum + (kind === 'retrying' ? count : 0), 0)
   return enabled && total > 0 ? ` with ${plural(total, 'retrying activity', 'retrying activities')}` : ''

@@ -18,7 +18,7 @@ const ATTRIBUTE_COLUMNS_MAX = 4
 
 export function Results({ actors, selection }: { actors: readonly ListedView[]; selection?: Selection }) {
   const isOneType = new Set(actors.map(({ id }) => typeOf(id))).size === 1
-  const failing = actors.filter(one => one.retrying || one.status === 'error').slice(0, ERRORS_MAX)
+  const failing = actors.filter(actor => actor.retrying || actor.status === 'error').slice(0, ERRORS_MAX)
   const names = [...new Set(actors.flatMap(({ attributes = {} }) => Object.keys(attributes)))]
   const whys = useWhyEach(actors)
   const hasColumns = isOneType && names.length <= ATTRIBUTE_COLUMNS_MAX
@@ -71,7 +71,7 @@ export function Results({ actors, selection }: { actors: readonly ListedView[]; 
     <div class="find-results">
       <Table
         label="Actors"
-        columns={columns.filter(one => one !== false)}
+        columns={columns.filter(column => column !== false)}
         rows={actors}
         rowKey={({ id }) => id}
       />
@@ -89,7 +89,7 @@ interface SelectableProps {
 /** Schedules and batches have buttons of their own, so they cannot be selected. */
 function Selectable({ label, actors, selection, children }: SelectableProps) {
   const own = actors.filter(({ id }) => !isBuiltIn(id))
-  const count = own.filter(({ id }) => selection?.actors.some(one => one.id === id)).length
+  const count = own.filter(({ id }) => selection?.actors.some(actor => actor.id === id)).length
   return (
     <div class="find-selectable">
       {selection && (
@@ -133,7 +133,7 @@ function Why({ why }: { why: WhyView | undefined }) {
 
 function Reason({ address }: { address: string }) {
   const { data } = useQuery('get', { address }, { everyMs: 10_000 })
-  const { name, message } = Object(data?.pending?.find(one => one.error)?.error ?? data?.error)
+  const { name, message } = Object(data?.pending?.find(work => work.error)?.error ?? data?.error)
   return (
     <span class="find-reason small muted">
       <Text>{message === undefined ? '' : `${name}: ${message}`}</Text>

@@ -118,9 +118,9 @@ interface CompletionsProps {
 function Completions({ id, shown, active, isBusy, choose }: CompletionsProps) {
   return (
     <div id={id} role="listbox" aria-label="Completions" aria-busy={isBusy} hidden={shown.length === 0}>
-      {shown.map((one, at) => (
+      {shown.map((suggestion, at) => (
         <button
-          key={one.address ?? one.text}
+          key={suggestion.address ?? suggestion.text}
           id={`${id}-${at}`}
           type="button"
           role="option"
@@ -128,13 +128,13 @@ function Completions({ id, shown, active, isBusy, choose }: CompletionsProps) {
           aria-selected={at === active}
           // The focus stays in the box.
           onMouseDown={event => event.preventDefault()}
-          onClick={() => choose(one)}
+          onClick={() => choose(suggestion)}
         >
           <span class="mono">
-            <Text>{one.text}</Text>
+            <Text>{suggestion.text}</Text>
           </span>
           <span class="muted small">
-            <Text>{one.kind}</Text>
+            <Text>{suggestion.kind}</Text>
           </span>
         </button>
       ))}
@@ -184,5 +184,7 @@ async function completionsOf(
     ]
   }
   const all = (await Promise.all(types.slice(0, TYPES_MAX).map(ofType))).flat()
-  return [...new Map(all.map(one => [one.address ?? one.text, one])).values()].slice(0, SHOWN_MAX)
+  return [
+    ...new Map(all.map(suggestion => [suggestion.address ?? suggestion.text, suggestion])).values(),
+  ].slice(0, SHOWN_MAX)
 }

@@ -61,7 +61,9 @@ export function searchOf(parameters: URLSearchParams, types: readonly string[]):
     if (attribute === undefined && prefix !== undefined)
       problem = `'${value}' is a second key. Put a key or a value with spaces in double quotes.`
     else if (attribute === undefined) {
-      const named = types.find(one => text.startsWith(`${one}/`) && (type ?? one) === one)
+      const named = types.find(
+        candidate => text.startsWith(`${candidate}/`) && (type ?? candidate) === candidate,
+      )
       type ??= named
       prefix = named === undefined ? value : value.slice(named.length + 1)
     } else if (text.trimEnd().endsWith(sign!) && value === '')

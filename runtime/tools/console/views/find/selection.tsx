@@ -53,7 +53,7 @@ export function useSelection(shown: readonly ListedView[], search: string): Sele
     ),
     set: (changed, isSelected) =>
       setState(before => {
-        const others = before.actors.filter(({ id }) => !changed.some(one => one.id === id))
+        const others = before.actors.filter(({ id }) => !changed.some(actor => actor.id === id))
         return { ...before, actors: isSelected ? [...others, ...changed] : others }
       }),
   }
@@ -104,7 +104,7 @@ function SelectionDialog({ operation, selection, commands, onClose }: DialogProp
   const { label, done, effect, needs, appliesTo } = OPERATIONS[operation]
   // As they were when the dialog opened, so that a second attempt repeats the same commands.
   const [targets] = useState(() => selection.actors.filter(appliesTo))
-  const left = targets.filter(({ id }) => selection.actors.some(one => one.id === id))
+  const left = targets.filter(({ id }) => selection.actors.some(actor => actor.id === id))
   const others = selection.actors.length - left.length
   const run = async (chosen: BatchOperation, reason?: string) => {
     const failures: string[] = []

@@ -124,7 +124,7 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
           <div class="card">
             <Table
               label="Affected actors"
-              columns={columns.filter(one => one !== false)}
+              columns={columns.filter(column => column !== false)}
               rows={members.slice(0, PAGE_ROWS)}
               rowKey={positionOf}
             />

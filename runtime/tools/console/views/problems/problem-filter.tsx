@@ -8,7 +8,7 @@ import { KINDS } from './kinds.js'
 import { RetryAll } from './retry-all.js'
 
 export function ProblemFilter({ id, type }: { id: string; type: string | undefined }) {
-  const problem = useQuery('problems', { type }).data?.problems.find(one => one.id === id)
+  const problem = useQuery('problems', { type }).data?.problems.find(problem => problem.id === id)
   const cause = problem && [problem.name, problem.message, problem.detail].filter(Boolean).join(' · ')
   return (
     <div class="card row problem-filter">

@@ -52,7 +52,7 @@ function Totals({ problems }: { problems: readonly ProblemView[] }) {
   return (
     <div class="problem-totals">
       {Object.entries(KINDS).map(([kind, { title, tone, meaning }]) => {
-        const total = problems.reduce((sum, one) => sum + (one.kind === kind ? one.count : 0), 0)
+        const total = problems.reduce((sum, problem) => sum + (problem.kind === kind ? problem.count : 0), 0)
         return (
           <button
             key={kind}
@@ -78,8 +78,8 @@ function Groups({ problems }: { problems: readonly ProblemView[] }) {
   const places = useRef(new Map<string, number>()).current
   for (const { id } of problems) if (!places.has(id)) places.set(id, places.size)
   const shown = problems
-    .filter(one => kind === null || one.kind === kind)
-    .sort((one, other) => places.get(one.id)! - places.get(other.id)!)
+    .filter(problem => kind === null || problem.kind === kind)
+    .sort((a, b) => places.get(a.id)! - places.get(b.id)!)
   const open = parameters.value.get('open') ?? shown[0]?.id
   if (shown.length === 0)
     return (

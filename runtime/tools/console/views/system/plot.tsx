@@ -34,7 +34,7 @@ export function Plot(props: PlotProps) {
   const library = useLoaded(['uplot'], async () => (await import('uplot')).default, { everyMs: false })
   const frame = useRef<HTMLDivElement>(null)
   const plot = useRef<UPlot>(null)
-  const data = [times.map(at => at / 1_000), ...series.map(one => one.values)] as UPlot.AlignedData
+  const data = [times.map(at => at / 1_000), ...series.map(line => line.values)] as UPlot.AlignedData
   useEffect(() => {
     if (library.data === undefined) return undefined
     const element = frame.current!

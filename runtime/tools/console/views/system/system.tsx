@@ -18,13 +18,13 @@ import { Cluster, Groups, Queues, Schedules } from './tables.js'
 export function SystemView() {
   const query = useQuery('system', {}, { everyMs: 3_000 })
   const doctor = useDoctor()
-  const critical = doctor.query.data?.findings.filter(one => one.verdict === 'bad') ?? []
+  const critical = doctor.query.data?.findings.filter(finding => finding.verdict === 'bad') ?? []
   return (
     <View title="System" description="Load, queues, schedules and health checks.">
       {critical.length > 0 && (
         <Notice tone="danger">
-          Doctor found critical problems with <Text>{critical.map(one => one.about).join(', ')}</Text>. Its
-          advice is at the end of this page.
+          Doctor found critical problems with <Text>{critical.map(finding => finding.about).join(', ')}</Text>
+          . Its advice is at the end of this page.
         </Notice>
       )}
       <Loaded query={query}>
@@ -143,7 +143,8 @@ function Doctor({ query, ask }: ReturnType<typeof useDoctor>) {
     <Card title="Doctor" isFlush actions={again}>
       <Loaded query={query}>
         {({ findings }) => {
-          const having = (verdict: Finding['verdict']) => findings.filter(one => one.verdict === verdict)
+          const having = (verdict: Finding['verdict']) =>
+            findings.filter(finding => finding.verdict === verdict)
           return (
             <div class="findings">
               {[...having('bad'), ...having(STORED_NAME.warning), ...having('note')].map(findingRow)}

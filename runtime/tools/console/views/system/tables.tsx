@@ -294,7 +294,7 @@ export function Cluster({
   shards: readonly ShardView[]
 }) {
   const having = (role: 'owner' | 'standby', { id }: MemberView) =>
-    count(shards.filter(one => one[role] === id).length)
+    count(shards.filter(shard => shard[role] === id).length)
   const columns: Column<MemberView>[] = [
     {
       title: 'Member',

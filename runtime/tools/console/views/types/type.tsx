@@ -26,9 +26,9 @@ export function TypeView({ type }: { type: string }) {
   const scope = { type, version }
   // A deploy changes the definition.
   const definition = useQuery('definition', { ...scope, ofChild }, { everyMs: 15_000 })
-  const counts = useQuery('stats', {}).data?.actors.filter(one => one.type === type)
+  const counts = useQuery('stats', {}).data?.actors.filter(actor => actor.type === type)
   const versions = [
-    ...new Set([...(definition.data?.versions ?? []), ...(counts ?? []).map(one => one.version)]),
+    ...new Set([...(definition.data?.versions ?? []), ...(counts ?? []).map(count => count.version)]),
   ]
   const kind = definition.data?.kind ?? 'unknown'
   return (
@@ -84,9 +84,9 @@ function VersionChoice({ versions, chosen }: { versions: readonly string[]; chos
       onChange={event => setParameters({ version: event.currentTarget.value })}
     >
       <option value="">All versions</option>
-      {versions.map(one => (
-        <option key={one} value={one}>
-          Version {visible(versionText(one))}
+      {versions.map(version => (
+        <option key={version} value={version}>
+          Version {visible(versionText(version))}
         </option>
       ))}
     </select>
@@ -94,7 +94,7 @@ function VersionChoice({ versions, chosen }: { versions: readonly string[]; chos
 }
 
 function Totals({ scope, counts }: { scope: Scope; counts: Counts }) {
-  const own = counts.filter(one => (scope.version ?? one.version) === one.version)
+  const own = counts.filter(count => (scope.version ?? count.version) === count.version)
   const figures = STATUS_NAMES.map(status => ({
     label: STATUSES[status].label,
     value: formatCount(countOf(own, status)),
@@ -114,7 +114,9 @@ interface RootProps {
 function Root({ definition, scope, versions, counts }: RootProps) {
   const { type, kind, chart, hasCode, version } = definition
   const states = useQuery('states', scope, { enabled: kind !== 'store' })
-  const finals = new Set(chart && statesIn(chart).flatMap(one => (one.type === 'final' ? one.path : [])))
+  const finals = new Set(
+    chart && statesIn(chart).flatMap(state => (state.type === 'final' ? state.path : [])),
+  )
   // An actor that has ended waits for nothing, so it counts only in a final state, and without an age.
   const countsByPath = (states.data ?? []).map(({ state, count, active, oldestAt, retrying, failed }) => [
     state,
@@ -123,11 +125,12 @@ function Root({ definition, scope, versions, counts }: RootProps) {
       : { count: active, oldestAt, retrying, failed },
   ])
   const linkOf = (state: string) =>
-    !states.data?.some(one => one.state === state && one.active > 0)
+    !states.data?.some(group => group.state === state && group.active > 0)
       ? href.find({ ...scope, state, status: finals.has(state) ? undefined : 'error' })
       : href.find({ ...scope, state, status: 'active', order: 'longest' })
   const isMixed =
-    scope.version === undefined && counts.some(one => one.status === 'active' && one.version !== version)
+    scope.version === undefined &&
+    counts.some(count => count.status === 'active' && count.version !== version)
   return (
     <>
       {!hasCode && (
@@ -195,7 +198,7 @@ interface OccupiedProps {
 
 /** The innermost states with active actors, those with the longest wait first. */
 function Occupied({ scope, query, kind, linkOf }: OccupiedProps) {
-  const active = query.data?.filter(one => one.active > 0) ?? []
+  const active = query.data?.filter(group => group.active > 0) ?? []
   const rows = active
     .filter(({ state }) => !active.some(other => other.state.startsWith(`${state}.`)))
     .sort((a, b) => (a.oldestAt ?? Number.MAX_VALUE) - (b.oldestAt ?? Number.MAX_VALUE))
@@ -259,7 +262,10 @@ function Versions({
   versions,
   counts,
 }: Omit<RootProps, 'scope'>) {
-  const rows = versions.map(version => ({ version, counts: counts.filter(one => one.version === version) }))
+  const rows = versions.map(version => ({
+    version,
+    counts: counts.filter(count => count.version === version),
+  }))
   type Row = (typeof rows)[number]
   const cell = ({ version, counts }: Row) => (
     <span class="row">

@@ -14,7 +14,7 @@ export type Status = keyof typeof STATUSES
 export const STATUS_NAMES = Object.keys(STATUSES) as Status[]
 
 export function countOf(counts: Counts, status: Status): number {
-  return counts.reduce((sum, one) => sum + (one.status === status ? one.count : 0), 0)
+  return counts.reduce((sum, count) => sum + (count.status === status ? count.count : 0), 0)
 }
 
 /** A column for each status, whose numbers link to the actors. */
@@ -73,13 +73,13 @@ export function TypesView() {
     const defined = description.data?.types ?? []
     const types = new Set(
       [...defined, ...all]
-        .map(one => one.type)
+        .map(item => item.type)
         .filter(type => !type.startsWith('perdure:') && (own?.includes(type) ?? true)),
     )
     return [...types].sort().map(type => ({
       type,
-      version: defined.find(one => one.type === type)?.version,
-      counts: all.filter(one => one.type === type),
+      version: defined.find(definition => definition.type === type)?.version,
+      counts: all.filter(group => group.type === type),
     }))
   }
   return (
