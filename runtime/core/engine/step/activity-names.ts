@@ -1,4 +1,7 @@
-/** The activities of definitions by name, and checks of the names by which tests, workers and `queues` refer to them. */
+/**
+ * Lists the activities of definitions, and checks the names by which tests, workers and the option `queues`
+ * refer to them.
+ */
 
 import { COMPUTED_QUEUE, type QueueSettings, queueName } from '../../../../actors/contract/queues.js'
 import { SetupError } from '../../../../actors/errors/errors.js'
@@ -43,7 +46,7 @@ export function queuesOf(type: Behavior): Record<string, string[]> {
   return Object.fromEntries([...queues].map(([queue, names]) => [queue, [...names]]))
 }
 
-/** `expected one of 'a', 'b'`, the nearest first. */
+/** Returns a phrase such as `expected one of 'a', 'b'`, with the name most similar to `asked` first. */
 export function expectedOneOf(asked: string, names: Iterable<string>): string {
   const quoted = nearestFirst(asked, names).map(name => `'${name}'`)
   return quoted.length === 0 ? 'there is none' : `expected one of ${quoted.join(', ')}`
@@ -90,10 +93,13 @@ function warnOfUnusedQueues(
 }
 
 /**
- * Compares the names of a worker's activities with those of the runtime. A worker may be deployed before the definitions that use it, so only a
- * near miss of an activity that it does not serve is refused; a name that differs in digits alone is taken for another version.
- * @param queues the activities of each of the runtime's types, by queue
- * @throws SetupError `InvalidDefinition`
+ * Compares the names of a worker's activities with those of the runtime. A worker may be deployed before the
+ * definitions that use it, so an unknown name only causes a warning. It is refused if it looks like a
+ * misspelling of an activity that the worker does not serve. A name that differs only in digits counts as
+ * another version, not as a misspelling.
+ *
+ * @param queues the activities of each of the runtime's types, by queue @throws SetupError
+ * `InvalidDefinition`
  */
 export function checkServedNames(
   queue: string,

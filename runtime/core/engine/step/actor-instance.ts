@@ -38,7 +38,7 @@ export interface Binding {
   /** The event by which this actor is cancelled. */
   readonly cancelEvent?: CancelEvent | undefined
   readonly parser?: Parser | undefined
-  /** As in the records of its actors. */
+  /** The generation of this code, which must equal `ActorRecord.generation` of the actors that run it. */
   readonly generation?: string | undefined
   readonly changedPolicies?: ChangedPolicies | undefined
   /** Set for an ended actor whose code is not registered: its logic only reads its last state. */
@@ -50,7 +50,10 @@ export function revive(record: ActorRecord, binding: Binding): ActorInstance {
   return { record, state: binding.logic.decode(joined(record.state)), binding, weight: recordBytesOf(record) }
 }
 
-/** The state of an instance that user code has seen and the step keeps; decoded again if it was changed in place. */
+/**
+ * Returns the state for a step that leaves it unchanged. User code may have mutated it, in which case it is
+ * decoded again from the record.
+ */
 export function keptState(instance: ActorInstance): unknown {
   const { record, state, binding } = instance
   const bytes = joined(record.state)
@@ -103,10 +106,10 @@ export function withState<Reply extends { state: Uint8Array }>(
   return Object.defineProperty(reply, 'state', { get, enumerable: true })
 }
 
-/** For a new actor, and for the field that `withState` sets. */
+/** A placeholder for the state of a new actor, and for that of a reply until `withState` sets it. */
 export const NO_STATE: Uint8Array = new Uint8Array()
 
-/** Recorded steps and long lists may add that many bytes to the snapshots for each entry. */
+/** How many bytes of recorded steps and long lists the snapshots may cost, on average per entry. */
 const SNAPSHOT_BYTES_PER_ENTRY = 1024
 const THINNED_BYTES_MIN = 64 * 1024
 
@@ -129,7 +132,7 @@ export function patchedBytesOf(record: ActorRecord): number {
   return (state instanceof SplitBytes ? state.head.length : 0) + itemCount(record) * ITEM_BYTES.least
 }
 
-/** What a step adds to the memory and the size of an open commit that has `before` already. */
+/** Estimates the bytes that a step adds to an open commit that already contains `before`. */
 export function addedBytes(before: ActorInstance, after: ActorInstance, entry: JournalEntry): number {
   const { state, invocations, children } = after.record
   if (!(state instanceof SplitBytes || invocations instanceof SharedList || children instanceof SharedList))

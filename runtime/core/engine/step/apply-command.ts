@@ -50,15 +50,16 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
   if (deps.format < FORMAT_OF.wholeValues && !hasLegacyValues())
     return withLegacyValues(applyCommand, before, sent, deps)
 
-  // Is there a step to take, and of which actor?
+  // Decide whether the command takes a step, and on which actor.
   const repeated = before && repetition(before, sent, deps.olderId)
   if (repeated !== undefined && !isActorCall(sent)) return repeated
-  // A repeated call from an actor takes a step while the state has it, since its caller has a new token.
+  // An actor that repeats a call waits under a new token. The call therefore takes a step to register that
+  // token, unless the workflow no longer keeps the call.
   if (repeated !== undefined && !deps.isReplay && !keptCall(before!, sent.commandId)) return repeated
   if (sent.kind === 'operator' && rulesOf(sent.order).revise) return applyRevision(before, sent, deps)
   if (before?.record.child !== undefined && deps.format >= FORMAT_OF.successors)
     if (isForSuccessor(before.record, sent)) return holdForSuccessor(before, sent, deps)
-  // A repeated call is for the run that has it, and must not reopen the workflow.
+  // A repeated call belongs to the run that first received it, and must not reopen the workflow.
   const actor = subject(before, repeated === undefined ? sent : withoutStart(sent), deps)
   if ('kind' in actor) return actor
 
@@ -99,7 +100,10 @@ function withoutStart(command: Command): Command {
   return others
 }
 
-/** The actor to step, or what becomes of the command instead: the result of `addressee`, unless that actor is quarantined. */
+/**
+ * Returns the actor to step, or the final result of a command that takes no step. Unlike `addressee`, it
+ * takes a quarantine into account.
+ */
 function subject(
   before: ActorInstance | undefined,
   command: Command,
@@ -110,7 +114,7 @@ function subject(
   return duringQuarantine(actor, command, actor.record.quarantine.reason)
 }
 
-/** The actor that the command applies to, which may be a new one. If there is none, what becomes of the command. */
+/** Returns the actor that the command applies to, which may be new, or else the command's final result. */
 function addressee(
   before: ActorInstance | undefined,
   command: Command,
@@ -130,7 +134,7 @@ function addressee(
   }
 }
 
-/** The caller starts the actor of a message that is refused with `NotStarted`, if it has an input for it. */
+/** Returns `NotStarted` if the message needs a new actor. The stepper then starts one, if it has an input. */
 function messageSubject(
   before: ActorInstance | undefined,
   { target, start, instance, ask }: MessageCommand,
@@ -140,7 +144,7 @@ function messageSubject(
   // A message with `instance` was for an earlier actor, and no sender waits for it.
   if (before === undefined || (mayStart && mayReopen(before.record, deps)))
     return instance === undefined ? new NotStarted(target) : DROPPED
-  // A selector belongs to the actor's version.
+  // An ask runs a selector, which needs the code of the actor's own version.
   if (before.binding.hasNoCode && ask !== undefined) deps.bindings.assertCode(before.record)
   return instance === undefined || isInstance(before.record, instance) ? before : DROPPED
 }
@@ -171,7 +175,7 @@ function refusalOf(draft: Draft, command: Command): PerdureError | undefined {
   })
 }
 
-/** The name of what the command uses and the format of the step does not have. */
+/** Names the feature that the command needs, if the step's storage format does not support it yet. */
 function unavailableIn(draft: Draft, command: Command): string | undefined {
   const { newerInput, newerEvent } = draft.binding.behavior
   const newer =
@@ -249,7 +253,7 @@ function performTimer(draft: Draft, number: number): void {
   else sendEvent(draft, timer.to, timer.event, timer.instance)
 }
 
-/** What follows every step that may have changed the state. @throws what fails the step */
+/** Does the bookkeeping and checks the limits after the state may have changed. An error fails the step. */
 function complete(before: ActorInstance | undefined, draft: Draft, command: Command): void {
   if (draft.record.callers !== undefined) settleCallers(draft)
   const { deps, record, sends } = draft
@@ -264,7 +268,10 @@ function complete(before: ActorInstance | undefined, draft: Draft, command: Comm
     throw new OverloadedError(`${queue} (bytes)`, deps.limits.pendingBytesMax, record.address)
 }
 
-/** Stored attributes may be those of earlier code, and would replace what a backfill has put into the index. */
+/**
+ * The attributes that this process has computed. Only these are reused: stored ones may come from earlier
+ * code, and would overwrite what a backfill has put into the index.
+ */
 const computedHere = new WeakSet<object>()
 
 /** The definition may have changed since an entry was written, so an error fails a live step, but not a replay. */
@@ -296,7 +303,7 @@ function applied(
 ): Applied {
   const { status } = draft.record
   const hadFailed = before?.record.status === 'error'
-  // The sender may send the event again once the actor is retried.
+  // A failed actor does not remember the id of an event, so the sender can repeat it after a retry.
   const isForgotten = hadFailed && command.kind === 'message' && draft.mayUse(FORMAT_OF.undeliveredCommands)
   if (!isForgotten) remember(draft, command, undefined)
   const outcome = draft.handled ? 'applied' : 'unhandled'
@@ -310,7 +317,10 @@ function applied(
   return draft.finish(entry, endedIn, mayHaveEnded ? reportUnreceived(before.record, draft, entry) : 0)
 }
 
-/** A start is recorded with its version, and a failed attempt with `retry` only if another one follows. */
+/**
+ * Returns the command as the entry stores it. A start gets its version, and a failed attempt keeps `retry`
+ * only if another attempt follows.
+ */
 function recordedForm(command: Command, { record, failedAttempt }: Draft): Command {
   if (command.kind === 'start') return Object.assign({}, command, { version: record.version })
   if (command.kind !== 'result' || command.outcome.status !== 'error') return command

@@ -65,8 +65,9 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
 }
 
 /**
- * A workflow, the logic that has `cancel`, fills its step with the calls that it has queued. So these count apart from its
- * messages and events. Its timers and what it stops are bounded by the limits of the record.
+ * Whether the effects of a workflow (a logic with `cancel`) are within the limit when counted by kind. A
+ * workflow starts as many queued calls as a step allows, so calls are counted separately from messages and
+ * events. Timers and stops are not counted, since the limits of the record bound them.
  */
 function fitByKind(draft: Draft, effects: readonly Effect[], max: number): boolean {
   if (draft.binding.logic.cancel === undefined) return false
@@ -76,8 +77,8 @@ function fitByKind(draft: Draft, effects: readonly Effect[], max: number): boole
 }
 
 /**
- * The sort key (actors/model/sort-key.ts) of the step. Undefined when its effects need none: neither this step nor the
- * parent's step that caused it starts a child, or sends to one, before it sets a timer.
+ * Returns the step's sort key (actors/model/sort-key.ts). A step needs one if it starts a child or sends to
+ * one before it sets a timer, and inherits one from a parent's step that did so. Other steps have none.
  */
 function sortKeyOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | undefined {
   const { place } = draft
@@ -136,7 +137,7 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
   }
 }
 
-/** For XState's `log` action. */
+/** Converts XState's `log` action to a log line. */
 function lineOf({ label, value }: Extract<Effect, { type: 'log' }>): LogLine {
   if (label === undefined && typeof value === 'string') return { level: 'info', fields: {}, message: value }
   return { level: 'info', fields: { value: ownCopy(value) }, message: label ?? 'log' }
@@ -204,7 +205,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
     beginTask(draft, invocation, index, of)
 }
 
-/** Returns it as the record has it: that of an activity with the hashes of its idempotency keys. */
+/** Adds an invocation to the record and returns it. An activity gets the hashes of its idempotency keys. */
 export function addInvocation(draft: Draft, given: Invocation, source: TaskSource): Invocation {
   const keyHashes = source.kind === 'activity' ? draft.decisions.keyHashes(given) : undefined
   if (keyHashes !== undefined) draft.addSize(keyHashes)
@@ -312,7 +313,7 @@ function requestStop(draft: Draft, id: string): void {
   const source = draft.binding.logic.source(invocation.src)
   const isActivity = taskSource(source)?.kind === 'activity'
   if (!isActivity && source?.kind !== 'each') return
-  // An `each` without items has its result on the way.
+  // An `each` without items has already sent its result.
   if (invocation.tasks.length === 0) return
   const tasks = awaitedTasks(invocation, isActivity ? mayBeRunning : isCancelled)
   const stopped = { ...invocation, tasks, ...(isActivity && { isStopping: true as const }) }
@@ -320,7 +321,10 @@ function requestStop(draft: Draft, id: string): void {
   if (tasks.length === 0) sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
 }
 
-/** The tasks of a stopped invocation: all are done, except those that it waits for. Empty if there are none of these. */
+/**
+ * Marks the tasks of a stopped invocation as done, except those that it must wait for. Returns an empty list
+ * if it waits for none.
+ */
 function awaitedTasks(invocation: Invocation, isAwaited: (task: Task) => boolean): readonly Task[] {
   const tasks = itemsOf(invocation.tasks)
   if (!tasks.some(isAwaited)) return []

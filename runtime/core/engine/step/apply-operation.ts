@@ -28,27 +28,31 @@ import type { Revised, Revision } from './restored-work.js'
 import type { StepDeps, StepResult } from './step-result.js'
 
 interface Rules<Of = Operation> {
-  /** Whether it would change an active actor. If not, or if the actor has ended, it is dropped and leaves no entry. Default: it would. */
+  /**
+   * Whether the operation would change an active actor, which is assumed by default. An operation that would
+   * not, or whose actor has ended, is dropped without an entry.
+   */
   readonly affects?: (record: ActorRecord, operation: Of, deps: StepDeps) => boolean
-  /** Its step. If it throws, the step fails and the command becomes a dead letter. */
+  /** Applies the operation. If this throws, the step fails and the command becomes a dead letter. */
   readonly apply?: (draft: Draft, operation: Of) => void
   /**
-   * In place of `affects` and `apply`, for an operation that replaces the state. It gets any actor or none, and returns undefined if there is nothing
-   * to change. If it throws, the operation is refused and leaves no entry.
+   * Applies an operation that replaces the state, and is used instead of `affects` and `apply`. It is called
+   * even if the actor has ended or does not exist, and returns undefined if nothing changes. If it throws,
+   * the operation is refused without an entry.
    */
   readonly revise?: (revision: Revision<Of>) => Revised | undefined
   /**
-   * What becomes of it while its actor is quarantined. `dropped` is for one that has no effect then, or is issued again after the release.
-   * Default: it is refused, or held if nobody waits for it.
+   * By default a quarantined actor refuses the operation, or holds it if no sender waits. `applied` lets it
+   * through. `dropped` suits an operation that would have no effect, or is issued again after the release.
    */
   readonly inQuarantine?: 'applied' | 'dropped'
-  /** Clients request it: the actor remembers its id, and it is refused if there is no actor. */
+  /** Clients send this operation, so the actor remembers its id. It is refused if there is no actor. */
   readonly isExternal?: true
-  /** It is in the audit log even if its sender has not named itself. */
+  /** The operation is written to the audit log even if its sender is anonymous. */
   readonly isAudited?: true
   /** A refusal makes no dead letter: the engine issues it again from the record, or its sender gets the error as a result. */
   readonly needsNoLetter?: true
-  /** It has no row of its own in a timeline. */
+  /** The operation has no row of its own in a timeline. */
   readonly isBookkeeping?: true
 }
 
@@ -129,12 +133,12 @@ export function isExternalOperation(operation: Operation): boolean {
   return rulesOf(operation).isExternal ?? isExternalCancel(operation)
 }
 
-/** The actor that has started another one may cancel it too. */
+/** Whether a client sent this cancellation, as opposed to the actor that started the target. */
 export function isExternalCancel(operation: Operation): boolean {
   return operation.type === 'cancel' && 'reason' in operation
 }
 
-/** The actor that an operation applies to. If there is none, what becomes of the operation. */
+/** Returns the actor that an operation applies to, or else the operation's final result. */
 export function operationSubject(
   before: ActorInstance | undefined,
   { target, order: operation }: OperatorCommand,
@@ -150,7 +154,7 @@ export function operationSubject(
   return before === undefined && isExternalOperation(operation) ? new NotStarted(target) : { kind: 'dropped' }
 }
 
-/** The actor, if it takes the command although it is quarantined. Otherwise what becomes of the command. */
+/** Returns the quarantined actor if it takes this command anyway, or else the command's final result. */
 export function duringQuarantine(
   actor: ActorInstance,
   command: Command,

@@ -72,7 +72,10 @@ export function applyResult(draft: Draft, command: ResultCommand): void {
   if (stimulus !== undefined) stepLogic(draft, stimulus)
 }
 
-/** Enters the result into the record. Returns what the logic gets, unless the invocation continues. */
+/**
+ * Writes the result to the record. Returns the stimulus for the logic, or undefined if the invocation
+ * continues.
+ */
 function settle(draft: Draft, { token, outcome }: ResultCommand): Stimulus | undefined {
   if (outcome.status === 'error' && outcome.ends !== undefined && draft.mayUse(FORMAT_OF.failureHints))
     return endAll(draft, token, outcome)
@@ -151,7 +154,7 @@ function applyItem(
   source: Extract<Source, { kind: 'each' }>,
 ): Stimulus | undefined {
   const task = taskAt(invocation, index)
-  // Of a cancelled `each`, only the error of a clean-up counts.
+  // A cancelled `each` ignores the errors of its items, except those thrown by a clean-up.
   const isEnding = () =>
     source.of.kind === 'start' &&
     draft.binding.logic.reader?.ending(draft.record.state).includes(invocation.id) === true

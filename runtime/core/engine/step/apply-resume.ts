@@ -65,18 +65,18 @@ function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perf
   draft.mayUse(FORMAT_OF.resume)
   if (point.freedIds !== undefined) forgetIds(draft, point.freedIds)
   if (point.start !== undefined) startLogic(draft, point.start.input)
-  // An actor that keeps its end only reports it again.
+  // An actor that had already ended at the resume point only reports its outcome again.
   else if (point.status !== 'active') applyEffects(draft, [])
   else continueWork(draft, point, perform)
   draft.handled = true
   return { draft, recorded: command }
 }
 
-/** Lets callers use these ids again. In the index an expired row replaces that of the id. */
+/** Lets callers use these ids again. An id in the journal's index is overwritten with an expired row. */
 function forgetIds(draft: Draft, ids: readonly string[]): void {
   const { record } = draft
   const older = new Set(ids)
-  // All are copied: the journal reuses the bytes of a list whose first and last item it has seen.
+  // Copy every item, since the journal reuses a list's encoding if its first and last items are unchanged.
   record.recent = record.recent
     .filter(({ commandId }) => !older.delete(commandId))
     .map(recent => ({ ...recent }))
@@ -116,7 +116,7 @@ function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perfo
   }
 }
 
-/** As many of the queued tasks begin as the invocation runs at once. */
+/** Marks the first queued tasks as ready, up to the invocation's concurrency. */
 function withFirstBegun({ binding }: Draft, { src, tasks }: PlainInvocation): readonly Task[] {
   const source = binding.logic.source(src)
   let slots = source?.kind === 'each' ? source.concurrency : 1

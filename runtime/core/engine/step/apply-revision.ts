@@ -35,7 +35,8 @@ export function fork(revision: Revision<OperationOf<'fork'>>): Revised {
   const binding = bindingFor(revision)
   if (before !== undefined) throw new AlreadyStartedError(command.target, before.record.status)
   const point = decode(command.order.point) as RestorePoint
-  // The id of what is spawned without one contains the number of its entry, so those numbers must not be used again.
+  // A child or invocation without an explicit id is named after the `seq` of the entry that created it. A
+  // fork that inherits such an id continues the numbering, so that the id is not generated again.
   const hasNumberedIds = [...point.children, ...point.invocations].some(({ id }) => id.startsWith('x:'))
   const last = { seq: hasNumberedIds ? point.seq : 0, at: point.at }
   const record = firstRecord(command.target, point.version, last, deps)
@@ -55,7 +56,9 @@ function archiveOf({
   throw new PerdureError('InvalidEvent', message, { actorId, details: { bytesMax } })
 }
 
-/** The record does not list these children, since it waits for nothing of them. */
+/**
+ * Spawns the fork's copies of archived children. The actor does not wait for them, so its record omits them.
+ */
 function copyArchive(draft: Draft, { children }: Archive): void {
   const { address, version } = draft.record
   const rerun = new Set(itemsOf(draft.record.children).map(({ id }) => id))
@@ -175,7 +178,7 @@ function restore(
   const { record } = draft
   draft.mayUse(adjusted === undefined ? FORMAT_OF.revisions : FORMAT_OF.restoredCalls)
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
-  // An upgrade since the point may have renamed them.
+  // Restore the names of the invocations, which an upgrade since the restore point may have changed.
   record.invocations = itemsOf(record.invocations).map(invocation => {
     const { id, src } = required(
       then.get(invocation.epoch),
@@ -199,13 +202,16 @@ function restore(
   return { draft, recorded: command }
 }
 
-/** Without what an earlier call has left in it, such as its idempotency key. */
+/** Resets an unfinished task to its first attempt, and drops its idempotency key and other leftovers. */
 function asNewCall(task: Task): Task {
   const { input, state } = task
   return state === 'done' || state === 'failed' ? task : { input, attempt: 1, state }
 }
 
-/** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
+/**
+ * Returns the epochs of the invocations and children that can keep running after a reset to `stateThen`. That
+ * excludes those which the actor has cancelled since.
+ */
 export function continuing(now: ActorRecord, stateThen: Uint8Array): Set<number> {
   const cancelled = new Set(endingOf(joined(now.state)))
   for (const id of endingOf(stateThen)) cancelled.delete(id)

@@ -82,13 +82,13 @@ export function resultOf(token: InvocationToken, outcome: Outcome, trace: string
   return trace === undefined ? result : { trace, ...result }
 }
 
-/** Whether it is what a running attempt sends: its outcome, a heartbeat or a hand-off. */
+/** Whether a running attempt sent the command: a result, a heartbeat or a hand-off. */
 export function isOfAttempt(command: Command): boolean {
   if (command.kind !== 'operator') return command.kind === 'result'
   return command.order.type === 'beat' || command.order.type === 'handOff'
 }
 
-/** Begins a suspect in a group with that many others; without the number, clears it of suspicion. */
+/** Starts a suspect attempt in a group of size `begunWith`. Without `begunWith`, clears it of suspicion. */
 export function trialCommand({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
   const operation = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
   return reportCommand(operation, trace)
@@ -114,7 +114,10 @@ export function memberGoneCommand(target: Address, at: MemberSession, isInOrder 
   return { kind: 'operator', commandId, sender: target, target, order: operation }
 }
 
-/** The same for all attempts of an invocation's task, and unique among the tasks of one store. The ids of its commands begin with it. */
+/**
+ * Returns a name that all attempts of a task share and that is unique in the store. The ids of the task's
+ * commands begin with it.
+ */
 export function taskNameOf(token: Pick<InvocationToken, 'actor' | 'incarnation' | 'epoch' | 'task'>): string {
   return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
 }
@@ -129,7 +132,10 @@ export function idempotencyKeyOf(
   return key ?? `${address}:${incarnation}.${invocation.epoch}.${keyNumberOf(invocation, index)}`
 }
 
-/** False for a token that was given to another call at the position of this task: before a restore, or in another store. */
+/**
+ * Whether the token's idempotency key, if it has one, is that of the task. A token from another store, or
+ * from before a restore, may name the same position but belong to a different call.
+ */
 export function hasKeyOf(token: InvocationToken, invocation: Invocation): boolean {
   const { actor: address, incarnation, task, key } = token
   return (

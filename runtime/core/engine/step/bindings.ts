@@ -19,7 +19,10 @@ export interface VersionState {
   readonly originalPolicies: Policies | undefined
   /** Whether this generation has also run with another fingerprint. */
   readonly hasChanged: boolean
-  /** Names that its workflows have had under `actors` on other members, and lack here. Actors that have called one cannot run. */
+  /**
+   * The names under `actors` that this workflow version has had on other members but lacks on this one. A
+   * workflow that has called one of them cannot run here.
+   */
   readonly missingActors?: ReadonlySet<string>
 }
 
@@ -42,7 +45,7 @@ export class Bindings {
   readonly #isFrozen: boolean
   /** The types that the user defined. */
   readonly types: readonly string[]
-  /** For a client that may be older than its runtime: whether it reads active actors of other versions without their code. */
+  /** Whether active actors of unregistered versions can be read. A client may be older than its runtime. */
   readonly readsAnyVersion: boolean
   /** Whether a definition has the option `reopen`. */
   readonly reopensAny: boolean
@@ -109,7 +112,7 @@ export class Bindings {
     this.#versions.set(name, definition)
   }
 
-  /** On first use, because the logic of a built-in type is made when it is read. */
+  /** Binds a root on first use, because the logic of a built-in type is created lazily. */
   #bindRoot(type: string, version: string): Binding | undefined {
     const definition = this.#versions.get(`${type}@${version}`)
     if (definition?.type !== type) return undefined
@@ -127,12 +130,14 @@ export class Bindings {
     return this.all.filter(({ type }) => this.types.includes(type))
   }
 
-  /** The same definitions, for a journal with histories of its own. */
+  /** Copies the definitions without their version states, for use with another journal. */
   copy(): Bindings {
     return new Bindings(...this.#given)
   }
 
-  /** Registers the version if it is not yet. To be called before its actors are loaded. */
+  /**
+   * Sets the state of a version, and registers the version if needed. Call it before its actors are loaded.
+   */
   setState(definition: Behavior, state: VersionState): void {
     const name = `${definition.type}@${definition.version}`
     this.#versions.set(name, definition)
@@ -173,7 +178,7 @@ export class Bindings {
     return this.#versions.has(`${type}@${version}`)
   }
 
-  /** Whether its version is registered, with the structure that it ran. */
+  /** Whether the actor's version is registered, with the same structure as when the actor last ran. */
   hasCode(actor: ActorVersion): boolean {
     const { address, version, generation } = actor
     const type = typeOf(address)

@@ -1,4 +1,4 @@
-/** What the state of a workflow says about one of its calls, for clients and for actors that have made it. */
+/** Derives the outcome of a call from the state of the called workflow, for clients and calling actors. */
 
 import { normalize, toErrorValue } from '../../../../actors/codec/codec.js'
 import {
@@ -15,7 +15,7 @@ import type { ActorStatus, CallState } from '../../../../actors/model/logic.js'
 
 export type CallOutcome = { readonly reply: unknown } | { readonly error: PerdureError }
 
-/** A workflow at or after a call. */
+/** The called workflow, in the state after the call or a later one. */
 interface Callee {
   readonly address: Address
   readonly status: ActorStatus
@@ -25,7 +25,7 @@ interface Callee {
   readonly reasons?: StopReasons | undefined
 }
 
-/** Undefined while the reply may still come. @param call as the state has it */
+/** Returns the reply or the error of a call, or undefined while the reply may still come. */
 export function outcomeOfCall(
   id: string,
   call: CallState | undefined,

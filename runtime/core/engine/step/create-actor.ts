@@ -43,7 +43,10 @@ export function implicitStartFor(
   }
 }
 
-/** The actor that a start creates. It has no effect on an existing one, but an actor that waits for the end of that gets an error. */
+/**
+ * Returns the actor that a start command creates. If the actor exists and cannot be reopened, the command has
+ * no effect, but a starter that would wait for its outcome gets `AlreadyStarted`.
+ */
 export function startSubject(
   before: ActorInstance | undefined,
   command: StartCommand,
@@ -80,8 +83,9 @@ function newActor(record: ActorRecord, binding: Binding): ActorInstance {
 const NONE: readonly never[] = []
 
 /**
- * What the first step of an actor begins with.
- * @param last the last entry at that address. No entry's number is used twice there, and time never decreases.
+ * Creates the record on which an actor takes its first step.
+ *
+ * @param last the previous entry at this address, so that no `seq` is reused and time never decreases
  */
 export function firstRecord(
   address: Address,
@@ -107,7 +111,10 @@ export function firstRecord(
   }
 }
 
-/** The refusal of a command without an actor. Most of these start one instead, so the error is created when it is read. */
+/**
+ * The refusal of a command whose actor does not exist. Most such commands go on to start the actor, so the
+ * error is created lazily.
+ */
 export class NotStarted {
   readonly kind = 'refused'
   readonly #address: Address
@@ -123,7 +130,7 @@ export class NotStarted {
   }
 }
 
-/** By the `reopen` option of the newest definition. */
+/** Whether a new actor may replace this ended one, according to `reopen` of the newest definition. */
 export function mayReopen(
   { address, status, child }: ActorRecord,
   { bindings, format }: Pick<StepDeps, 'bindings' | 'format'>,
@@ -134,8 +141,8 @@ export function mayReopen(
 }
 
 /**
- * The `callerVersion` of a command that may start its actor.
- * @param deploy of a member, which names its version only while members differ. Other clients do if the type has older versions.
+ * Returns the `callerVersion` for a command that may start its actor. A client names its version if the type
+ * has older ones. A member, which passes `deploy`, does so only while members run different versions.
  */
 export function callerVersionFor(
   command: Command,

@@ -1,6 +1,7 @@
 /**
- * What one step makes of an actor: its next record, and what it sends. A draft is changed in place while the step runs, and then
- * either finished or, if the step fails, discarded. The actor that it was made from stays as it was.
+ * The working copy of a step: the actor's next record, and what the step sends. A draft is changed in place
+ * while the step runs, and then either finished or, if the step fails, discarded. The actor that it was made
+ * from stays as it was.
  *
  * Whatever adds to the record or sends a value does so through the draft, which checks the limits of size.
  */
@@ -43,7 +44,7 @@ export interface RestartUpgrader extends NonNullable<StepContext['upgrader']> {
   apply(): void
 }
 
-/** What the clean-up of a workflow may at least use above a limit. */
+/** The minimum number of bytes by which the clean-up of a workflow may exceed a size limit. */
 export const RESERVE_BYTES_MIN = 16 * 1024
 
 const NONE: readonly never[] = []
@@ -104,7 +105,8 @@ export class Draft {
   get context(): StepContext {
     const { address, seq, at, incarnation, epoch, child, link } = this.record
     const seed = seedOf(incarnation, seq)
-    // A workflow, the logic that has `cancel`, runs again from recorded seeds, also in a fork. So its seed names the actor.
+    // A workflow (a logic with `cancel`) replays from recorded seeds, even in a fork with another address.
+    // The address is therefore mixed into the seed before that is recorded.
     const namesActor = this.binding.logic.cancel !== undefined && this.mayUse(FORMAT_OF.actorSeeds)
     return {
       self: address,
@@ -139,7 +141,7 @@ export class Draft {
       record.status = logic.status(state)
       if (lengthMax > this.deps.limits.stateBytesMax) this.#assertStateFits()
     } else if (isUntouched !== true && !before.isNew && before.state === state) this.state = keptState(before)
-    // There is one set of effects in each step, so the lists are rarely joined.
+    // Most steps run the logic only once, so the lists rarely need to be joined.
     this.effects = this.effects.length === 0 ? effects : [...this.effects, ...effects]
   }
 
@@ -163,7 +165,10 @@ export class Draft {
       throw new ValueTooLargeError(address, 'its state', length, stateBytesMax)
   }
 
-  /** An actor may always end in an error, so from that format on the error's size is allowed on top of a limit. */
+  /**
+   * Whether `bytes` exceeds the limit. An actor must always be able to fail, so from `format` on a failed
+   * actor gets extra room for its error.
+   */
   #exceeds(bytes: number, bytesMax: number, format: number): boolean {
     if (bytes <= bytesMax) return false
     return this.record.status !== 'error' || !this.mayUse(format) || bytes > bytesMax + ERROR_BYTES_MAX
@@ -183,7 +188,11 @@ export class Draft {
     return taken.value
   }
 
-  /** As `stored`, for a value that is sent or published. @throws TooLargeError also when all of these exceed their limit */
+  /**
+   * Like `stored`, for a value that is sent or published.
+   *
+   * @throws TooLargeError if the value, or the total that the step sends and publishes, is too large
+   */
   outgoing(what: string, value: unknown): unknown {
     const { stepSendsBytesMax } = this.deps.limits
     const before = this.#weight
@@ -279,7 +288,10 @@ export function timeOf(record: ActorRecord, command: Command, { now }: StepDeps)
   return Math.max(record.at, requestedAt, dueAt)
 }
 
-/** Written out, so that records have few shapes. An optional field is absent rather than undefined: a step deletes it. */
+/**
+ * Copies the record field by field, so that V8 sees few object shapes. An optional field is absent rather
+ * than undefined, so a step must use `delete` to clear one.
+ */
 function nextRecord({ record, binding }: ActorInstance, position: number, at: number): ActorRecord {
   const next: Writable<ActorRecord> = {
     address: record.address,
@@ -358,7 +370,7 @@ export function sendResult(draft: Draft, token: InvocationToken, outcome: Outcom
 
 type Invoked = Pick<InvocationToken, 'id' | 'epoch'>
 
-/** For an attempt of one of the actor's tasks, or for a child. */
+/** Creates the token that identifies an attempt of one of the actor's tasks, or a child. */
 export function tokenOf({ record }: Draft, { id, epoch }: Invoked, task = 0, attempt = 1): InvocationToken {
   return { actor: record.address, incarnation: record.incarnation, id, epoch, task, attempt }
 }

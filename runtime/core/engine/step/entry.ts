@@ -1,9 +1,10 @@
 /**
- * What an entry holds for its replay, besides the command: the decisions of the step, which a replay repeats, and a digest, which
- * `verify` compares.
+ * What an entry holds for its replay, besides the command: the decisions of the step, which a replay repeats,
+ * and a digest, which `verify` compares.
  *
- * The digest is `<effects>` or `<effects>.<state>`, two short hashes that ignore what may differ in unchanged code. The first is
- * empty for a step without effects, so an entry without a digest has had none. The second is on a sample of entries.
+ * The digest has the form `<effects>` or `<effects>.<state>`, two short hashes that ignore what may differ in
+ * unchanged code. The first is empty for a step without effects, so an entry without a digest has had none.
+ * The second is on a sample of entries.
  */
 
 import type { Address } from '../../../../actors/model/address.js'
@@ -24,8 +25,9 @@ import type { StepDeps, Writable } from './step-result.js'
 const NONE: readonly never[] = []
 
 /**
- * Whatever a step takes from outside its actor and its command: the format of the cluster, the present code, limits and policies, and
- * the identity of the store. A live step decides and notes each. A replay has `deps.recorded`, and takes them from there.
+ * Gives a step everything that depends on more than its actor and its command: the cluster's format, the
+ * present code, limits, policies and the store's identity. A live step records each answer in its entry. A
+ * replay reads the answers from that entry (`deps.recorded`), and so decides the same.
  */
 export class Decisions implements FormatGate {
   readonly #deps: StepDeps
@@ -87,7 +89,7 @@ export class Decisions implements FormatGate {
     if (source === undefined) return undefined
     const { recorded } = this.#deps
     if (recorded !== undefined) {
-      // What the step has read before it changed its version is stored with that change.
+      // Policies that the step read before it changed its version are stored in `upgrade`.
       const { policies } = (this.#upgrade === undefined && recorded.upgrade) || recorded
       return withValues(source, { ...changed?.original, ...policies?.[src] })
     }
@@ -99,7 +101,9 @@ export class Decisions implements FormatGate {
     return source
   }
 
-  /** For a new invocation of an activity (key-hashes.ts). Undefined if the step may not store them. */
+  /**
+   * Returns the key hashes for a new invocation of an activity, or undefined if the step may not store them.
+   */
   keyHashes(invocation: Invocation): string | undefined {
     const { storeId, recorded } = this.#deps
     const identity = storeId ?? recorded?.keyHashes
@@ -152,7 +156,10 @@ export function digestOf(
   return `${effectsHash(effects) ?? ''}${SEPARATOR}${inputHash(canonical).toString(RADIX)}`
 }
 
-/** Without log lines, which may change freely, and the names of actions: that of an inline function depends on the build. */
+/**
+ * Hashes the effects. It leaves out log lines, which may change freely, and the names of actions, since the
+ * name of an inline function depends on the build.
+ */
 function effectsHash(effects: readonly Effect[]): string | undefined {
   if (effects.length === 0) return undefined
   const compared: unknown[] = []
@@ -161,7 +168,10 @@ function effectsHash(effects: readonly Effect[]): string | undefined {
   return compared.length === 0 ? undefined : markOf(effects) + inputHash(compared).toString(RADIX)
 }
 
-/** A hash begins with one of these if the step has reached the outside, so that a retry knows it whatever the code does by then. */
+/**
+ * The prefixes of the effects hash of a step that sent or published something. A retry can read them from the
+ * entry, however the code has changed since.
+ */
 const MARKS = { sent: 'S', published: 'P' } as const
 
 function markOf(effects: readonly Effect[]): string {
@@ -173,7 +183,10 @@ function markOf(effects: readonly Effect[]): string {
   return mark
 }
 
-/** The most that a step has done outside of its actor. `sent` includes custom actions. Undefined if its entry does not show that. */
+/**
+ * Returns the strongest effect that a step had outside its actor: `sent`, which includes custom actions,
+ * outranks `published`. Returns undefined for a legacy entry, which does not record this.
+ */
 export function outsideEffectsOf(entry: JournalEntry): keyof typeof MARKS | 'none' | undefined {
   if (hasLegacyDigest(entry)) return undefined
   const mark = entry.digest?.[0]
@@ -214,7 +227,7 @@ function effectsIn({ digest = '' }: JournalEntry): string {
   return digest.split(SEPARATOR)[0]!
 }
 
-/** What the digest of a replayed entry shows to differ, if anything. */
+/** Describes how the digest of a replayed entry differs from the original, if it does. */
 export function digestDifference(was: JournalEntry, is: JournalEntry): string | undefined {
   if (is.digest === was.digest || !coversEffects(was)) return undefined
   if (hasLegacyDigest(was)) return 'the digest of state and effects differs'

@@ -45,7 +45,7 @@ export function failed(
   return { ...draft.finish(entry), deadLetter, thrown }
 }
 
-/** Without the stack of the activity's error, so that redriving the letter does not log it again. */
+/** Removes the stack of the activity's error, so that redriving the letter does not log it again. */
 function withoutStack(command: Command): Command {
   if (command.kind !== 'result' || command.outcome.status !== 'error') return command
   const { stack: _, ...outcome } = command.outcome
@@ -69,7 +69,7 @@ export function failedStart(
   if (token !== undefined)
     sends.push({
       kind: 'result',
-      // Stored and sent, so its last word stays.
+      // This id is part of stored data and of the wire protocol, so its suffix must not change.
       commandId: `${address}.${position}.${STORED_NAME.failedStart}`,
       sender: address,
       target: token.actor,

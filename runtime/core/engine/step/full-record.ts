@@ -1,10 +1,13 @@
 /**
- * A workflow whose record outgrows `recordBytesMax`. The step that does so is kept, since its result may be needed to undo it, and
- * the operation `overflow` then stops the workflow as a cancellation does. Commands that are queued before that operation may use a
- * reserve above the limit, and the clean-up has a second one. A step of the clean-up beyond that fails, and no code continues after it,
- * so a retry with a higher limit can finish the clean-up.
+ * Stops a workflow whose record outgrows `recordBytesMax`. The step that crosses the limit is kept, since the
+ * clean-up may need its result to compensate. The operation `overflow` then stops the workflow like a
+ * cancellation.
  *
- * A replay has no limits. It needs no decision of the step, since the operation has an entry of its own.
+ * Commands queued before that operation may use a reserve above the limit, and the clean-up gets a second
+ * reserve. A clean-up step that exceeds both fails and no code runs after it, so a retry with a higher limit
+ * can finish the clean-up.
+ *
+ * A replay ignores limits. It still stops at the same point, since `overflow` has an entry of its own.
  */
 
 import { toErrorValue } from '../../../../actors/codec/codec.js'
@@ -24,7 +27,7 @@ const HALF_FULL =
 const WITH_CLEAN_UP = 'its record with the cleanup'
 const UNFINISHED = 'its finally blocks have not finished: raise limits.recordBytesMax, and retry it'
 
-/** Ends a step. @throws TooLargeError */
+/** Checks the record's size at the end of a step, and stops a workflow that is full. @throws TooLargeError */
 export function checkRecordSize(draft: Draft, command: Command): void {
   const { binding, before, record, deps } = draft
   if (binding.logic.overflow === undefined || before.isNew) return draft.assertFits()
@@ -45,7 +48,10 @@ export function checkRecordSize(draft: Draft, command: Command): void {
     sendOperation(draft, record.address, { type: 'overflow', error: toErrorValue(draft.tooLarge()) })
 }
 
-/** For a command that a child holds for its successor. It leaves a workflow the reserve of its clean-up. @throws TooLargeError */
+/**
+ * Checks the record's size after a child has stored a command for its successor. A workflow may use the first
+ * reserve for that, but not the one for its clean-up. @throws TooLargeError
+ */
 export function checkHeldSize(draft: Draft): void {
   const hasReserve =
     !draft.fits() && draft.binding.logic.overflow !== undefined && draft.mayUse(FORMAT_OF.endings)
@@ -60,12 +66,15 @@ export function isUnfinishedCleanUp({ details }: ErrorValue): boolean {
   return (details as { what?: unknown } | undefined)?.what === WITH_CLEAN_UP
 }
 
-/** For the operation `overflow`: a `continueAsNew` or a reset may have come before it. */
+/** Whether `overflow` is still needed. A `continueAsNew` or a reset may have shrunk the record meanwhile. */
 export function isStillFull(record: ActorRecord, _: unknown, { isReplay, limits }: StepDeps): boolean {
   return isReplay === true || recordBytesOf(record) > limits.recordBytesMax
 }
 
-/** An event for the mailbox is refused instead, and the code gets an error for results of an `each` that do not fit. */
+/**
+ * Whether the step may exceed the record's limit. A step that ran the workflow's code always may. An event
+ * that only enters the mailbox is refused instead, and an `each` whose results do not fit gets an error.
+ */
 function mayUseReserve({ code, before, record, deps }: Draft, { kind }: Command): boolean {
   if (code !== undefined) return true
   if (kind === 'message') return record.status !== 'active'

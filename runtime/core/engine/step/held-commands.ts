@@ -52,7 +52,10 @@ export function hold(before: ActorInstance, command: Command, deps: StepDeps): A
   return draft.finish(draft.entry(command, 'held'))
 }
 
-/** If there is no room for the next child, its start fails, since its parent waits for it. @throws TooLargeError for a message */
+/**
+ * Holds a command for the next child at this address. A `spawn` that does not fit becomes a failed start,
+ * since the parent waits for the child. @throws TooLargeError if a message does not fit
+ */
 export function holdForSuccessor(before: ActorInstance, command: Command, deps: StepDeps): StepResult {
   try {
     return hold(before, command, deps)
@@ -65,8 +68,8 @@ export function holdForSuccessor(before: ActorInstance, command: Command, deps: 
 }
 
 /**
- * For a command that was refused because of a quarantine, or that has had no effect: the entry that holds it, if the actor does that.
- * @param stepResult what applies otherwise
+ * Lets the actor hold a command that was refused by a quarantine, or that had no effect because the actor has
+ * ended. Returns `stepResult` unchanged if the actor does not hold such commands.
  */
 export function holdInstead(
   stepResult: StepResult,
@@ -142,8 +145,9 @@ export function isForSuccessor(record: ActorRecord, command: Command): boolean {
 }
 
 /**
- * Releases what an ended actor has held, unless it has failed or keeps its end in the step. An operator who resets it overrules a termination.
- * Another actor that starts at its address gets only the events.
+ * Releases the commands that an ended actor holds, once a step resumes or replaces it. They stay held if the
+ * step leaves the actor failed or with the same status. A reset discards a held termination, and a new actor
+ * at the same address gets only the events.
  */
 export function releaseUndelivered(draft: Draft, { status, undelivered: held = [] }: ActorRecord): void {
   if ((draft.record.status === 'error' || draft.record.status === status) && !draft.before.isNew) return
@@ -152,7 +156,7 @@ export function releaseUndelivered(draft: Draft, { status, undelivered: held = [
   draft.released = [...held.filter(isReleased), ...draft.released]
 }
 
-/** Whether it was terminated after its end. */
+/** Whether the actor received a termination after it had ended. */
 export function holdsTermination({ undelivered = [] }: ActorRecord): boolean {
   return undelivered.some(isTermination)
 }

@@ -58,7 +58,10 @@ export function replay(
   return failed(instance, command, deps, required(entry.error, 'a failed entry has its error'), entry.at)
 }
 
-/** The entry shows that the actor had forgotten this id by then, even if today's limits would keep it. */
+/**
+ * Removes the command's id from the record. The entry proves that the actor had forgotten the id, even if the
+ * present limits would keep it.
+ */
 function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
   const { record } = before
   if (sender !== undefined || !record.recent.some(recent => recent.commandId === commandId)) return before

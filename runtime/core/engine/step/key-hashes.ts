@@ -1,8 +1,10 @@
 /**
- * The hashes that make idempotency keys differ where positions do not: after a restore, and in another store. Each task of an activity
- * has one, of the store's identity, the activity's name and the input. An invocation holds those of its tasks in one string.
+ * Hashes that keep idempotency keys unique where journal positions repeat: after a restore, and in another
+ * store. Each task of an activity has a hash of the store's identity, the activity's name and the input. An
+ * invocation keeps the hashes of its tasks in one string.
  *
- * The entry holds them too. So a replay needs no identity, and gives a call its key also if changed code computes another input.
+ * The entry records them too, so a replay does not need the store's identity, and gives a call the same key
+ * even if changed code computes another input.
  */
 
 import { sha256Of } from '../../../../actors/codec/digest.js'
@@ -10,7 +12,7 @@ import type { Invocation } from '../../../../actors/model/record.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 
 const HASH_BYTES = 6
-/** In base64. */
+/** The length of one hash in base64url. */
 export const HASH_CHARS = 8
 /** Added to a hash, so that it has 15 digits and equals no index of a task. */
 const NUMBER_MIN = 1e14

@@ -35,7 +35,7 @@ function loggedDigest(value: unknown): string {
   }
 }
 
-/** The effects that one step may have before `queuedSteps`. */
+/** The maximum number of effects in one step, in formats before `queuedSteps`. */
 export function legacyEffectsMax({ stepEffectsMax, format4StepEffectsMax }: Limits): number {
   return Math.min(stepEffectsMax, format4StepEffectsMax)
 }

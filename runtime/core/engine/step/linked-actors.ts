@@ -124,7 +124,10 @@ export function cancelLinked(draft: Draft, invocation: Invocation): void {
   }
 }
 
-/** For the actors that this one asks to end. They are not erased with it. */
+/**
+ * Returns the reason that this actor passes on to the actors that it stops. An erasure is not passed on as a
+ * reason, since those actors are not erased.
+ */
 export function passedReason(draft: Draft): PassedReason {
   const senderReason = draft.record.terminated ?? draft.record.cancelled
   const isPassed = senderReason !== undefined && senderReason !== ERASED
@@ -196,7 +199,10 @@ function call(
   })
 }
 
-/** It stays the same when a retry makes the call again, and ends with the time before which the call was not sent. */
+/**
+ * Returns the command id of a call, which stays the same when a retry repeats the call. It ends with the
+ * earliest time at which the call can have been sent.
+ */
 export function callIdOf(
   { address, incarnation }: ActorRecord,
   invocation: Invocation,

@@ -31,15 +31,16 @@ export const OUTCOME_UNKNOWN: ErrorValue = {
 export const SUSPECT_CRASHES = 3
 
 /**
- * Whether the attempt is started by an operation of its own, so that the record shows whether it was running when a process
- * ended.
+ * Whether the task is suspected of crashing its process. A suspect's attempt is started by a separate
+ * operation, so that the record shows whether it was running at the next crash.
  */
 export function isSuspect({ deaths = 0 }: Task): boolean {
   return deaths >= SUSPECT_CRASHES
 }
 
 /**
- * The task after its attempts were lost with this many owners of the shard; the same object when none may have begun.
+ * Returns the task after `lost` owners of the shard have crashed. A task that cannot have begun is returned
+ * unchanged.
  */
 export function afterLosses(task: Task, lost: number, policy: ActivityPolicy, formats: Formats): Task {
   let now = task
@@ -84,7 +85,7 @@ export function policyOf({ binding }: ActorWork, invocation: Invocation): Activi
   return source?.kind === 'activity' ? source.policy : undefined
 }
 
-/** The actor as its record will be once its losses are counted; the same object when there are none. */
+/** Predicts the actor's record after its lost attempts have been counted. */
 export function withLosses(
   actor: ActorWork,
   formats: Formats,

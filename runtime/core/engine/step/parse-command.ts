@@ -44,15 +44,17 @@ export function parseCommand(
     return { ...command, order: { ...spawn, input: parsed('the input', () => parser.input(spawn.input)) } }
   }
   if (command.kind !== 'message') return command
-  // What a machine sends to `self` has the machine's own types, like what it raises.
+  // An event that a machine sends to itself already has the parsed type, like one that it raises.
   if (command.sender === target && command.ask === undefined && parser.isOfMachine) return command
   const { event } = command
   return { ...command, event: parsed(`'${event.type}'`, () => parser.event(event)) as ActorEvent }
 }
 
 /**
- * Runs asynchronous schemas for the step of a command that was not checked in this form. Problems are left to the step.
- * @param isCopy whether the step will get an equal command instead of this one
+ * Runs a command's asynchronous schemas in advance, since its step cannot wait for them. The step reports any
+ * problem.
+ *
+ * @param isCopy whether the step will get an equal command instead of this object
  */
 export async function awaitSchemas(command: Command, bindings: Bindings, isCopy: boolean): Promise<void> {
   const type = typeOf(command.target)
@@ -80,7 +82,7 @@ export function awaitHeldSchemas(
   return held && Promise.all(held.map(command => awaitSchemas(command, bindings, true)))
 }
 
-/** The commands that an actor with schemas holds, if this one may release them. */
+/** Returns the held commands that this command may release, if their actor has schemas. */
 export function heldForSchemas(
   command: Command,
   bindings: Bindings,

@@ -49,7 +49,11 @@ export type ChangedPolicies = ReadonlyMap<
   { readonly fields: readonly string[]; readonly original: PolicyValues }
 >
 
-/** Undefined if nothing has changed. @param srcs the logic's path from the root */
+/**
+ * Compares a logic's policies with the originals. Returns undefined if none has changed.
+ *
+ * @param srcs the logic's path from the root
+ */
 export function changedPolicies(
   logic: ActorLogic,
   srcs: readonly string[],
@@ -66,7 +70,7 @@ export function changedPolicies(
   return changed.length === 0 ? undefined : new Map(changed)
 }
 
-/** The values of those of `fields` that the source has. */
+/** Picks the given fields from the source's policy. */
 export function pickValues(source: TaskSource, fields: readonly string[]): PolicyValues {
   return Object.fromEntries(Object.entries(valuesOf(source) ?? {}).filter(([name]) => fields.includes(name)))
 }

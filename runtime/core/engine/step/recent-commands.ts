@@ -33,7 +33,7 @@ import type { Draft } from './draft.js'
 import { parsedAsThen } from './legacy.js'
 import type { Applied, OlderIds, StepResult } from './step-result.js'
 
-/** Cached hashes of events that have only a type, and the length of such a type. */
+/** Limits of the cache `typeHashes`: the number of hashes, and the length of an event type. */
 const CACHED_HASHES_MAX = 1_024
 const CACHED_TYPE_CHARS_MAX = 64
 /** No copy of a command is expected any more after this time. */
@@ -74,7 +74,10 @@ function moveToIndex(draft: Draft, command: RecentCommand): void {
   draft.movedIds = appended(draft.movedIds, { command: forIndex(draft.record.address, command), leftMs })
 }
 
-/** The errors of a consumer group quote other actors, whose erasure does not reach its index. */
+/**
+ * Removes the error message from a consumer group's command. The message may quote other actors, and erasing
+ * those does not clean the group's rows in the index.
+ */
 function forIndex(address: Address, command: RecentCommand): RecentCommand {
   const { error } = command
   if (error === undefined || !address.startsWith('perdure:group/')) return command
@@ -113,7 +116,10 @@ export function indexedIdsOf({ entry: { address }, movedIds }: Applied, now: num
   }))
 }
 
-/** The commands in an index that count at a time. A generated id is never used for another command, so it counts until it is deleted. */
+/**
+ * Returns a lookup that ignores ids which have expired at `now`. A generated id is never used for another
+ * command, so it stays valid until it is deleted.
+ */
 export function olderIdsIn(index: IdIndex, now: number): OlderIds {
   return (address, commandId) => {
     const found = index(address, commandId)
@@ -183,7 +189,10 @@ function isOnlyType(event: ActorEvent): boolean {
   return true
 }
 
-/** The parsed command for the entry. A repetition is compared with the command as it was sent, since schemas may add ids and times. */
+/**
+ * Adds the hash of the command as it was sent to its parsed form. A repetition is compared with that hash,
+ * since schemas may add ids and times.
+ */
 export function withSentHash(parsed: Command, sent: Command, draft: Draft): Command {
   const isInternal = sent.sender !== undefined && !isActorCall(sent)
   if (parsed === sent || isInternal || (parsed.kind !== 'start' && parsed.kind !== 'message')) return parsed

@@ -34,14 +34,14 @@ export function recordedReparser(changed: ReparsedValues | undefined): Reparser 
   return { input: next, event: next, changed }
 }
 
-/** Its methods throw InvalidEventError for a value that does not pass. */
+/** Converts stored values with the new schemas. Throws InvalidEventError for a value that does not pass. */
 export class SchemaReparser implements Reparser {
   readonly #from: Parser | undefined
   readonly #to: Behavior
   readonly #moment: Moment
   readonly #limits: Limits
   readonly #changed: [number, unknown][] = []
-  /** An asynchronous schema has one result ready for equal values. */
+  /** Caches successful results, since an asynchronous schema prepares only one result for equal values. */
   readonly #passed = new Map<string, Parsed>()
   #count = 0
 
@@ -118,9 +118,12 @@ const ALREADY_CONVERTED =
 const TWICE = Symbol('converted twice')
 
 /**
- * `parsed`, but with the stored parts that the old schema has converted and the new one converts in the same way. `TWICE` if it
- * converts one of them in another way.
- * @param again what the old schema returns for `stored`. @param parsed what the new one returns
+ * Keeps a stored value from being converted twice. Returns `parsed`, except that a part keeps its stored
+ * value if both schemas convert it in the same way. Returns `TWICE` if they convert a part differently.
+ *
+ * @param again what the old schema returns for `stored`
+ *
+ * @param parsed what the new schema returns for `stored`
  */
 function convertedOnce(stored: unknown, again: unknown, parsed: unknown): unknown {
   if (stored === undefined || isEqual(stored, again)) return parsed
@@ -142,7 +145,7 @@ function isEqual(a: unknown, b: unknown): boolean {
   return a === b || digest(a) === digest(b)
 }
 
-/** Runs the asynchronous ones among the schemas that an upgrade will ask, since its step cannot wait. */
+/** Runs the asynchronous schemas of an upgrade in advance, since its step cannot wait for them. */
 export async function awaitReparsing({ record, binding }: ActorInstance, to: Behavior): Promise<void> {
   if (to.parser === undefined || record.status !== 'active' || record.version === to.version) return
   const old = { record: plainRecord(record), behavior: binding.behavior }

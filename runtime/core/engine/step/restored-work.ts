@@ -41,7 +41,10 @@ export function recordAt(point: RestorePoint | ResumePoint, now: ActorRecord): A
   return { ...rest, version, status, state, terminated, cancelled, failedTask }
 }
 
-/** A timer whose time has passed gets the time that it had left, or a reset could never undo a time-out. */
+/**
+ * Sets a timer of a restore point again. If its due time has passed, it gets the delay that was left at that
+ * point. Otherwise it would fire at once, and a reset could never undo a timeout.
+ */
 export function restoredTimer(
   draft: Draft,
   { leftMs, id, dueAt, event, to, instance }: RestorePoint['timers'][number],
@@ -62,7 +65,7 @@ export function restoredTimer(
   }
 }
 
-/** Begins the tasks that are neither finished nor queued, with the whole time that the invocation had. */
+/** Restarts the tasks that were in progress. The invocation gets its full timeout again. */
 export function beginAgain(
   draft: Draft,
   { id, src, epoch, tasks, startedAt, deadlineAt }: PlainInvocation,

@@ -25,7 +25,7 @@ export interface StepDeps {
   readonly sendsMax: number
   /** How many bytes those commands may have. */
   readonly sendsBytesMax: number
-  /** Finds a command in the journal's index of ids. Absent: only the record is searched. */
+  /** Finds a command in the journal's index of ids. Without this function, only the record is searched. */
   readonly olderId?: OlderIds
   /** Whether the entry's digest covers its state; when absent, sampling decides. */
   readonly digest?: boolean
@@ -42,7 +42,10 @@ export interface StepDeps {
 /** A custom action or a log line of a workflow, to be run or written once after the commit. */
 export type DeferredEffect = CustomAction | { readonly address: Address; readonly line: LogLine }
 
-/** The events that it sends take their ids, time and trace from these fields of its step. */
+/**
+ * A custom action to run after the commit. Events that it sends derive their ids, time and trace from its
+ * step.
+ */
 export interface CustomAction extends Pick<ActorRecord, 'address' | 'incarnation' | 'seq' | 'at'> {
   readonly trace: string | undefined
   readonly name: string

@@ -18,7 +18,10 @@ export function timerCommand(record: ActorRecord, { number, trace }: Timer): Tim
   }
 }
 
-/** Earlier releases also applied the timers of a previous child at the same address, and a replay does as they did. */
+/**
+ * Whether the command's timer is still set. A replay does not check the incarnation, because earlier releases
+ * also applied the timers of a previous child at the same address.
+ */
 export function isTimerSet(
   record: ActorRecord,
   { commandId, timer }: TimerCommand,

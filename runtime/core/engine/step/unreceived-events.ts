@@ -12,11 +12,11 @@ import { isDelayedEvent } from './actor-instance.js'
 import { type Draft, log } from './draft.js'
 import type { Writable } from './step-result.js'
 
-/** Of the events that an entry holds whole. Of the others it holds the type. */
+/** An entry stores unreceived events whole up to this total size, and only the type of the rest. */
 const ENTRY_BYTES_MAX = 64 * 1024
 const LOGGED_TYPES_MAX = 20
 
-/** Logs them, and adds them to the entry. Returns their number. @param before the record of the actor before the step */
+/** Logs the unreceived events, adds them to the entry, and returns their number. */
 export function reportUnreceived(before: ActorRecord, draft: Draft, entry: Writable<JournalEntry>): number {
   const events = hasEnded(before, draft, entry.command) ? leftBy(before, draft, entry.command) : undefined
   if (events === undefined || events.length === 0) return 0
@@ -28,14 +28,17 @@ export function reportUnreceived(before: ActorRecord, draft: Draft, entry: Writa
   return events.length
 }
 
-/** A failed workflow may end again in the step that resumes it. A reset replaces the mailbox, as it does the rest of the state. */
+/**
+ * Whether this step ended the workflow, which includes resuming a failed one that ends again. A reset to an
+ * ended state does not count, since it replaces the mailbox with the rest of the state.
+ */
 function hasEnded(before: ActorRecord, draft: Draft, command: Command): boolean {
   if (draft.unreceived !== undefined) return true
   if (before.status !== 'active' || draft.record.status === 'active') return false
   return command.kind !== 'operator' || command.order.type !== 'reset'
 }
 
-/** Undefined for other kinds of actors. */
+/** Returns the events that a workflow leaves unreceived, or undefined for other kinds of actors. */
 function leftBy(before: ActorRecord, draft: Draft, command: Command): readonly ActorEvent[] | undefined {
   const fired = command.kind === 'timer' ? command.timer : undefined
   const delayed = before.timers.filter(timer => isDelayedEvent(timer) && timer.number !== fired)

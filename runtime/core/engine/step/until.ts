@@ -72,9 +72,9 @@ export function versionedChild({ record, binding }: ActorInstance): Versioned {
 }
 
 /**
- * For a state that does not match: the error if no later state can match either, else undefined.
- * @param until the condition, or undefined for a predicate
- * @param of the actor's definition, if available
+ * Returns the error that ends a wait if no later state can match, given that the present one does not.
+ *
+ * @param until the condition, or undefined for a predicate @param of the actor's definition, if available
  * @param commandId the command that came with the wait, which has been applied
  */
 export function unreachableError(

@@ -18,7 +18,10 @@ import { type Draft, log, type RestartUpgrader } from './draft.js'
 import { convertDelayed, type Reparser, recordedReparser, SchemaReparser } from './reparse.js'
 import type { StepDeps } from './step-result.js'
 
-/** Undefined if the actor stays on its version in this step. A child has the version of its root, and a start the one that it names. */
+/**
+ * Returns the upgrader for a step in which a workflow may move to another version. A child gets none, since
+ * it follows its root, and neither does a start, which names its version.
+ */
 export function restartUpgrader(draft: Draft): RestartUpgrader | undefined {
   const { record, deps } = draft
   const { type } = draft.binding.behavior
