@@ -9,6 +9,7 @@ export {
   SetupError,
   type SetupErrorCode,
 } from '../actors/errors/errors.js'
+export { NonRetryableError } from '../actors/errors/non-retryable.js'
 export type { Logger } from '../actors/model/logger.js'
 export type { ActorStatus, Services } from '../actors/model/logic.js'
 export type { Duration } from '../actors/options/duration.js'

@@ -226,3 +226,11 @@ export function mayUse(context: { readonly formats?: FormatGate }, format: numbe
 export function editionOf(context: { readonly formats?: FormatGate }): Edition {
   return context.formats?.edition?.() ?? 1
 }
+
+/** Outside of a step: the edition by which that code runs while its shard writes that format. */
+export function editionAt(
+  { edition }: { readonly edition: Edition },
+  format: number = CURRENT_FORMAT,
+): Edition {
+  return format >= FORMAT_OF.editions ? edition : 1
+}

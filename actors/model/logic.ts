@@ -342,6 +342,10 @@ export interface ErrorClass {
 
 /** How often and how long an activity is attempted. All fields are set; defaults are in `limits`. */
 export interface ActivityPolicy {
+  /** The values that differ for a caller of edition 2. `policyFor` applies them. */
+  readonly edition2?: Partial<ActivityPolicy>
+  /** No error is retried. Only an attempt that was lost or interrupted is repeated. */
+  readonly isErrorFinal?: true
   readonly attempts: number
   readonly initialMs: number
   readonly factor: number

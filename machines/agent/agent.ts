@@ -254,7 +254,7 @@ function modelOptions({
   const name = typeof model === 'string' ? model : `${model.provider}/${model.modelId}`
   return {
     ...(concurrency !== undefined && { concurrency, limitKey: `model:${name}` }),
-    retry: { attempts: maxRetries + 1, initialMs: 1_000, nonRetryable: [REJECTED] },
+    retry: { attempts: maxRetries + 1, initialMs: 1_000, maxMs: 60_000, nonRetryable: [REJECTED] },
     attemptMs: getStepTimeoutMs(timeout) ?? ATTEMPT_MS,
   }
 }

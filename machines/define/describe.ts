@@ -8,6 +8,8 @@ import {
 } from '../../actors/contract/definition.js'
 import { queueName } from '../../actors/contract/queues.js'
 import type { Behavior, Outline } from '../../actors/model/definition.js'
+import { policyFor } from '../../actors/model/edition-policy.js'
+import type { Edition } from '../../actors/model/formats.js'
 import type { ActorLogic, DeclaredSchemas, Source } from '../../actors/model/logic.js'
 import { defined } from '../../actors/util/defined.js'
 import { isReservedType } from '../common/schemas.js'
@@ -17,15 +19,15 @@ import { drawnAs, machineOf } from '../statechart/machine-of.js'
 
 export type LogicView = Pick<DefinitionView, 'kind' | 'chart' | 'input' | 'events' | 'activities'>
 
-type Described = Pick<Behavior, 'logic' | 'parser' | 'storeEvents' | 'checkedSchemas'>
+type Described = Pick<Behavior, 'logic' | 'edition' | 'parser' | 'storeEvents' | 'checkedSchemas'>
 
-export function describeLogic({ logic, parser, storeEvents, checkedSchemas }: Described): LogicView {
+export function describeLogic({ logic, edition, parser, storeEvents, checkedSchemas }: Described): LogicView {
   const machine = machineOf(logic)
   const { kind, takes } = machine === undefined ? { kind: 'store' as const } : drawnAs(machine)
   const parts: Omit<LogicView, 'events'> = {
     kind,
     ...(machine && { chart: chartOf(machine) }),
-    activities: sourcesOf(logic),
+    activities: sourcesOf(logic, edition),
   }
   if (takes !== undefined) return { ...parts, ...takes }
   const declared: readonly DeclaredSchemas[] = [parser?.schemas ?? {}, checkedSchemas ?? {}]
@@ -73,20 +75,23 @@ function withoutType(given: unknown): JsonSchema | undefined {
   return { ...schema, properties: others, required: required?.filter(name => name !== 'type') ?? [] }
 }
 
-function sourcesOf(logic: ActorLogic): SourceView[] {
+function sourcesOf(logic: ActorLogic, edition: Edition): SourceView[] {
   return (logic.sourceNames ?? []).flatMap(name => {
     const source = logic.source(name)
-    return source === undefined ? [] : sourceView(name, source)
+    return source === undefined ? [] : sourceView(name, source, edition)
   })
 }
 
-function sourceView(name: string, source: Source): SourceView {
-  if (source.kind === 'each') return { ...sourceView(name, source.of), isEach: true }
+function sourceView(name: string, source: Source, edition: Edition): SourceView {
+  if (source.kind === 'each') return { ...sourceView(name, source.of, edition), isEach: true }
   if (source.kind === 'child') return { name, kind: source.kind }
   if (source.kind !== 'activity') return { name, kind: source.kind, actorType: source.actorType }
-  const { policy } = source
+  const policy = policyFor(source.policy, edition)
   const finite = (value: number) => (Number.isFinite(value) ? value : undefined)
-  const limits = { attempts: finite(policy.attempts), attemptMs: finite(policy.attemptMs) }
+  const limits = {
+    attempts: policy.isErrorFinal ? 1 : finite(policy.attempts),
+    attemptMs: finite(policy.attemptMs),
+  }
   return { name, kind: source.kind, ...defined({ ...limits, queue: queueName(policy) }) }
 }
 

@@ -4,18 +4,19 @@
 
 import { assertThrottle, refuseOption } from '../../actors/contract/queues.js'
 import { type Limits, limits } from '../../actors/limits/limits.js'
+import { EDITION_2_POLICY } from '../../actors/model/edition-policy.js'
 import type { ActivityPolicy, ErrorClass } from '../../actors/model/logic.js'
 import { A_DURATION, type Duration, isDurationName, toMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 
 export interface RetryOptions {
-  /** Maximum number of attempts, including the first; `Infinity` for no limit. Default: 10. */
+  /** Maximum number of attempts, including the first; `Infinity` for no limit, which is the default. */
   readonly attempts?: number
   /** The wait before the second attempt. Default: 100 ms. */
   readonly initialMs?: Duration
   /** Each further wait is multiplied by this factor. Default: 2. */
   readonly factor?: number
-  /** The longest wait. Default: 60 s. */
+  /** The longest wait. Default: 5 minutes, or 100 times `initialMs` if that is longer. */
   readonly maxMs?: Duration
   /** Classes, names or codes of errors that are not retried. They match the thrown error or any of its causes. */
   readonly nonRetryable?: readonly (string | ErrorClass)[]
@@ -31,7 +32,7 @@ export interface ActivityOptions<Input = never> {
   readonly retry?: RetryOptions
   /** How long one attempt may run. Default: 60 s. */
   readonly attemptMs?: Duration
-  /** Limit for all attempts and the waits between them together. Default: 7 days, or none with `attempts: Infinity`. */
+  /** Limit for all attempts and the waits between them together. Default: none. */
   readonly overallMs?: Duration
   /** An attempt fails when it has not called `heartbeat` for this long. Without it, no heartbeat is expected. */
   readonly heartbeatMs?: Duration
@@ -91,8 +92,35 @@ const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
   { others: 'refuse' },
 )
 
+/** By default, waits may grow to at least this multiple of the first. */
+const BACKOFF_GROWTH = 100
+
 /**
- * The complete policy.
+ * The policy of users' work, whose defaults depend on the edition of its caller.
+ * @throws as `activityPolicy`
+ */
+export function editionPolicy(
+  options: AnyActivityOptions = {},
+  defaults: PolicyDefaults = limits,
+): ActivityPolicy {
+  const policy = activityPolicy(options, defaults)
+  const { attempts, maxMs, overallMs } = EDITION_2_POLICY
+  const edition2 = {
+    ...(options.retry?.attempts === undefined && !policy.once && { attempts }),
+    ...(options.retry?.maxMs === undefined && { maxMs: Math.max(maxMs, BACKOFF_GROWTH * policy.initialMs) }),
+    ...(options.overallMs === undefined && { overallMs }),
+  }
+  return { ...policy, edition2 }
+}
+
+/** A plain promise gets no idempotency key, so in edition 2 it runs as in XState: without retries and without a time limit. */
+export function promisePolicy(): ActivityPolicy {
+  const policy = editionPolicy()
+  return { ...policy, edition2: { ...policy.edition2, attemptMs: UNLIMITED, isErrorFinal: true } }
+}
+
+/**
+ * The complete policy, the same in both editions.
  * @throws SetupError `InvalidDefinition` naming the first invalid option.
  */
 export function activityPolicy(

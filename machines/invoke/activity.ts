@@ -1,7 +1,7 @@
 /**
  * Activities: work with side effects, as XState promise logic. An activity goes into `setup({ actors })` and is invoked
  * like any promise. A runtime retries, times and records it by its policy; plain `createActor` runs it once. Plain
- * `fromPromise` logic runs as an activity with the default policy.
+ * `fromPromise` logic runs as an activity too, by `promisePolicy`.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -16,7 +16,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { ActorIdentity } from '../../actors/model/address.js'
 import { childLogger, type Logger } from '../../actors/model/logger.js'
 import type { ActivityCall, ActivitySource, Services } from '../../actors/model/logic.js'
-import { type ActivityOptions, activityPolicy } from './activity-policy.js'
+import { type ActivityOptions, editionPolicy, promisePolicy } from './activity-policy.js'
 import { kindOf } from './logic-kind.js'
 import { activityStructure } from './source-structure.js'
 import { tagged } from './source-tag.js'
@@ -124,7 +124,7 @@ export function activity<Output, Input = NonReducibleUnknown, Live extends Event
   const source: ActivitySource = {
     kind: 'activity',
     run: call => Promise.resolve(run(call as ActivityCall & ActivityArguments<Input, Live>)),
-    policy: activityPolicy(given),
+    policy: editionPolicy(given),
   }
   return tagged(logic, source, activityStructure(given))
 }
@@ -138,7 +138,7 @@ export function promiseSource(logic: object): ActivitySource | undefined {
   const creator = (logic as { config: Creator }).config
   return {
     kind: 'activity',
-    policy: activityPolicy(),
+    policy: promisePolicy(),
     run: async ({ input, signal, emit }) => creator({ input, signal, emit, self: absent, system: absent }),
   }
 }

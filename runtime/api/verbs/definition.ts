@@ -56,8 +56,11 @@ function recordOf(address: string, type: string, journal: Journal) {
   return stored.record
 }
 
-function childOf(root: Behavior, srcs: readonly string[]): Behavior | ChildSource {
-  let found: Behavior | ChildSource = root
+function childOf(
+  root: Behavior,
+  srcs: readonly string[],
+): Behavior | (ChildSource & Pick<Behavior, 'edition'>) {
+  let found: ReturnType<typeof childOf> = root
   for (const src of srcs) {
     const logic: ActorLogic = found.logic
     const source = logic.source(src)
@@ -68,7 +71,7 @@ function childOf(root: Behavior, srcs: readonly string[]): Behavior | ChildSourc
         `'${root.type}' has no child '${src}': ${expectedOneOf(src, children)}`,
       )
     }
-    found = source
+    found = { ...source, edition: source.edition ?? found.edition }
   }
   return found
 }

@@ -443,7 +443,7 @@ function isLast(address: Address, lastSeq: number, atSeq: number): boolean {
 /** With details for `get` that followers of states do not need. */
 function detailedStateOf(instance: ActorInstance): CommittedState {
   const { record, binding } = instance
-  return { ...stateOf(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
+  return { ...stateOf(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding) }
 }
 
 /** The error in a workflow's code that made its last step fail, so that a wait which begins afterwards fails too. */

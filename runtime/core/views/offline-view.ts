@@ -87,7 +87,7 @@ function viewOf(instance: ActorInstance): ActorView {
   const { record } = instance
   const { address, seq, version, at } = record
   const state = joined(record.state)
-  const waiting = () => waitingView(record, instance.binding.logic)
+  const waiting = () => waitingView(record, instance.binding)
   const more = { ...quarantineIn(record), ...heartbeatsIn(record), waiting }
   const committed = { snapshot: snapshotOf(instance), seq, version, at, state, ...more }
   return actorView(address, committed)

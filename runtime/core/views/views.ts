@@ -14,13 +14,15 @@ import type {
 import { HistoryBeforeCheckpointError, HistoryPrunedError } from '../../../actors/errors/errors.js'
 import { type Address, childAddress, idOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
+import { policyFor } from '../../../actors/model/edition-policy.js'
+import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
 import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { stateHashOf, stateNames } from '../../../machines/index.js'
 import { queuesOf } from '../engine/step/activity-names.js'
+import type { Binding } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { lastEntryLost } from '../engine/step/history.js'
 import { linkedAddress } from '../engine/step/linked-actors.js'
@@ -146,10 +148,10 @@ const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined
   failed: undefined,
 }
 
-/** @param logic the actor's logic, if available, for the maximum number of attempts. */
-export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
+/** @param binding the actor's code, if available, for the maximum number of attempts. */
+export function waitingView(record: ActorRecord, binding?: Binding): WaitingView {
   const { terminated, cancelled, link } = record
-  const pending = itemsOf(record.invocations).flatMap(invocation => pendingIn(invocation, logic))
+  const pending = itemsOf(record.invocations).flatMap(invocation => pendingIn(invocation, binding))
   const timers = record.timers.map(timerView)
   const children = itemsOf(record.children).map(({ id }) => childAddress(record.address, id))
   return {
@@ -161,9 +163,10 @@ export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingVie
   }
 }
 
-function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic | undefined): PendingView[] {
-  const source = taskSource(logic?.source(src))
-  const attempts = source?.kind === 'activity' ? source.policy.attempts : undefined
+function pendingIn({ id, src, startedAt, tasks }: Invocation, binding: Binding | undefined): PendingView[] {
+  const source = taskSource(binding?.logic.source(src))
+  const attempts =
+    source?.kind === 'activity' ? policyFor(source.policy, binding?.edition).attempts : undefined
   return itemsOf(tasks).flatMap((task, index) => {
     const state = pendingStates[task.state]
     if (state === undefined) return []

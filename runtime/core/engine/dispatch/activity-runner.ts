@@ -11,7 +11,8 @@
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command, InvocationToken, MemberSession, Outcome } from '../../../../actors/model/command.js'
-import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { policyFor } from '../../../../actors/model/edition-policy.js'
+import { type Edition, editionAt, FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
 import {
   type ActorRecord,
@@ -88,6 +89,7 @@ type Attempts = ByTask<Attempt>
 
 /** A class, since V8 would allocate a literal in the old generation once many attempts have run at the same time. */
 class Request implements AttemptRequest {
+  readonly edition: Edition
   readonly token: InvocationToken
   readonly task: Task
   readonly idempotencyKey: string
@@ -97,16 +99,18 @@ class Request implements AttemptRequest {
   readonly trace: string | undefined
 
   constructor(
+    { binding }: ActorWork,
     invocation: Invocation,
     token: InvocationToken,
     source: ActivitySource,
-    { time }: ShardOptions,
+    { time, format }: ShardOptions,
   ) {
+    this.edition = editionAt(binding, format?.())
     this.token = token
     this.task = required(taskAt(invocation, token.task), 'an attempt has a task')
     const actor = { address: token.actor, incarnation: token.incarnation }
     this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
-    this.source = source
+    this.source = this.edition === 2 ? { ...source, policy: policyFor(source.policy, 2) } : source
     this.src = invocation.src
     // In event time the deadline is not in the clock's time.
     this.deadlineAt = time === 'event' ? Number.POSITIVE_INFINITY : invocation.deadlineAt
@@ -338,7 +342,7 @@ export class ActivityRunner {
       } else if (away !== undefined) this.#loseIfGone(record.address, away)
       else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
       else if (!this.#host.pause.delays(record, invocation.src))
-        this.#begin(invocation, task, source, tokenOf(record, invocation, index, task), now)
+        this.#begin(instance, invocation, task, source, tokenOf(record, invocation, index, task), now)
     }
   }
 
@@ -348,6 +352,7 @@ export class ActivityRunner {
   }
 
   #begin(
+    instance: ActorWork,
     invocation: Invocation,
     task: Task,
     source: ActivitySource,
@@ -358,7 +363,7 @@ export class ActivityRunner {
     const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
     if (type !== undefined) this.#submitOperation({ type, token }, trace)
     else if (!isSuspect(task) || !this.#suspects.delays({ token, src, task, trace }))
-      this.#enqueue(invocation, task, source, token, now)
+      this.#enqueue(instance, invocation, task, source, token, now)
   }
 
   /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
@@ -392,6 +397,7 @@ export class ActivityRunner {
 
   /** Starts the attempt if a slot is free and no other attempt waits; otherwise queues it. */
   #enqueue(
+    instance: ActorWork,
     invocation: Invocation,
     task: Task,
     source: ActivitySource,
@@ -403,7 +409,7 @@ export class ActivityRunner {
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
     const pool = this.#pools.of(token.actor)
     if (pool.waiting === 0 && pool.hasFreeSlot && (this.#stopping || !this.#isDelayed()))
-      this.#startUnlessLate(new Request(invocation, token, source, this.#options), now)
+      this.#startUnlessLate(new Request(instance, invocation, token, source, this.#options), now)
     else if (!pool.push(token)) this.#overflowed.add(pool)
   }
 
@@ -438,7 +444,7 @@ export class ActivityRunner {
     if (invocation.isStopping === true || this.#host.pause.delays(instance.record, invocation.src))
       return undefined
     const source = this.#activityOf(instance, invocation)
-    return source && new Request(invocation, token, source, this.#options)
+    return source && new Request(instance, invocation, token, source, this.#options)
   }
 
   /** Only the owner of a shard begins its attempts. */

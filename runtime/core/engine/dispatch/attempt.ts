@@ -97,9 +97,10 @@ export class Attempt {
     const { policy } = this.request.source
     const left = this.request.deadlineAt - now
     const attemptMs = Math.min(policy.attemptMs, left)
-    this.#cancelDeadline = this.#deps.clock.after(attemptMs, () =>
-      this.#expire(`no result within ${attemptMs} ms`, left > policy.attemptMs),
-    )
+    if (Number.isFinite(attemptMs))
+      this.#cancelDeadline = this.#deps.clock.after(attemptMs, () =>
+        this.#expire(`no result within ${attemptMs} ms`, left > policy.attemptMs),
+      )
     this.#watchHeartbeat()
     this.#running().then(
       output => this.#returned(output),
@@ -345,9 +346,12 @@ export class Attempt {
   /** A retryable failure after the interruption is attributed to the stop: the attempt is repeated and not counted. */
   #end(outcome: Outcome | undefined): void {
     if (this.#ended) return
-    const isRepeated =
-      this.#isInterrupted && outcome?.status === 'error' && outcome.retry && !this.request.source.policy.once
-    const recorded = isRepeated ? undefined : outcome
+    const { once, isErrorFinal } = this.request.source.policy
+    let recorded = outcome
+    if (outcome?.status === 'error' && outcome.retry) {
+      if (this.#isInterrupted && !once) recorded = undefined
+      else if (isErrorFinal) recorded = { ...outcome, retry: false }
+    }
     if (recorded === undefined) this.#heartbeat?.flush()
     this.#finish()
     this.observer?.ended(recorded ?? 'cancelled')

@@ -4,6 +4,7 @@
  */
 import { read } from '../../../../actors/codec/error-fields.js'
 import { classesOf, ERROR_DEPTH_MAX } from '../../../../actors/codec/error-value.js'
+import { NON_RETRYABLE } from '../../../../actors/errors/non-retryable.js'
 import { storedError } from '../../../../actors/errors/wire-error.js'
 import type { Failure } from '../../../../actors/model/command.js'
 import type { ActivityPolicy, ErrorClass } from '../../../../actors/model/logic.js'
@@ -61,7 +62,7 @@ function isNamed(error: object, names: readonly string[]): boolean {
 
 function isInstance(error: object, classes: readonly ErrorClass[]): boolean {
   try {
-    return classes.some(errorClass => error instanceof errorClass)
+    return NON_RETRYABLE in error || classes.some(errorClass => error instanceof errorClass)
   } catch {
     // A revoked proxy, or one that throws.
     return false

@@ -13,6 +13,7 @@ import type {
   Outcome,
   ResultCommand,
 } from '../../../../actors/model/command.js'
+import type { Edition } from '../../../../actors/model/formats.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
 import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../../actors/model/record.js'
 import { carried } from '../../../../actors/model/trace-context.js'
@@ -27,6 +28,8 @@ export interface Suspect {
 }
 
 export interface AttemptRequest {
+  /** That of the calling actor. Absent on a worker. */
+  readonly edition?: Edition
   readonly token: InvocationToken
   readonly task: Task
   readonly idempotencyKey: string

@@ -9,9 +9,21 @@
 
 import type { Address } from '../../../../actors/model/address.js'
 import type { JournalEntry, RestartUpgrade } from '../../../../actors/model/commit.js'
-import type { Edition } from '../../../../actors/model/formats.js'
-import { type Capacity, FIRST_FORMAT, FORMAT_OF, type FormatGate } from '../../../../actors/model/formats.js'
-import type { Effect, Policies, PolicyField, TaskSource } from '../../../../actors/model/logic.js'
+import { EDITION_2_POLICY, policyFor } from '../../../../actors/model/edition-policy.js'
+import {
+  type Capacity,
+  type Edition,
+  FIRST_FORMAT,
+  FORMAT_OF,
+  type FormatGate,
+} from '../../../../actors/model/formats.js'
+import type {
+  Effect,
+  Policies,
+  PolicyField,
+  PolicyValues,
+  TaskSource,
+} from '../../../../actors/model/logic.js'
 import type { ActorRecord, Invocation } from '../../../../actors/model/record.js'
 import { appended } from '../../../../actors/util/appended.js'
 import { defined } from '../../../../actors/util/defined.js'
@@ -19,7 +31,7 @@ import { inputHash } from '../../../../machines/index.js'
 import { type ActorInstance, type Binding, isDelayedEvent } from './actor-instance.js'
 import { HASH_CHARS, keyHashesOf } from './key-hashes.js'
 import { hasLegacyDigest, legacyDigest, legacyEffectsMax } from './legacy.js'
-import { pickValues, taskSource, withValues } from './policies.js'
+import { nonDefaultValues, pickValues, taskSource, withValues } from './policies.js'
 import type { StepDeps, Writable } from './step-result.js'
 
 const NONE: readonly never[] = []
@@ -88,17 +100,31 @@ export class Decisions implements FormatGate {
     const changed = binding.changedPolicies?.get(src)
     if (source === undefined) return undefined
     const { recorded } = this.#deps
+    const isOfEdition2 = source.kind === 'activity' && this.edition() === 2
     if (recorded !== undefined) {
       // Policies that the step read before it changed its version are stored in `upgrade`.
       const { policies } = (this.#upgrade === undefined && recorded.upgrade) || recorded
-      return withValues(source, { ...changed?.original, ...policies?.[src] })
+      return withValues(source, {
+        ...(isOfEdition2 ? EDITION_2_POLICY : changed?.original),
+        ...policies?.[src],
+      })
+    }
+    if (isOfEdition2) {
+      const policy = policyFor(source.policy, 2)
+      this.#recordPolicy(src, nonDefaultValues(policy, fields))
+      return { ...source, policy }
     }
     const read = changed && fields.filter(field => changed.fields.includes(field))
     if (changed === undefined || !read?.length) return source
     // Older members could not replay the new values.
     if (!this.mayUse(FORMAT_OF.changedPolicies)) return withValues(source, changed.original)
-    this.#policies = { ...this.#policies, [src]: { ...this.#policies?.[src], ...pickValues(source, read) } }
+    this.#recordPolicy(src, pickValues(source, read))
     return source
+  }
+
+  #recordPolicy(src: string, values: PolicyValues | undefined): void {
+    if (values !== undefined)
+      this.#policies = { ...this.#policies, [src]: { ...this.#policies?.[src], ...values } }
   }
 
   /**

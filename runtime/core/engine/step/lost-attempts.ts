@@ -5,6 +5,7 @@
 
 import { isQueued } from '../../../../actors/contract/queues.js'
 import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import { policyFor } from '../../../../actors/model/edition-policy.js'
 import { FORMAT_OF, type FormatGate } from '../../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../../actors/model/record.js'
@@ -79,7 +80,7 @@ export function markInTrial(task: Task, begunWith: number | undefined): Task {
     : { ...task, state: 'started', begunWith }
 }
 
-/** The policy for the attempts of an invocation; undefined when it is not an activity. */
+/** The policy of an invocation's activity, before `policyFor`; undefined when it is not an activity. */
 export function policyOf({ binding }: ActorWork, invocation: Invocation): ActivityPolicy | undefined {
   const source = taskSource(binding.logic.source(invocation.src))
   return source?.kind === 'activity' ? source.policy : undefined
@@ -92,13 +93,16 @@ export function withLosses(
   lost: (invocation: Invocation) => number,
 ): ActorWork {
   const { record, binding } = actor
+  const edition = formats.mayUse(FORMAT_OF.editions) ? binding.edition : 1
   const invocations = itemsOf(record.invocations).map(invocation => {
     const times = lost(invocation)
     const policy = times === 0 ? undefined : policyOf(actor, invocation)
     if (policy === undefined) return invocation
     return {
       ...invocation,
-      tasks: itemsOf(invocation.tasks).map(task => afterLosses(task, times, policy, formats)),
+      tasks: itemsOf(invocation.tasks).map(task =>
+        afterLosses(task, times, policyFor(policy, edition), formats),
+      ),
     }
   })
   return { record: { ...record, invocations }, binding }

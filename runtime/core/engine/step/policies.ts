@@ -2,10 +2,14 @@
  * Retries and deadlines that have changed within a version. A replay must use the values that were in force at its step. The
  * journal keeps the **original** policies, with which the version first ran, and an entry holds the values that its step read and
  * that differ from those. So entries of an unchanged definition, and of earlier releases, hold none.
+ *
+ * The originals are those of edition 1. For activities, an entry of edition 2 holds the values that differ from `EDITION_2_POLICY` instead.
  */
 
 import { digest } from '../../../../actors/codec/digest.js'
+import { EDITION_2_POLICY } from '../../../../actors/model/edition-policy.js'
 import {
+  type ActivityPolicy,
   type ActorLogic,
   POLICY_FIELDS,
   type Policies,
@@ -78,4 +82,19 @@ export function pickValues(source: TaskSource, fields: readonly string[]): Polic
 export function withValues(source: TaskSource, values: PolicyValues): TaskSource {
   if (source.kind === 'activity') return { ...source, policy: { ...source.policy, ...values } }
   return source.kind === 'ask' ? { ...source, ...values } : source
+}
+
+/** The values of those of `fields` that differ from the defaults of edition 2. Undefined if none does. */
+export function nonDefaultValues(
+  policy: ActivityPolicy,
+  fields: readonly PolicyField[],
+): PolicyValues | undefined {
+  let values: PolicyValues | undefined
+  for (const field of fields) {
+    if (field === 'timeoutMs') continue
+    const differs =
+      field === 'nonRetryable' ? policy[field].length > 0 : policy[field] !== EDITION_2_POLICY[field]
+    if (differs) values = { ...values, [field]: policy[field] }
+  }
+  return values
 }

@@ -1,0 +1,20 @@
+/** An activity's policy in the edition of its caller. One activity may have callers of both editions. */
+
+import type { Edition } from './formats.js'
+import type { ActivityPolicy, PolicyValues } from './logic.js'
+
+/** The defaults of edition 2. Entries store only the values that differ from these, so these must never change. */
+export const EDITION_2_POLICY = {
+  attempts: Number.POSITIVE_INFINITY,
+  initialMs: 100,
+  factor: 2,
+  maxMs: 300_000,
+  nonRetryable: [],
+  attemptMs: 60_000,
+  overallMs: Number.POSITIVE_INFINITY,
+  heartbeatMs: 0,
+} satisfies PolicyValues
+
+export function policyFor(policy: ActivityPolicy, edition: Edition | undefined): ActivityPolicy {
+  return edition === 2 && policy.edition2 !== undefined ? { ...policy, ...policy.edition2 } : policy
+}
