@@ -10,7 +10,7 @@ import { InvalidKeyError } from '../errors/errors.js'
 /** Encoded bytes of a type, key or child id, which is one token of a NATS subject. */
 export const ADDRESS_TOKEN_BYTES_MAX = 256
 
-/** `<incarnation>`, or `<parent's incarnation>.<epoch>`. */
+/** Tells successive actors at one address apart: `<incarnation>`, or `<parent's incarnation>.<epoch>`. */
 export type InstanceId = string
 
 /** Type and key of a root actor, as users give them. */
@@ -134,20 +134,23 @@ function checkToken(what: string, text: string): string {
   return token
 }
 
-/** Sends for the code of one step, or of one custom action. */
+/** Carries out `ref.send()` on behalf of one step or one custom action. */
 export interface Sender {
   send(to: Reference, event: unknown): void
 }
 
-/** Who sends for the code that runs now. */
+/** Where `Reference.send` finds the sender for the code that is running now. */
 export const senders: {
   /** Set while a machine computes a step. */
   ofStep: Sender | undefined
-  /** The custom action that runs, or that has begun the running callback. */
+  /** Returns the sender of the custom action that is running, or that scheduled the running callback. */
   ofAction: () => Sender | undefined
 } = { ofStep: undefined, ofAction: () => undefined }
 
-/** It can be part of events, contexts and replies, can be stored, and means the same actor in any process. The code of a machine can send to it. */
+/**
+ * A reference to an actor. It can be stored, and passed in events, contexts and replies, and means the same
+ * actor in every process. A machine's code can send events to it.
+ */
 export class Reference {
   readonly address: Address
   readonly #instance: InstanceId | undefined
@@ -157,7 +160,7 @@ export class Reference {
     this.#instance = instance
   }
 
-  /** Which of successive actors at the address is meant (record.ts). Undefined: whichever is there. */
+  /** Pins the reference to one of the successive actors at its address (record.ts), if set. */
   get instance(): InstanceId | undefined {
     return this.#instance
   }

@@ -19,7 +19,7 @@ export function numbersOfKey(idempotencyKey: string): string {
   return idempotencyKey.slice(idempotencyKey.lastIndexOf(':') + 1)
 }
 
-/** @param idempotencyKey of the attempt; default: the one that the token names */
+/** Encodes a token as a string. `idempotencyKey` defaults to the key that the token names. */
 export function attemptToken(token: InvocationToken, idempotencyKey?: string): string {
   const { actor, incarnation, id, epoch, task, attempt } = token
   const position = `${incarnation}.${epoch}.${task}`
@@ -30,7 +30,11 @@ export function attemptToken(token: InvocationToken, idempotencyKey?: string): s
   return Buffer.from(json).toString('base64url')
 }
 
-/** @param isFromRuntime spares the check of its spelling. @throws InvalidKeyError for an invalid token. */
+/**
+ * Decodes the string that `attemptToken` returns.
+ * @param isFromRuntime skips the check that the string is in canonical form
+ * @throws InvalidKeyError for an invalid token
+ */
 export function readAttemptToken(text: string, isFromRuntime = false): InvocationToken {
   const [actor, incarnation, id, epoch, task, attempt] = listIn(text)
   const numbers = [incarnation, epoch, task, attempt]

@@ -52,7 +52,7 @@ export function storedAttributes(
 ): Attributes {
   if (typeof given !== 'object' || given === null)
     throw new Error(`attributes: expected an object, found ${String(given)}`)
-  // Entries, because assigning to `__proto__` would set the prototype.
+  // Collect entries, because assigning to `__proto__` of an object would set its prototype.
   const stored: [string, AttributeValue][] = []
   for (const [name, value] of Object.entries(given as DeclaredAttributes)) {
     if (value === undefined || value === null) continue

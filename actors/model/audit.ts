@@ -30,14 +30,14 @@ export interface AuditRecord {
   readonly via: Caller['via']
   readonly caller?: string
   readonly reason?: string
-  /** `auditKeyOf` the actor. */
+  /** The hash of the actor's root address, from `auditKeyOf`. */
   readonly actor: string
   readonly type: string
   /** Absent once the actor is erased. */
   readonly address?: Address
-  /** The entry that applied it. */
+  /** The entry that applied the operation. */
   readonly seq?: number
-  /** Such as the type of an event. Never a payload. */
+  /** A short detail, such as the type of an event. It never contains a payload. */
   readonly detail?: string
 }
 
@@ -47,7 +47,7 @@ export interface StoredAuditRecord extends AuditRecord {
 }
 
 export interface AuditQuery {
-  /** `auditKeyOf` an actor. */
+  /** The hash of an actor's root address, from `auditKeyOf`. */
   readonly actor?: string | undefined
   readonly type?: string | undefined
   readonly caller?: string | undefined
@@ -58,12 +58,14 @@ export interface AuditQuery {
   readonly limit: number
 }
 
-/** Finds the records of a root and its children without storing its key, which may be personal data. */
+/**
+ * Hashes the root's address, so that its records can be found without its key, which may be personal data.
+ */
 export function auditKeyOf(address: Address): string {
   return hash('sha256', rootOf(address), 'hex').slice(0, 32)
 }
 
-/** Sorts before the ids of all records from that time on. */
+/** Returns a lower bound for the ids of all records written at or after `at`. */
 export function auditIdAt(at: number): string {
   return String(Math.max(0, Math.floor(at))).padStart(14, '0')
 }
@@ -77,7 +79,10 @@ export function withAuditIds(records: readonly AuditRecord[], commit: number): S
   }))
 }
 
-/** What is left of an earlier record once its actor is erased: of an operation who and when, of an event nothing. */
+/**
+ * Redacts an audit record when its actor is erased. The record of an operation keeps who did it and when. The
+ * record of a start or an event is deleted, and that of an erasure is kept whole.
+ */
 export function afterErasure<Kept extends AuditRecord>(record: Kept): Kept | undefined {
   if (record.operation === 'erase') return record
   if (record.operation === 'start' || record.operation === 'send') return undefined

@@ -6,11 +6,11 @@ export const CALLER_REASON_CHARS_MAX = 500
 
 /** Who asked for a command. */
 export interface Caller {
-  /** What `authorize` returned, the name of a token, or the user of the operating system. Absent: unknown. */
+  /** The name, if known: what `authorize` returned, the name of a token, or the operating system's user. */
   readonly name?: string
   /** `batch`: a batch that this caller has started. `program`: a method of a runtime or client. */
   readonly via: (typeof CALLER_CHANNELS)[number]
-  /** For operations that have no reason of their own. */
+  /** The reason given for an operation that has no `reason` field of its own. */
   readonly reason?: string
 }
 
@@ -20,7 +20,7 @@ export function callerHeader({ via, name = '', reason = '' }: Caller): string {
   return parts.join(':').replace(/:+$/, '')
 }
 
-/** Undefined for a header that `callerHeader` has not written. */
+/** Parses what `callerHeader` returns. Returns undefined for anything else. */
 export function callerIn(header: unknown): Caller | undefined {
   if (typeof header !== 'string') return undefined
   const [given, name = '', reason = ''] = header.split(':', 3)

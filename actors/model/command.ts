@@ -17,6 +17,10 @@ export interface ActorEvent {
   readonly [field: string]: unknown
 }
 
+/**
+ * The fields that all commands share. A command is stored in the entry of its step, but without `onlyIf`,
+ * `callerVersion` and `heldAs`, which only steer its delivery.
+ */
 interface Envelope {
   /** Identifies the command within its actor. A second one with the same id gets the first reply and is not applied. */
   readonly commandId: string
@@ -25,26 +29,31 @@ interface Envelope {
   readonly sender?: Address
   /** When it happened, in ms since 1970, if the sender determines that (event time). */
   readonly at?: number
-  /** W3C trace context (trace-context.ts). Once stepped, that of its step. */
+  /** The W3C trace context (trace-context.ts). The step replaces the sender's context with its own. */
   readonly trace?: string
-  /** How often a step of it was begun after a process had died. Stored before the step begins. */
+  /** How often the command's step was begun after a crash. The count is stored before the step begins. */
   readonly attempts?: number
-  /** Nobody waits for its reply, so it must become a dead letter if it is refused. Set when it is stored before its step. */
+  /**
+   * Marks a command that is stored before its step and that no sender waits for. If it is refused, it must
+   * become a dead letter.
+   */
   readonly unheard?: true
-  /** Id of the dead letter that it was, for a command that is stepped again; then its own id is not a duplicate. */
+  /** The id of the dead letter that is being redriven. Such a command does not count as a duplicate. */
   readonly redriven?: string
-  /** It is refused unless the actor matches when its turn comes. Not in entries. */
+  /** The command is refused unless its actor matches this filter at the time of the step. */
   readonly onlyIf?: ListFilter
-  /** For a command that may start its actor: the newest version that its sender has of the type. Not in entries. */
+  /**
+   * The newest version of the type that the sender has. It is set only if the command may start its actor.
+   */
   readonly callerVersion?: string
-  /** Id of the letter in which it has waited for its actor's code. Not in entries. */
+  /** The id of the letter in which the command waited for its actor's code. */
   readonly heldAs?: string
-  /** Who asked for it, for histories and the audit log. */
+  /** Who requested the command, for histories and the audit log. */
   readonly caller?: Caller
 }
 
 interface ParsedEnvelope extends Envelope {
-  /** Only in entries, if a schema has changed the input or event: the hash of the command as it was sent. */
+  /** The hash of the command as it was sent. An entry has it if a schema changed the input or event. */
   readonly sentHash?: string
 }
 
@@ -52,11 +61,14 @@ interface ParsedEnvelope extends Envelope {
 export interface StartCommand extends ParsedEnvelope {
   readonly kind: 'start'
   readonly input: unknown
-  /** Only in entries: the version that the actor was started on, so that a replay uses the same. */
+  /** The version on which the actor was started. The entry records it, so that a replay uses the same. */
   readonly version?: string
-  /** From another actor, which gets the end of this one as the result of that invocation. Refused if the actor exists. */
+  /**
+   * The invocation of another actor that starts this one and receives its outcome. A start with a link is
+   * refused if the actor exists.
+   */
   readonly link?: InvocationToken
-  /** With `link`: the invocation gets its result as soon as this actor is started. */
+  /** The invocation in `link` gets its result as soon as this actor has started, instead of at its end. */
   readonly isDetached?: true
 }
 
@@ -68,11 +80,14 @@ export interface MessageCommand extends ParsedEnvelope {
   readonly start?: { readonly input: unknown }
   /** How long to keep the event, as a timer of the actor, before it is stepped. */
   readonly delayMs?: number
-  /** Which of successive actors at the target is meant (record.ts). Absent: whichever is there. */
+  /** Restricts the message to one of the successive actors at the target address (record.ts). */
   readonly instance?: InstanceId
-  /** See sort-key.ts. Set where the parent sets timers later in the same step. */
+  /** Orders the child's timers before those that its parent sets later in the same step (sort-key.ts). */
   readonly place?: TimerSortKey
-  /** Set by another actor's ask: the result of `selector` after the event is sent to `replyTo`. With `isCall` the reply is, and it has no selector. */
+  /**
+   * Set if another actor waits for an answer, which is sent to `replyTo`. The answer to an ask is what
+   * `selector` returns after the event. A call (`isCall`) has no selector, and gets the workflow's reply.
+   */
   readonly ask?: {
     readonly selector?: string
     readonly replyTo: InvocationToken
@@ -85,7 +100,7 @@ export interface MessageCommand extends ParsedEnvelope {
 /** The condition of an event that is sent with `ifActive`. */
 export const IF_ACTIVE: ListFilter = { status: 'active' }
 
-/** The condition of a batch also has a type. */
+/** Whether the command was sent with `ifActive`. A batch's condition differs in that it also names a type. */
 export function isIfActive({ onlyIf }: Command): boolean {
   return onlyIf?.status === 'active' && Object.keys(onlyIf).length === 1
 }
@@ -106,7 +121,7 @@ export interface TimerCommand extends Envelope {
 /** An operation, from an operator, a parent or the engine itself. */
 export interface OperatorCommand extends Envelope {
   readonly kind: 'operator'
-  /** The operation. The name of the field is stored and sent. */
+  /** The operation. The field keeps this name because it is part of stored data and of the wire protocol. */
   readonly order: Operation
 }
 
@@ -114,7 +129,8 @@ export type Operation =
   /** End the actor in its present state, with its invocations, timers and children. */
   | { readonly type: 'terminate'; readonly reason: string }
   /**
-   * Stop stepping the actor and its children; commands that nobody waits for are kept in the record. Given to a root, which passes it on.
+   * Stop stepping a root actor, which passes the operation on to its children. Meanwhile, commands that no
+   * sender waits for are held in the record.
    */
   | { readonly type: 'quarantine'; readonly reason: string }
   /** End the quarantine, and step the kept commands first. */
@@ -124,28 +140,29 @@ export type Operation =
   /** From a parent: start as its child, under this invocation. */
   | {
       readonly type: 'spawn'
-      /** Names of its logic among the sources, from the root down. */
+      /** The path of source names from the root's logic to the child's. */
       readonly srcs: readonly string[]
       readonly input: unknown
       readonly version: string
       readonly token: InvocationToken
       readonly syncSnapshot: boolean
-      /** See sort-key.ts. Set where the parent sets timers later in the same step. */
+      /** Orders the child's timers before those that its parent sets later in the same step (sort-key.ts). */
       readonly place?: TimerSortKey
     }
-  /** From a parent: end, if this is still the child of that epoch. `cleansUp`: like `cancel`; otherwise at once. */
+  /** A parent stops its child of that epoch. The child ends at once, or with `cleansUp` as after `cancel`. */
   | ({ readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true } & PassedReason)
   /** From the actor that started this one: end, after any clean-up. */
   | ({ readonly type: 'cancel'; readonly token: InvocationToken } & PassedReason)
-  /** The same from outside, for any actor. */
+  /** From a client, to any actor: end, after any clean-up. */
   | { readonly type: 'cancel'; readonly reason: string }
   /** From a workflow to itself: its record is full, so it runs its clean-up and ends with the error. */
   | { readonly type: 'overflow'; readonly error: ErrorValue }
   /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
   | { readonly type: 'watch'; readonly token: InvocationToken }
   /**
-   * An attempt begins: after the wait before a retry, or because its start must be known after a crash: of `once`, and of one that is suspected
-   * of ending its process. A suspect begins together with `begunWith` others; the same operation without that field means that it is no longer a suspect.
+   * Begin an attempt. This is needed after the wait before a retry, and where the start must be known after a
+   * crash: for an activity with `once`, and for a suspect (`Task.deaths`). `begunWith` is the size of the
+   * group in which a suspect begins. Without that field, the operation clears the suspect.
    */
   | { readonly type: 'attempt'; readonly token: InvocationToken; readonly begunWith?: number }
   /**
@@ -153,7 +170,10 @@ export type Operation =
    * not begun.
    */
   | { readonly type: 'away'; readonly at: MemberSession; readonly running: readonly InvocationToken[] }
-  /** The session has ended of the member on which attempts had continued. They count as lost and are repeated; after an orderly stop, as the same attempts. */
+  /**
+   * The member on which attempts kept running after `away` has ended its session. These attempts count as
+   * lost and are repeated. After a graceful shutdown (`isInOrder`) they keep their attempt numbers.
+   */
   | { readonly type: 'gone'; readonly at: MemberSession; readonly isInOrder?: true }
   | RecoverOperation
   /** An offered attempt begins: on the shard's owner, or with `leaseMs` on a worker, whose name is for display. */
@@ -163,13 +183,16 @@ export type Operation =
       readonly leaseMs?: number
       readonly worker?: string
     }
-  /** An attempt returns to its queue and is not counted: from the worker with that lease, or without one from the shard's owner. */
+  /**
+   * Return an attempt to its queue without counting it. A worker names its `lease`; the shard's owner has
+   * none.
+   */
   | { readonly type: 'unclaim'; readonly token: InvocationToken; readonly lease?: number }
   /** An attempt will be completed from outside by its token, whatever happens to the process that began it. */
   | { readonly type: 'handOff'; readonly token: InvocationToken }
   /** A heartbeat of an attempt that is worked on outside, with details for the next attempt. */
   | { readonly type: 'beat'; readonly token: InvocationToken; readonly details?: unknown }
-  /** Stores the encoded `ResumePoint` of an actor that still has that end (revision.ts). */
+  /** Store an encoded `ResumePoint` (revision.ts), provided that `endOf` the actor still equals `end`. */
   | {
       readonly type: 'prepareResume'
       readonly toSeq: number
@@ -215,8 +238,9 @@ export interface RecoverOperation {
 /** An operation on a dead letter of this actor, which need not exist. The letter is removed with the commit. */
 export type DeadLetterOperation =
   /**
-   * Step its command again. If nothing waits for it any more (an ask whose sender got an error, an old timer) it does nothing. If it fails again
-   * there is a new letter; if it is refused the letter stays.
+   * Step the letter's command again. This has no effect if nothing waits for the command any more, as with an
+   * old timer or an ask whose sender got an error. A command that fails again gets a new letter, and one that
+   * is refused keeps this letter.
    */
   | { readonly type: 'redrive'; readonly letter: string }
   | { readonly type: 'drop'; readonly letter: string; readonly reason?: string }
@@ -236,33 +260,38 @@ interface ResetOperation extends Restoring {
   readonly type: 'reset'
   readonly toSeq: number
   readonly reason: string
-  /** The actor whose history was read: one that was started under its key since then is not reset. */
+  /** The incarnation whose history was read. A newer actor under the same key is not reset. */
   readonly incarnation: number
-  /** For a retry: the end that the actor must still have. `point` is then a `ResumePoint` (revision.ts). */
+  /** Makes the reset a retry: `endOf` the actor must still equal this, and `point` is a `ResumePoint`. */
   readonly end?: string
 }
 
 interface ForkOperation extends Restoring {
   readonly type: 'fork'
   readonly of: Address
-  /** As requested; absent: the last entry. */
+  /** The entry at which the fork was requested. The default is the last one. */
   readonly atSeq?: number
 }
 
+/**
+ * Moves an actor to another version. The request carries `start`. The entry drops that, and records the
+ * outcome in the fields after it, so that a replay needs neither `migrate` nor the schemas.
+ */
 export interface UpgradeOperation {
   readonly type: 'upgrade'
   readonly version: string
-  /** What the actor was started with, for `migrate`; not in entries. */
+  /** The input that the actor was started with, which is passed to `migrate`. */
   readonly start?: { readonly input: unknown }
-  /** Only in entries: what `migrate` returned, so that a replay does not need that function. */
+  /** What `migrate` returned. */
   readonly migrated?: unknown
-  /** Only in entries, in place of `migrated`: the workflow has kept its recorded steps. */
+  /** Set instead of `migrated` if the workflow kept its recorded steps. */
   readonly isReplayed?: true
-  /** Only in entries. */
   readonly reparsed?: ReparsedValues
 }
 
-/** The stored values that the schemas of a new version have changed, each with its number among all that were parsed. */
+/**
+ * The stored values that a new version's schemas have changed, each with its index in the order of parsing.
+ */
 export type ReparsedValues = readonly (readonly [index: number, value: unknown])[]
 
 export type Command = StartCommand | MessageCommand | ResultCommand | TimerCommand | OperatorCommand
@@ -280,9 +309,12 @@ export interface InvocationToken {
   readonly epoch: number
   /** Index of the task within an `each`; 0 otherwise. */
   readonly task: number
-  /** From 1. */
+  /** The number of the attempt, starting at 1. */
   readonly attempt: number
-  /** In a report from outside: the numbers of the idempotency key that the attempt had, unless they are the above (attempt-token.ts). */
+  /**
+   * The numbers of the attempt's idempotency key (attempt-token.ts). A report from outside has them if they
+   * differ from `incarnation`, `epoch` and `task`.
+   */
   readonly key?: string
 }
 
@@ -301,8 +333,9 @@ export interface Failure {
   /** The member of a cluster that ran the attempt, for display. */
   readonly worker?: string
   /**
-   * Set when the actor's own code threw on the result: the invocation ends with this error, or the actor does if its code threw on an error.
-   * Absent: the result of one task, which may be repeated or collected by its `each`.
+   * A failure normally concerns one task, which may be retried, or collected by its `each`. If the actor's
+   * own code threw while handling a result, the failure ends the whole `invocation`. If the code threw while
+   * handling an error, it ends the `actor`.
    */
   readonly ends?: 'invocation' | 'actor'
   /** Set by an actor that failed after it was cancelled. */

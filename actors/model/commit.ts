@@ -17,6 +17,11 @@ import type { Capacity, Edition } from './formats.js'
 import type { Policies } from './logic.js'
 import type { ActorRecord, RecordLists } from './record.js'
 
+/**
+ * The unit that the journal writes atomically. `entries` extend the histories of actors, and `records`
+ * replace their current state. The other fields hold what must become durable together with these. An
+ * optional field is omitted if the commit changes nothing of that kind.
+ */
 export interface Commit {
   /** Position of its first entry: one more than the last of the commit before. */
   readonly first: number
@@ -24,7 +29,7 @@ export interface Commit {
   readonly at: number
   /** The applied commands in order, at positions `first`, `first + 1`, … */
   readonly entries: readonly JournalEntry[]
-  /** Each touched actor as it is after the commit, once. */
+  /** One record for each actor that the commit touches, as it is after its last step. */
   readonly records: readonly RecordChange[]
   /** All commands that actors have sent and that are not stepped yet. Replaces the list of the commit before. */
   readonly pending: readonly Command[]
@@ -32,23 +37,22 @@ export interface Commit {
   readonly deadLetters: readonly DeadLetter[]
   /** Dead letters of earlier commits that are removed. */
   readonly settledLetters: readonly ResolvedLetter[]
-  /** Commands to actors in other shards, which are written together with the commit, in this order. Absent: none. */
+  /** Commands to actors in other shards, which are written in this order together with the commit. */
   readonly sent?: readonly Command[]
-  /** How far each stream was read, for inboxes whose position has changed. Absent: none has. */
+  /** The new read position of each inbox that has advanced in its stream. */
   readonly taken?: readonly InboxPosition[]
-  /** All losses that are not counted in records yet. Absent: as in the commit before. */
+  /** All losses that are not counted in records yet. Replaces the previous list. */
   readonly losses?: readonly Loss[]
-  /** Applied after its entries. Absent: none. */
+  /** Removals take effect after the commit's entries. */
   readonly removals?: Removals
-  /** Who asked for its operations. Absent: none is recorded. */
   readonly audit?: readonly AuditRecord[]
-  /** The ids that its steps have moved out of records. Absent: none. */
+  /** The command ids that the steps have moved from records to the journal's index. */
   readonly ids?: readonly IndexedId[]
 }
 
 /** What a commit removes. It is invisible once the commit is durable; rows and bytes are deleted later. */
 export interface Removals {
-  /** Removed with their children: records, histories, published events and dead letters. */
+  /** Root actors to remove, with their children, histories, published events and dead letters. */
   readonly roots: readonly Address[]
   /** For each history that is pruned, the record after its last removed entry. */
   readonly bases: readonly ActorRecord[]
@@ -57,8 +61,8 @@ export interface Removals {
 }
 
 /**
- * A process has ended with attempts in progress. For each actor up to an address, every attempt counts as lost whose invocation was begun or
- * recovered at or before a position.
+ * Notes that a process ended with attempts in progress. An attempt counts as lost if its invocation was begun
+ * or recovered at or before position `until`, and its actor's address is at most `to`.
  */
 export interface Loss {
   readonly until: number
@@ -66,7 +70,11 @@ export interface Loss {
   readonly to: Address
 }
 
-/** An applied command and its outcome. Immutable; an actor can be rebuilt from its entries. */
+/**
+ * One step in an actor's history: a command and its outcome. `seq` numbers the entries of the actor, and
+ * `position` those of the whole shard. Entries are immutable, and replaying them rebuilds the actor. Most
+ * optional fields record a decision of the step that a replay must repeat.
+ */
 export interface JournalEntry {
   readonly address: Address
   readonly seq: number
@@ -74,48 +82,47 @@ export interface JournalEntry {
   /** When the owner applied it, in ms since 1970; never less than in the actor's entry before. */
   readonly at: number
   readonly command: Command
-  /** `held`: not stepped because the actor is quarantined; the command gets another entry after the release. */
+  /** `held` means that the record stores the command for later. It gets another entry when it is stepped. */
   readonly outcome: 'applied' | 'unhandled' | 'failed' | 'held'
-  /** Why the step failed, or the error in which it ended the actor; with the stack, which no replay compares. */
+  /** The error that failed the step or ended the actor. A replay does not compare its stack. */
   readonly error?: TracedErrorValue
-  /** The state's value after it, if that has changed, for display. */
+  /** The new state value, if the step changed it. It is used for display. */
   readonly value?: unknown
   /** Hash of its effects and, on a sample of entries, of the state after it (runtime/core/engine/step/entry.ts). */
   readonly digest?: string
-  /** The newest format that the step has used (formats.ts). Absent: the first. */
+  /** The newest format that the step used (formats.ts). It is omitted for the first format. */
   readonly format?: number
   /** Changes of its code that a workflow has adopted in this step. */
   readonly patches?: readonly string[]
   /** The retries and deadlines that the step read, where they differ from those with which its version first ran. */
   readonly policies?: Policies
-  /** As in the actor's record. */
+  /** The actor's `ActorRecord.generation` at this step. */
   readonly generation?: string
-  /** The limits that made a workflow queue steps in this step. */
+  /** The limits in force, if they made a workflow queue some of its work for later. */
   readonly capacity?: Capacity
-  /** Those of the invocations that the step started, in their order. */
+  /** The concatenated `keyHashes` of the invocations that the step started. */
   readonly keyHashes?: string
   /** Set if a workflow continued as new on another version in this step. */
   readonly upgrade?: RestartUpgrade
-  /** For an entry that ends a workflow: the events that it had not received. Beyond 64 KiB in all, only their types. */
+  /** The events that a workflow had not received when this step ended it. Past 64 KiB only types are kept. */
   readonly unreceived?: readonly ActorEvent[]
-  /** The edition by which the step ran, if the step depends on it. Absent: 1. */
+  /** The edition by which the step ran. It is omitted for edition 1, and if the step did not depend on it. */
   readonly edition?: Edition
 }
 
 export interface RestartUpgrade {
   readonly version: string
   readonly reparsed?: ReparsedValues
-  /** Those that the step read on the old version. The entry has those of the new one. */
+  /** The policies that the step read before the upgrade. `JournalEntry.policies` has those read after it. */
   readonly policies?: Policies
 }
 
 export interface RecordChange {
   readonly record: ActorRecord
-  /** Values by which the record is found. */
   readonly index: RecordIndex
   /** Whether to keep this record as a persisted snapshot too. */
   readonly persistSnapshot: boolean
-  /** The actor before the commit, if its lists are long and may be stored as changes. It is not stored itself. */
+  /** The previous record, against which long lists can be stored as changes. It is not stored itself. */
   readonly before?: ActorRecord
 }
 
@@ -123,15 +130,15 @@ export interface RecordChange {
 export interface RecordIndex {
   readonly value: unknown
   readonly tags: readonly string[]
-  /** When the actor's first timer is due, in its own time; undefined: none. */
+  /** When the actor's earliest timer is due, in the actor's own time. */
   readonly timerDueAt?: number
   /** When the engine must act next for the actor, in real time (retries, deadlines). */
   readonly retryDueAt?: number
-  /** Whether it has attempts to dispatch or replies to wait for. */
+  /** Whether the actor has attempts to dispatch or replies to wait for. */
   readonly hasWork: boolean
-  /** Set while it is quarantined; then none of its timers and retries is due. */
+  /** While an actor is quarantined, none of its timers and retries is due. */
   readonly quarantined?: true
-  /** Whether an activity of it has failed and waits for its next attempt. */
+  /** Whether an activity has failed and waits for its next attempt. */
   readonly retrying?: true
   readonly attributes?: Attributes
   /** Set if its record has `failedTask`. */
@@ -144,9 +151,12 @@ export interface PublishedEvent {
   readonly position: number
   readonly at: number
   readonly event: ActorEvent
-  /** Only after a restore: the id that it had in the event log that it was first published to. */
+  /** A restore sets this to the id that the event had in its original event log. */
   readonly originalId?: string
-  /** Only after a restore: the consumer groups that had read it although it is after their new offset, or know it by another id. */
+  /**
+   * A restore notes here which consumer groups have already read the event although it lies after their new
+   * offset, and which know it by another id.
+   */
   readonly groups?: Readonly<Record<string, { readonly isRead?: boolean; readonly id?: string }>>
 }
 
@@ -156,23 +166,28 @@ export interface DeadLetter {
   readonly at: number
   readonly command: Command
   readonly error: ErrorValue
-  /** Set if it is not dead, but waits for a member that has this code (runtime/core/engine/commit/held-for-code.ts). */
+  /**
+   * Set if the command has not failed, but waits for a member that has this code
+   * (runtime/core/engine/commit/held-for-code.ts).
+   */
   readonly heldFor?: MissingCode
 }
 
 export interface MissingCode {
   readonly type: string
-  /** Absent: any. */
+  /** If this is omitted, any version of the type will do. */
   readonly version?: string
 }
 
 /** A position in a stream that an inbox reads: what comes after it has not been stepped. */
 export interface InboxPosition {
-  /** Which of the shard's inboxes. */
   readonly inbox: 'commands' | 'sends'
-  /** Sequence of the last message read, from 1; 0: none. */
+  /** The stream sequence of the last message read, or 0 if none was read. */
   readonly sequence: number
-  /** Hash of that message, which proves later that the stream is the same. At the start of a recreated log: of the last commit before it. */
+  /**
+   * The hash of that message, which proves later that the stream is the same. At the start of a recreated
+   * log, it is the hash of the last commit in the previous log.
+   */
   readonly hash: string
   /** How many commands of that message were taken, if not all. Reading continues within it. */
   readonly index?: number
@@ -189,7 +204,7 @@ export interface ResolvedLetter {
 export interface StateAt {
   readonly seq: number
   readonly state: StateBytes
-  /** Only the readers of patches need them. May have to decode them. */
+  /** Returns the lists, which may have to be decoded. Only code that applies patches needs them. */
   lists?(): RecordLists
 }
 

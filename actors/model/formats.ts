@@ -16,8 +16,9 @@
 export const CURRENT_FORMAT = 7
 
 /**
- * The format from which each feature may be written. What older members ignore, refuse or keep as it is needs no name here, and is written at once:
- * a new header, request, key of a bucket, or instance of a user's class.
+ * The format from which each feature may be written. A feature needs no entry here if older members can
+ * safely ignore, refuse or preserve it, as with a new header, request, bucket key or instance of a user's
+ * class.
  */
 export const FORMAT_OF = {
   /** `JournalEntry.patches`. */
@@ -57,7 +58,10 @@ export const FORMAT_OF = {
   /** The state of an agent without recorded steps, and its pages of messages (machines/agent/agent.ts). */
   agentState: 4,
 
-  /** The rules 5 of a workflow's rows (machines/workflow/recorded-steps.ts): buffered events, and waiting for the actors that it ends. */
+  /**
+   * Version 5 of the rules for a workflow's recorded steps (machines/workflow/recorded-steps.ts): buffered
+   * events, and waiting for the actors that it ends.
+   */
   workflowRules: 5,
   /** Queued steps of a workflow, `JournalEntry.capacity`, more effects in a step, and a workflow's effects counted by kind. */
   queuedSteps: 5,
@@ -125,13 +129,17 @@ export const FORMAT_OF = {
    * is written at once, since older members ignore it: a row of the table `fingerprint`, the key `store` of the bucket of shards.
    */
   storedKeys: 6,
-  /** The rules 6 of a workflow's rows: hashes of the inputs of its steps, the key of a fork's original, and no step that is yielded twice. */
+  /**
+   * Version 6 of the rules for a workflow's recorded steps: they hold hashes of their inputs and the key of a
+   * fork's original, and a step cannot be yielded twice.
+   */
   inputHashes: 6,
   /** In a step, the `constructor` of a date is the global `Date`. */
   dateConstructors: 6,
   /**
-   * Also in the rules 6: code gets the result of a `shield` before its stop, and a failed task leaves no caller waiting. The
-   * operation `overflow`, and a workflow's reserve above `recordBytesMax`. A restart that is called off runs the `finally` blocks.
+   * Also part of version 6 of the workflow rules: code gets the result of a `shield` before its stop, and a
+   * failed task leaves no caller waiting. The operation `overflow`, and a workflow's reserve above
+   * `recordBytesMax`. A restart that is called off runs the `finally` blocks.
    */
   endings: 6,
   /** `ActorRecord.failedTask`, also in restore points, and `RecordIndex.hasFailedTask`. */
@@ -188,7 +196,10 @@ export const FIRST_FORMAT = 1
 /** The format that each schema of journals belongs to. Checkpoints with it are made once all members read that format. */
 export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4, 12: 5, 13: 6 }
 
-/** By the format that a cluster writes: the schema that its journals keep, so that a member can go back to the release of that format. */
+/**
+ * Maps the format that a cluster writes to the schema that its journals keep, so that a member can be
+ * downgraded to the release of that format.
+ */
 export const DOWNGRADE_SCHEMAS: Readonly<Record<number, number>> = { 4: 11, 5: 12 }
 
 /**
@@ -208,7 +219,9 @@ export interface FormatGate {
   edition?(): Edition
   /** Whether a workflow adopts a change of its code in this step. A replay makes the recorded decision. */
   adoptsChange(change: string): boolean
-  /** What the step may begin within the limits. Undefined: anything. In a replay it is what was recorded. */
+  /**
+   * Returns how much work the step may start, or undefined for no limit. A replay gets the recorded value.
+   */
   capacity?(): Capacity | undefined
   /** Records the capacity in the entry, because the step has left something for later. */
   recordCapacity?(): void
@@ -217,12 +230,12 @@ export interface FormatGate {
 /** How many invocations, children and timers an actor may have, and how many of the first two its step may start. */
 export type Capacity = readonly [invocations: number, children: number, timers: number, starts: number]
 
-/** For a step of a logic. Outside of the engine everything may be used. */
+/** Whether a logic may write this format in its step. Outside the engine every format is allowed. */
 export function mayUse(context: { readonly formats?: FormatGate }, format: number): boolean {
   return context.formats === undefined || context.formats.mayUse(format)
 }
 
-/** For a step of a logic. Outside of the engine it is 1. */
+/** Returns the edition by which a logic takes its step. Outside the engine that is 1. */
 export function editionOf(context: { readonly formats?: FormatGate }): Edition {
   return context.formats?.edition?.() ?? 1
 }

@@ -1,7 +1,10 @@
 /**
- * Filters and order of lists of actors, and the position after which the next page begins. Without `orderBy` order and position are by address. With it, actors are in the
- * order of that attribute (`-name`: descending; numbers and booleans before strings), then by address; a position is `<address>,<value as JSON>`.
- * With `order` they are in the order of the times at which they started or entered their state, which are the values of positions.
+ * Filters, sort orders and paging for lists of actors. A page begins after a position.
+ *
+ * By default actors are sorted by address, and a position is an address. `orderBy` sorts by an attribute
+ * (`-name` for descending; numbers and booleans before strings), and `order` by the time at which an actor
+ * started or entered its state. In both cases the address breaks ties, and a position is `<address>,<value as
+ * JSON>`.
  */
 
 import { InvalidEventError } from '../errors/errors.js'
@@ -95,7 +98,7 @@ export interface Ordering {
   readonly order?: keyof typeof TIME_ORDERS | undefined
 }
 
-/** Undefined for the order of addresses. @throws InvalidEventError */
+/** Returns the requested order, or undefined for the default order by address. @throws InvalidEventError */
 export function orderOf({ orderBy, order }: Ordering, after?: string): AttributeOrder | undefined {
   if (order === undefined) return orderBy === undefined ? undefined : new AttributeOrder(orderBy, after)
   if (orderBy !== undefined) throw new InvalidEventError("'order'", "either 'order' or 'orderBy'", 'both')
@@ -110,7 +113,7 @@ export function positionOf(actor: Sortable, ordering: Ordering): string {
   return order === undefined ? actor.address : `${actor.address},${JSON.stringify(order.keyOf(actor)?.value)}`
 }
 
-/** `positionOf` a row of the verb `list`, whose `id` is its address. */
+/** Like `positionOf`, for a row of the verb `list`, which has its address in `id`. */
 export function rowPositionOf(
   row: Omit<Sortable, 'address'> & { readonly id: string },
   ordering: Ordering,
@@ -162,9 +165,9 @@ export interface ListFilter {
   readonly quarantined?: boolean
   /** Only actors with an activity that failed and will be retried, or only others. */
   readonly retrying?: boolean
-  /** With `roots`: an actor is also retrying if a child is, and while the attempt runs. */
+  /** With `roots`, widens `retrying` to include retries of children, and retries that are already running. */
   readonly withChildren?: boolean
-  /** Last entry at or before that time, in ms since 1970. */
+  /** Only actors whose last entry is at or before this time, in ms since 1970. */
   readonly idleSince?: number
   readonly where?: Where
   /** What the key of the actor, or of its root, begins with. */

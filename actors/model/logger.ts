@@ -55,12 +55,12 @@ function messageOf(values: readonly unknown[]): string {
   try {
     return format(...values.map(formattable))
   } catch {
-    // As for a big integer in `%j`.
+    // `format` can throw, for example on a bigint in `%j`.
     return format(...values.map(value => (typeof value === 'string' ? value : inspect(loggable(value)))))
   }
 }
 
-/** Formatting would show all fields of an error, with the request that an HTTP client has attached. */
+/** Makes a value safe to format. An error would show all its fields, such as an HTTP client's request. */
 function formattable(value: unknown): unknown {
   const text = () => withoutUrlSecrets(String(value))
   if (isAnyError(value)) return text()
@@ -76,7 +76,10 @@ function hasOwnText(value: object): boolean {
   )
 }
 
-/** The fields for the first argument of a log method. An error is `err`, and what has no fields of its own, such as a list, is `value`. */
+/**
+ * Turns the first argument of a log method into fields. An error goes under `err`, and a value without fields
+ * of its own, such as a list, under `value`.
+ */
 export function fieldsOfLine(first: object | null): object {
   if (isAnyError(first)) return { err: first }
   try {

@@ -33,15 +33,15 @@ export interface StepContext {
   /** An integer from which random values derive during the step (machines/common/random.ts). */
   readonly seed: number
   /**
-   * Distinguishes the actor and its parent from others at their addresses (record.ts), and the last epoch that was used. Absent: references contain
-   * only addresses.
+   * The incarnations tell the actor and its parent from other actors at their addresses (record.ts), and
+   * `epoch` is the last epoch used. Without these fields, references contain only addresses.
    */
   readonly incarnation?: number
   readonly parentIncarnation?: number | undefined
   readonly epoch?: number
-  /** What the step may write. Absent: everything. */
+  /** Decides which formats the step may write. Without it, all are allowed. */
   readonly formats?: FormatGate
-  /** Asked at `continueAsNew`. Undefined: the workflow stays on its version. */
+  /** A workflow asks this at `continueAsNew`, and stays on its version unless it gets a `NextRun`. */
   readonly upgrader?:
     | { nextRun(input: unknown, mailbox: () => readonly ActorEvent[]): NextRun | undefined }
     | undefined
@@ -51,7 +51,7 @@ export interface StepContext {
 export interface NextRun {
   readonly logic: ActorLogic
   readonly input: unknown
-  /** In place of those in its mailbox, one for one. */
+  /** The converted events, which replace those in the mailbox one for one. */
   readonly events: readonly ActorEvent[]
 }
 
@@ -62,7 +62,9 @@ export interface EventStimulus {
   readonly call?: { readonly id: string; readonly hash: string }
 }
 
-/** Written to the log after the commit, and never in a replay. It is no effect, so digests do not depend on it. */
+/**
+ * A line that is logged after the commit, and never in a replay. It is not an effect, so digests ignore it.
+ */
 export interface LogLine {
   readonly level: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal'
   readonly fields: object
@@ -75,10 +77,11 @@ export interface LogLine {
 
 /** The error of a workflow's background task. */
 export interface TaskFailure extends Pick<ErrorValue, 'name' | 'message' | 'code'> {
-  /** `at` of the entry in which the task has failed. */
+  /** The time of the step in which the task failed. */
   readonly at: number
 }
 
+/** What a logic returns for one stimulus: its next state, and the effects for the engine to carry out. */
 export interface Step<State> {
   readonly state: State
   readonly effects: readonly Effect[]
@@ -89,13 +92,20 @@ export interface Step<State> {
   /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
   readonly thrown?: unknown
   readonly logs?: readonly LogLine[]
-  /** For a step that ends a workflow: the events that were still in its mailbox. */
+  /** The events that were still in a workflow's mailbox, if this step ended the workflow. */
   readonly unreceived?: readonly ActorEvent[] | undefined
-  /** Set if the code of a workflow has run. `ending`: it has ended, or is on its way to an end or a restart. */
+  /**
+   * Set if the step ran a workflow's code. It is `ending` if the code has ended, or is about to end or
+   * restart.
+   */
   readonly code?: 'running' | 'ending'
-  /** With `code`: the oldest failure of a task that no code has seen. */
+  /**
+   * The oldest failure of a background task that the code has not seen. It is valid only if `code` is set.
+   */
   readonly failedTask?: TaskFailure | undefined
-  /** For a large state: the bytes of `encode`, in a form that shares the unchanged parts with the state before. */
+  /**
+   * A large state may come already encoded, in a form that shares unchanged bytes with the previous state.
+   */
   readonly encoded?: SplitBytes | undefined
 }
 
@@ -107,8 +117,13 @@ export interface ReplayProblem extends Error {
 export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'
 
 /**
- * Invariants: `initial` and `step` are synchronous and pure, pass on what user code throws, and never change the given state; `decode(encode(state))`
- * behaves as `state` does; `decode`, `encode`, `status` and `snapshot` run no user code.
+ * The code of an actor, as a function from a state and a stimulus to the next state and its effects. The
+ * engine stores the encoded state and carries out the effects, so a logic does no input or output. Most
+ * optional members serve workflows.
+ *
+ * Invariants: `initial` and `step` are synchronous and pure, pass on what user code throws, and never change
+ * the given state; `decode(encode(state))` behaves as `state` does; `decode`, `encode`, `status` and
+ * `snapshot` run no user code.
  */
 export interface ActorLogic<State = unknown> {
   initial(input: unknown, context: StepContext): Step<State>
@@ -128,38 +143,44 @@ export interface ActorLogic<State = unknown> {
    * Runs user code, but has no effects and no logs.
    */
   replayProblem?(state: State, self: Address): ReplayProblem | undefined
-  /** Absent if a call may get another input than it was recorded with. */
+  /** Detects calls whose input has changed. It is omitted if the logic allows such changes. */
   readonly calls?: RecordedCalls<State> | undefined
-  /** Why an event must not be stored, if so. Not asked in a replay. */
+  /** Returns an error if the event must be refused instead of stored. A replay does not call this. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
   /** A call that the state keeps, by its command id. Runs no user code. Only a logic with this method takes calls. */
   findCall?(state: State, id: string): CallState | undefined
-  /** Only for an `each` of children: the ids of those that have failed, and the step that resumes them. */
+  /** Lets an `each` of children list the ids of its failed children, and resume them. */
   readonly items?: {
     failed(state: State): readonly string[]
     resumeFailed(state: State, context: StepContext): Step<State>
   }
-  /** Whether it copies inputs and outputs before user code gets them, and the inputs of the effects that it returns. */
+  /**
+   * Whether the logic itself copies the inputs and outputs that it gives to user code, and the inputs of its
+   * effects. The engine then skips its own copies.
+   */
   readonly copiesValues?: boolean
   status(state: State): ActorStatus
   /** @throws UnserialisableError when the state contains something that cannot be encoded. */
   encode(state: State): Uint8Array
   decode(bytes: Uint8Array): State
-  /** Absent if its states have none of the parts that a reader finds. */
+  /** Only a logic whose states have the parts that a `StateReader` reads needs one. */
   readonly reader?: StateReader | undefined
   /** The state as users see it. */
   snapshot(state: State): ActorSnapshot
   /** What `src` in an effect refers to; undefined when there is nothing of that name. */
   source(src: string): Source | undefined
-  /** The names that `source` knows, for checks of names that users give. Absent: none. */
+  /** The names that `source` knows, against which the names that users give are checked. */
   readonly sourceNames?: readonly string[] | undefined
-  /** Plain data that are equal for equal states, for digests. With `formats`, a running hash may stand for a large part. */
+  /**
+   * Returns the state as plain data for digests, so equal states must give equal data. If `formats` allows
+   * it, a running hash may replace a large part.
+   */
   canonical(state: State, formats?: FormatGate): unknown
 }
 
 /** Reads parts of the encoded state of a workflow or an agent. Runs no user code. */
 export interface StateReader {
-  /** A state that has the same snapshot, without long recorded steps. It cannot be stepped. */
+  /** Strips long recorded steps from a state. The result has the same snapshot, but cannot be stepped. */
   visible(state: StateBytes): Uint8Array
   /** Whether it has the recorded steps that `replayProblem` needs. */
   isReplayable(state: Uint8Array): boolean
@@ -167,7 +188,10 @@ export interface StateReader {
   ending(state: StateBytes): readonly string[]
   /** The events that it has not received yet. */
   mailbox(state: StateBytes): readonly ActorEvent[] | undefined
-  /** The types of the events that it waits for. Undefined for a state without recorded steps, which has states of its own. */
+  /**
+   * The event types that the workflow waits for. Returns undefined for an actor that has no recorded steps,
+   * since that has named states instead.
+   */
   awaitedEvents(state: Uint8Array): readonly string[] | undefined
   /** The calls that the state keeps, by their command ids. */
   calls(state: Uint8Array): ReadonlyMap<string, CallState>
@@ -175,7 +199,7 @@ export interface StateReader {
   withoutUnreceivedCalls(state: Uint8Array): Uint8Array
   /** The names of the steps that it has taken or waits for. */
   stepNames(state: Uint8Array): readonly string[]
-  /** The state of the actor at `from`, for its fork at `to`. */
+  /** Adapts the state of the actor at `from` for its fork at `to`. */
   relocated(state: Uint8Array, from: Address, to: Address): Uint8Array
 }
 
@@ -193,9 +217,12 @@ export interface CallState {
 
 /** Compares a state that was rebuilt from an actor's history with its present one, which shows the calls that it has made. */
 export interface RecordedCalls<State> {
-  /** Whether the present state still has the recorded steps with which the other one begins. */
+  /** Whether the recorded steps with which `rebuilt` begins are still part of `present`. */
   isSameRun(rebuilt: State, present: State): boolean
-  /** The id of the first call in the rebuilt state that was made with another input, or not at all. `continueAsNew` stands for the run's input. */
+  /**
+   * Returns the id of the first call in `rebuilt` that the actor really made with another input, or never
+   * made. Returns `continueAsNew` if the input of the run differs.
+   */
   changed(
     rebuilt: State,
     present: State,
@@ -253,7 +280,7 @@ export interface EachSource {
 export interface ChildSource {
   readonly kind: 'child'
   readonly logic: ActorLogic
-  /** That of the child's definition. */
+  /** The cancel event of the child's own definition. */
   readonly cancelEvent?: CancelEvent | undefined
   readonly parser?: Parser | undefined
   /** Absent for a machine without a definition, which has the edition of its parent. */
@@ -275,12 +302,13 @@ export interface DeclaredSchemas {
 /** The `input` and `events` schemas of a definition. A value without a schema is returned as it is. */
 export interface Parser {
   readonly schemas?: DeclaredSchemas
-  /** For a step. */
+  /** `input` and `event` parse a value synchronously, within a step. */
   input(input: unknown): Parsed
   event(event: ActorEvent): Parsed
   /**
-   * Before a command is accepted. They return the problem, and may be asynchronous.
-   * @param isCopy whether the step will get an equal value instead of this one
+   * `checkInput` and `checkEvent` run before a command is accepted, and may be asynchronous. They return the
+   * problem, if there is one.
+   * @param isCopy whether the step will get an equal value instead of this object
    */
   checkInput(input: unknown, isCopy?: boolean): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent, isCopy?: boolean): Promise<string | undefined> | string | undefined
@@ -312,7 +340,7 @@ export interface ActivityCall {
   readonly services: Services
   /** Aborted when the invocation is stopped, when its time is over, and when the runtime stops. */
   readonly signal: AbortSignal
-  /** From 1. Repetitions after a crash count. */
+  /** The number of this attempt, starting at 1. Repetitions after a crash count. */
   readonly attempt: number
   /** Unique to the invocation, and stable across its attempts. */
   readonly idempotencyKey: string
@@ -352,11 +380,11 @@ export interface ActivityPolicy {
   readonly maxMs: number
   /** Classes, names or codes of errors that are not retried. */
   readonly nonRetryable: readonly string[]
-  /** Those of them that were given as classes. Their instances match under any name. */
+  /** The entries of `nonRetryable` that were given as classes. Their instances match under any name. */
   readonly nonRetryableClasses?: readonly ErrorClass[]
   readonly attemptMs: number
   readonly overallMs: number
-  /** An attempt fails without a heartbeat for that long; 0: never. */
+  /** An attempt fails if it sends no heartbeat for this long. 0 disables the check. */
   readonly heartbeatMs: number
   /** Never repeat an attempt that may have begun: if its process dies, the result is the error `OutcomeUnknown`. */
   readonly once: boolean
@@ -364,9 +392,9 @@ export interface ActivityPolicy {
   readonly onStop?: 'wait'
   /** The work queue it belongs to, for external workers. */
   readonly queue: string | InputFunction | undefined
-  /** Among waiting attempts, lower ones begin first. Absent: 0. */
+  /** Waiting attempts with a lower number begin first. The default is 0. */
   readonly priority?: number | InputFunction
-  /** Limits over all processes, shared by the activities with the same key; without a key, by those with the same name. */
+  /** Limits that hold across all processes. Activities share them by `key`, or by name if there is no key. */
   readonly throttle?: {
     readonly concurrency?: number
     readonly perSecond?: number
@@ -382,8 +410,9 @@ export interface ActivityPolicy {
  */
 export type Effect =
   /**
-   * Start an activity, an ask or an `each` under `id`; `src` names it among the logic's sources. `epoch` distinguishes it from earlier ones under that id,
-   * if the logic has to know it (`StepContext.epoch`). Absent: the next epoch.
+   * Start an activity, an ask or an `each` under `id`; `src` names it among the logic's sources. `epoch`
+   * distinguishes it from earlier ones under that id, if the logic has to know it (`StepContext.epoch`). By
+   * default the engine assigns the next epoch.
    */
   | {
       readonly type: 'invoke'
@@ -408,7 +437,10 @@ export type Effect =
    * child, started actor or attempt under `id` to end, and still report its end.
    */
   | { readonly type: 'stop'; readonly id: string; readonly isAwaited?: true }
-  /** Give `event` to `to` (default: the actor itself) `delayMs` after the command's `at`. A second timer with the same `id` is added to the first. */
+  /**
+   * Give `event` to `to` (default: the actor itself) `delayMs` after the command's `at`. A second timer with
+   * the same `id` does not replace the first.
+   */
   | {
       readonly type: 'timer'
       readonly id: string
@@ -419,7 +451,7 @@ export type Effect =
     }
   /** Remove the newest timer with that `id`. */
   | { readonly type: 'cancel'; readonly id: string }
-  /** `instance`: only for that one, if another actor is at the address by then. */
+  /** Send an event. With `instance`, it is dropped if another actor has taken the address by then. */
   | {
       readonly type: 'send'
       readonly to: Address
@@ -449,5 +481,5 @@ export const POLICY_FIELDS = {
 
 export type PolicyField = keyof typeof POLICY_FIELDS
 export type PolicyValues = Partial<Pick<ActivityPolicy & Pick<AskSource, 'timeoutMs'>, PolicyField>>
-/** By the name of a source. */
+/** Policy values by the name of their source. */
 export type Policies = Readonly<Record<string, PolicyValues>>

@@ -1,9 +1,11 @@
 /**
- * Problems: retrying activities, failed actors and dead letters, grouped by kind, type, activity, error name, message pattern and detail.
+ * A problem is a group of retrying activities, failed actors or dead letters that have the same kind, type,
+ * activity, error name, message pattern and detail.
  *
- * A group's id depends on nothing else, so all shards and journals agree on it. It is `<kind>-<family>-<message>-<detail>`, the
- * last three being hashes. Without its last part it names all groups with that message, as ids did before format 6; without two, the
- * family. Such a wider group is shown in place of its parts if they are too many, or if the part of some member is not known.
+ * Its id depends on nothing else, so all shards and journals agree on it. The id is
+ * `<kind>-<family>-<message>-<detail>`, where the last three parts are hashes. A prefix names a wider group:
+ * without `detail` all groups with that message, as ids did before format 6, and without `message` the whole
+ * family. The wider group is shown if it has too many subgroups, or if the subgroup of a member is unknown.
  */
 
 import { createHash } from 'node:crypto'
@@ -12,7 +14,7 @@ import { type Address, idOf } from './address.js'
 
 export type ProblemKind = 'retrying' | 'failed' | 'deadLetter'
 
-/** The `activity` of a group of the kind `failed` whose members still run: a background task of each has failed. */
+/** The `activity` of a `failed` group whose actors are still running, but have a failed background task. */
 export const BACKGROUND_TASK = '(task)'
 
 /** What the members of a group have in common. */
@@ -26,7 +28,7 @@ export interface Cause {
   readonly name: string
   /** Pattern of the message. Absent for a family. */
   readonly message?: string
-  /** What tells errors with one message apart, if there is anything: `detailOf`. */
+  /** Tells errors with the same message apart, for example by their HTTP status (see `detailOf`). */
   readonly detail?: string
 }
 
@@ -60,9 +62,9 @@ export interface Problems<Example = Occurrence> {
   readonly more: number
 }
 
-/** Groups in a response. */
+/** The maximum number of groups in a response. */
 export const PROBLEMS_MAX = 100
-/** Groups of one family, and of one message. */
+/** A family or a message with more subgroups than this is shown as one group. */
 export const FAMILY_MESSAGES_MAX = 25
 
 const PATTERN_CHARS_MAX = 200
@@ -89,7 +91,7 @@ type AnyError = Pick<ErrorValue, 'name' | 'message'> &
   Partial<Record<'code' | 'status' | 'statusCode' | 'cause', unknown>>
 
 const CAUSES_MAX = 8
-/** Not every such number is a status: "order 503 is unknown". */
+/** Finds an HTTP status by the words around it, since a bare number may be none: "order 503 is unknown". */
 const STATUS_IN_TEXT = [
   /\b(?:status(?:[ _]?code)?|code|http(?:\/[\d.]+)?|error|(?:responded|answered|replied|failed|returned)(?: with)?)\W{1,3}([45]\d\d)(?![\w-]|[.,]\d)/i,
   /(?<![\w.-])([45]\d\d)\W{1,3}(?:Bad [RG]|Unauthorized|Payment R|Forbidden|Not [AFI]|Conflict|Unprocessable|Too Many|Internal S|Service U|Gateway T)/,
@@ -102,7 +104,7 @@ function detailOf(error: AnyError, key: string): string {
   for (let depth = 0; ; depth++) {
     const status = statusOf(last)
     if (status !== undefined) parts.add(`status ${status}`)
-    // Databases have codes of five digits.
+    // Short codes are kept as they are, since the error codes of databases have five digits.
     if (typeof last.code === 'string')
       parts.add(
         /^\w{1,6}$|^[A-Z][A-Z\d_]{1,63}$/.test(last.code) ? last.code : messagePattern(last.code, key),
@@ -128,7 +130,7 @@ function hashOf(parts: readonly unknown[]): string {
   return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, HASH_CHARS)
 }
 
-/** A short number is part of a name, as in `S3Error`. */
+/** Replaces long numbers in a name with `*`. A short number belongs to the name, as in `S3Error`. */
 function namePattern(name: string): string {
   return String(name)
     .slice(0, NAME_CHARS_MAX)
@@ -137,7 +139,10 @@ function namePattern(name: string): string {
 
 const QUOTED = /(?<![\p{L}\p{N}])(?:'[^']*'|"[^"]*"|`[^`]*`|“[^”]*”)/gu
 const WORD = /[\p{L}\p{N}_%@/+-]+(?:[.:=?&#~][\p{L}\p{N}_%@/+-]+)*=*/gu
-/** Has a digit, is an address or a path, is hexadecimal, or is an id like `cus_NffrFeUf`. */
+/**
+ * Matches a word that varies between messages: one with a digit, an address, a path, a hexadecimal string, or
+ * an id like `cus_NffrFeUf`.
+ */
 const VARIABLE = /\p{N}|[@/]|^[a-f-]{8,}$|^[A-F-]{8,}$|^[a-z]+_(?=.*[a-z])(?=.*[A-Z])[A-Za-z]{8,}$/u
 
 /** The first line, with `*` for the actor's key, quoted text, numbers, ids and lists of those. */
@@ -181,7 +186,7 @@ export function familyOf<Of extends Cause>({ message: _, ...cause }: Of): Of {
   return { ...messageGroupOf(cause), id: cause.id.split('-', 2).join('-') } as Of
 }
 
-/** The group of all errors with its message. A family stays as it is. */
+/** Widens a group to all errors with the same message. A family is returned unchanged. */
 export function messageGroupOf<Of extends Cause>({ detail: _, ...cause }: Of): Of {
   return { ...cause, id: cause.id.split('-', 3).join('-') } as Of
 }
@@ -191,7 +196,7 @@ export function isDetailed(id: string): boolean {
   return id.split('-').length === 4
 }
 
-/** The groups, in one list for each wider group. */
+/** Partitions the groups by the wider group that each belongs to. */
 function within<Of extends Cause>(wider: (group: Of) => Of, groups: readonly Of[]): Of[][] {
   const lists = new Map<string, Of[]>()
   for (const group of groups) {
@@ -203,7 +208,10 @@ function within<Of extends Cause>(wider: (group: Of) => Of, groups: readonly Of[
   return [...lists.values()]
 }
 
-/** Adds up parts of groups, and replaces groups by wider ones where there are too many, or where a part is of the wider one. */
+/**
+ * Adds up partial counts of groups. Subgroups are merged into their wider group if there are too many, or if
+ * one of the counts is known only for the wider group.
+ */
 export function joinedProblems<Example>(parts: Iterable<ProblemGroup<Example>>): Problems<Example> {
   const narrowest = within(messageGroupOf, added(parts)).flatMap(groups =>
     groups.length <= FAMILY_MESSAGES_MAX && groups.every(({ id }) => isDetailed(id))

@@ -18,60 +18,71 @@ import type { ActorEvent, Command, InvocationToken, MemberSession } from './comm
 import type { ActorStatus, TaskFailure } from './logic.js'
 import type { TimerSortKey } from './sort-key.js'
 
+/**
+ * All that the engine needs to take an actor's next step. `state` is the encoded state of the actor's logic.
+ * Around it the engine keeps the work in progress (timers, invocations, children), the actors that wait for
+ * this one, and the commands that the actor remembers or holds.
+ *
+ * Every step makes a new record. Its `seq`, `position` and `at` are those of that step's entry: the number in
+ * the actor's history (starting at 1), the number in the shard, and the time.
+ */
 export interface ActorRecord {
   readonly address: Address
-  /** Position of the entry that created it. */
+  /** The position of the entry that created the actor. It tells successive actors at one address apart. */
   readonly incarnation: number
-  /** Version of the definition that it stays on. */
+  /** The version of the definition to which the actor is pinned. */
   readonly version: string
-  /** Names the structure that it runs, if its version has had another one before (runtime/core/engine/verify/version-history.ts). */
+  /**
+   * Identifies the structure of the actor's code, if its version had a different structure before
+   * (runtime/core/engine/verify/version-history.ts).
+   */
   readonly generation?: string
-  /** Number of its last entry, from 1. */
   readonly seq: number
-  /** Position of its last entry in the shard. */
   readonly position: number
-  /** `at` of its last entry. */
   readonly at: number
   readonly status: ActorStatus
-  /** State of its logic, encoded. */
   readonly state: StateBytes
-  /** For a child: its logic, and the invocation to notify when it ends. */
+  /** Set if this actor is a child. */
   readonly child?: ParentLink
   readonly timers: readonly Timer[]
   readonly invocations: ById<Invocation>
   readonly children: ById<Child>
-  /** Last epoch and last timer number that were used. */
+  /** Counters: the last epoch given to an invocation or child, and the last number given to a timer. */
   readonly epoch: number
   readonly timer: number
   /** Recently applied commands, oldest first. */
   readonly recent: readonly RecentCommand[]
-  /** Set once an older one has moved to the journal's index of ids. Only then is the index read. */
+  /**
+   * Set once a command has moved from `recent` to the journal's index of ids. Only then is the index read.
+   */
   readonly hasOlderIds?: true
-  /** Reason of its termination, if it was terminated. */
+  /** The reason why the actor was terminated. */
   readonly terminated?: string
-  /** Reason of its first cancellation, also while it cleans up. */
+  /** The reason of the actor's first cancellation. It is already set while the clean-up runs. */
   readonly cancelled?: string
-  /** Set while it is quarantined. */
   readonly quarantine?: Quarantine
-  /** Of a root that another actor started: the invocation that gets its end as a result. */
+  /** If another actor started this root, the invocation that receives its outcome. */
   readonly link?: InvocationToken
-  /** Invocations of other actors that wait for its end: the operation `watch`. */
+  /** Invocations of other actors that wait for this one to end (the operation `watch`). */
   readonly watchers?: readonly InvocationToken[]
   /** Invocations of other actors that wait for its replies, with the ids of their calls. */
   readonly callers?: readonly { readonly id: string; readonly token: InvocationToken }[]
   /** Search attributes, as computed in its last step. They are not part of its state. */
   readonly attributes?: Attributes
-  /** Of a child that cleans up: the operation `spawn` of the next child at its address, and the messages for that one. */
+  /** While a child cleans up, it holds the `spawn` and the messages for the next child at its address. */
   readonly successor?: readonly Command[]
-  /** Of a failed actor: commands whose senders were only told that they are stored, oldest first. They are stepped when it continues. */
+  /**
+   * A failed actor holds the commands whose senders were told only that they are stored. They are stepped,
+   * oldest first, when the actor continues.
+   */
   readonly undelivered?: readonly Command[]
-  /** Of an ended actor that a retry has prepared: its encoded `ResumePoint` (revision.ts). */
+  /** The encoded `ResumePoint` (revision.ts) from which a retry will continue this ended actor. */
   readonly resumePoint?: Uint8Array
-  /** Of an active workflow: the oldest failure of a background task that its code has not seen. */
+  /** The oldest failure of a background task that the code of this active workflow has not seen. */
   readonly failedTask?: TaskFailure
 }
 
-/** A record for code that reads all of it, or puts its parts into a command. */
+/** A record with plain bytes and arrays, for code that reads all of it or puts parts of it into a command. */
 export interface PlainRecord extends ActorRecord {
   readonly state: Uint8Array
   readonly invocations: readonly PlainInvocation[]
@@ -101,33 +112,36 @@ export function isRetrying({ invocations }: Pick<ActorRecord, 'invocations'>): b
   return hasTask(invocations, ({ state }) => state === 'waiting')
 }
 
-/** Reads all tasks. */
+/** Whether any task matches. This scans all tasks. */
 export function hasTask(invocations: ById<Invocation>, matches: (task: Task) => boolean): boolean {
   return itemsOf(invocations).some(({ tasks }) => itemsOf(tasks).some(matches))
 }
 
-/** When the engine must act for a task: to begin its next attempt, or to end one that is too late. Undefined: never. */
+/** When the engine must begin a task's next attempt or time out its current one, if ever. */
 export function dueAtOf({ state, dueAt }: Task, invocation: Invocation): number | undefined {
   if (state === 'waiting' || state === 'elsewhere') return dueAt
   return state === 'asked' || state === 'offered' ? invocation.deadlineAt : undefined
 }
 
-/** Identifies one end of an actor. It changes when the actor is reset or started again, but not with commands that it ignores. */
+/**
+ * Returns a fingerprint of an ended actor. It changes when the actor is reset or started again, but not when
+ * the actor ignores a command.
+ */
 export function endOf({ incarnation, status, epoch, timer, state }: ActorRecord): string {
   return `${incarnation}.${status}.${epoch}.${timer}.${createHash('sha256').update(joined(state)).digest('base64url')}`
 }
 
 export interface Quarantine {
   readonly reason: string
-  /** `at` of the entry that began it. */
+  /** The time of the step that began the quarantine. */
   readonly since: number
-  /** Commands that came meanwhile and nobody waits for, oldest first. They are stepped first after the release. */
+  /** The commands without a waiting sender that arrived since, oldest first. A release steps them first. */
   readonly held: readonly Command[]
 }
 
-/** A child's link to its parent. */
+/** A child's link to its parent. The child reports its outcome under `token`. */
 export interface ParentLink {
-  /** Names of its logic among the sources, from the root down. */
+  /** The path of source names from the root's logic to the child's. */
   readonly srcs: readonly string[]
   readonly token: InvocationToken
   /** Whether the parent gets every state. */
@@ -141,17 +155,18 @@ export interface Child {
   readonly epoch: number
 }
 
+/** An event that is delivered at `dueAt`. `number` is unique in the actor, while timers may share an `id`. */
 export interface Timer {
   readonly number: number
   readonly id: string
-  /** Infinity after the machine has failed on it: then a dead letter holds the timer. */
+  /** This becomes Infinity if the timer's step fails. A dead letter then holds the timer's command. */
   readonly dueAt: number
   readonly event: ActorEvent
-  /** Receiver of the event; absent: the actor itself. */
+  /** The receiver of the event. By default it is the actor itself. */
   readonly to?: Address
   /** Trace context of the step that has set it. */
   readonly trace?: string
-  /** Which of successive actors at `to` is meant (record.ts); absent: whichever is there. */
+  /** Restricts the event to one of the successive actors at `to` (see `ownInstance`). */
   readonly instance?: InstanceId
   /** Position of the entry that has set it. Among timers due at the same moment, the one set first fires first. */
   readonly position?: number
@@ -159,33 +174,52 @@ export interface Timer {
   readonly place?: TimerSortKey
 }
 
-/** An activity, ask or `each` in progress. */
+/**
+ * Work that an actor has started and waits for: an activity, an ask, a started actor, or an `each` of these.
+ * `src` names its source in the logic. The logic may reuse `id`, but every invocation gets a new `epoch`, by
+ * which its results find it.
+ */
 export interface Invocation {
   readonly id: string
   readonly src: string
   readonly epoch: number
-  /** `at` of the entry that has started it. */
+  /** The time of the step that started the invocation. */
   readonly startedAt: number
-  /** Position of that entry, or of the one that recovered it; shows whether its attempts were begun by this process. */
+  /**
+   * The position of the entry that started or last recovered the invocation. It shows whether this process
+   * began the attempts.
+   */
   readonly position: number
   /** After that time no attempt begins, and an ask is given up. */
   readonly deadlineAt: number
   /** One task, or one for each item of an `each`. */
   readonly tasks: TaskList
-  /** It was stopped, and waits for the end of the attempts that run. No further attempt begins. */
+  /** The invocation was stopped and waits for its running attempts to end. No further attempt begins. */
   readonly isStopping?: true
   /** Trace context of the step that has started it, for its attempts. */
   readonly trace?: string
-  /** What the idempotency keys of its tasks contain (runtime/core/engine/step/key-hashes.ts). Absent: their indexes. */
+  /**
+   * The hashes in the idempotency keys of the tasks (runtime/core/engine/step/key-hashes.ts). Without them, a
+   * key contains the index of its task.
+   */
   readonly keyHashes?: string
 }
 
+/**
+ * One call within an invocation, across all its attempts. The engine reads from `state` what to run or wait
+ * for, so the record is enough to continue after a crash.
+ */
 export interface Task {
   readonly input: unknown
   /** The attempt that is running or will run next, from 1. */
   readonly attempt: number
   readonly state: TaskState
-  /** When `waiting`: when the next attempt is due. When `elsewhere`: when its heartbeat times out. When `offered`: since when, if not since the invocation began. */
+  /**
+   * The meaning depends on `state`:
+   * - `waiting`: when the next attempt is due.
+   * - `elsewhere`: when the attempt times out unless a heartbeat arrives.
+   * - `offered`: when the task entered its queue, if that was after the invocation began.
+   */
   readonly dueAt?: number
   readonly output?: unknown
   readonly error?: ErrorValue
@@ -195,29 +229,39 @@ export interface Task {
   readonly away?: MemberSession
   /** When an attempt that is `elsewhere` times out, with or without heartbeats. */
   readonly endsAt?: number
-  /** Number of processes in a row that ended while it ran. After three it is suspected of ending them. */
+  /**
+   * How many processes in a row died while the task ran. After three it is a suspect: it may be the cause.
+   */
   readonly deaths?: number
-  /** Of a suspect: number of others that were started together with it the last time. */
+  /** The size of the group in which this suspect was last started. */
   readonly begunWith?: number
-  /** Of an attempt that a worker holds: the position of its claim, and the heartbeat timeout that the worker asked for (0: none). */
+  /**
+   * Set while a worker holds the attempt. `id` is the position of its claim, and `ms` the heartbeat timeout
+   * that the worker asked for, or 0 for none.
+   */
   readonly lease?: { readonly id: number; readonly ms: number }
-  /** Its idempotency key, if that is not the one that its invocation gives it (runtime/core/engine/step/attempt-commands.ts). Of a call, its id. */
+  /**
+   * Overrides the idempotency key that is derived from the invocation
+   * (runtime/core/engine/step/attempt-commands.ts). For a call to a workflow, it overrides the call's id.
+   */
   readonly key?: string
-  /** Of a task that had started an actor: that actor is resumed instead of started. */
+  /** The task resumes the actor that it started earlier, instead of starting one. */
   readonly resumes?: true
 }
 
 /**
- * - `offered`: waits in a queue or for a limit, until it is claimed.
- * - `ready`: to be dispatched once this state is durable. For `once` and for suspects, dispatching it only asks for the state `started`.
- * - `started`: to be dispatched, for `once` and for suspects.
- * - `waiting`: for the time of its next attempt.
- * - `elsewhere`: completed from outside by its token; no process runs it.
- * - `asked`: the request to another actor was sent.
- * - `linked`: another actor was started, and its end is awaited.
- * - `queued`: waits for a free slot in its `each`.
- * - `parked`: its result is on its way after a recovery, or has come and the machine failed on it (a dead letter holds it).
- * - `done`, `failed`.
+ * Where a task stands:
+ * - `offered`: it waits in a queue or for a throttle until it is claimed.
+ * - `ready`: its attempt runs once this state is durable. With `once`, or as a suspect, it is `started`
+ * first.
+ * - `started`: the start of such an attempt is recorded, so it may run.
+ * - `waiting`: its next attempt is not due yet.
+ * - `elsewhere`: the runtime does not run it, and it will be completed from outside by its token.
+ * - `asked`: it has sent its request to another actor.
+ * - `linked`: it has started another actor, and waits for that to end.
+ * - `queued`: it waits for a free slot in its `each`.
+ * - `parked`: it must not run again, since its result is on its way, held, or in a dead letter.
+ * - `done`, `failed`: it has finished.
  */
 export type TaskState =
   | 'offered'
@@ -265,7 +309,7 @@ export function isInstance({ incarnation, child }: ActorRecord, instance: Instan
   return child !== undefined && instance === childInstance(child.token.incarnation, child.token.epoch)
 }
 
-/** A long list of tasks by their index, with what would otherwise take a pass over all of them after each result. */
+/** A long list of tasks by index. Its counters save a scan of all tasks after each result. */
 class SharedTasks extends SharedList<number, Task> {
   readonly unfinished: number
   /** No task before this index is queued. */
@@ -282,7 +326,7 @@ type TaskList = readonly Task[] | SharedTasks
 
 export type RecordLists = Pick<ActorRecord, 'invocations' | 'children'>
 
-/** Whether commits handle the changes of these lists instead of all items. */
+/** Whether the lists are so long that commits process only their changes. */
 export function areLong(lists: RecordLists): boolean {
   return lists.invocations.length >= SHARED_ITEMS_MIN || itemCount(lists) >= SHARED_ITEMS_MIN
 }
@@ -293,7 +337,10 @@ export function itemCount({ invocations, children }: RecordLists): number {
   return invocations.byKey.mapGroups(countTasks).reduce((sum, count) => sum + count, children.length)
 }
 
-/** Estimates for a task or child: the least that it adds to a stored record, and what it usually takes, stored or in memory. */
+/**
+ * The estimated size of a task or child: the least in a stored record, and the usual one, stored or in
+ * memory.
+ */
 export const ITEM_BYTES = { least: 64, usual: 256 } as const
 
 function countTasks(invocations: readonly Invocation[]): number {
@@ -319,10 +366,10 @@ export function invocationIn(
   return named?.epoch === epoch ? named : itemsOf(invocations).find(invocation => invocation.epoch === epoch)
 }
 
-/** A long array of tasks is converted once, so that the invocations which are made from it share their tasks with it too. */
+/** Caches the conversion of long arrays, so that all invocations derived from one array share their tasks. */
 const sharedByArray = new WeakMap<readonly Task[], SharedTasks>()
 
-/** An array only if the list is short. */
+/** Converts a long array to `SharedTasks`, and leaves a short one as it is. */
 function shared(tasks: TaskList): TaskList {
   if (tasks instanceof SharedTasks || tasks.length < SHARED_ITEMS_MIN) return tasks
   let converted = sharedByArray.get(tasks)
@@ -355,7 +402,7 @@ export function withTask(invocation: Invocation, index: number, task: Task): Inv
   const change = Number(isUnfinished(task)) - Number(isUnfinished(replaced))
   const byIndex = before.byKey.with(index, task)
   const from = task.state === 'queued' ? Math.min(index, before.queuedFrom) : before.queuedFrom
-  // Stored with `tasks` as its last field.
+  // `tasks` must be the last field in the stored form.
   const { tasks: _, ...fields } = invocation
   return {
     ...fields,
@@ -375,7 +422,7 @@ export function firstQueued(invocation: Invocation): number {
   return tasks.queuedFrom < tasks.length ? tasks.queuedFrom : -1
 }
 
-/** All of few tasks. Of many, the one in each state that is due first. */
+/** Returns the task that is due first in each state. A short list is simply returned whole. */
 export function earliestTasks(invocation: Invocation): readonly Task[] {
   const tasks = shared(invocation.tasks)
   if (!(tasks instanceof SharedTasks)) return tasks
@@ -396,7 +443,7 @@ function keepEarliest(earliest: Task[], tasks: readonly Task[]): Task[] {
 }
 
 export interface InvocationChange extends Difference<string, Invocation> {
-  /** Set if it has many tasks, and differs only in those with these indexes. */
+  /** The indexes of the changed tasks. It is set if the list is long and nothing else has changed. */
   readonly indexes: readonly number[] | undefined
 }
 

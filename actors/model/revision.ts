@@ -34,21 +34,26 @@ export interface RestorePoint
     | 'cancelled'
     | 'failedTask'
   > {
-  /** `leftMs`: the time that the timer had left then; only for one that has fired or was cancelled since. */
+  /** A timer that has since fired or been cancelled has `leftMs`, the time that it had left at this point. */
   readonly timers: readonly (Timer & { readonly leftMs?: number })[]
-  /** `start`: only with `rerun`, and if the child's first entry is kept. */
+  /** A child has `start` if `rerun` was requested and the child's first entry is still kept. */
   readonly children: readonly (Child & { readonly start?: StartInput & { readonly syncSnapshot: boolean } })[]
-  /** For a later `migrate` of a fork. Absent in a reset, and if the first entry is not kept. */
+  /**
+   * The original's input, for a later `migrate` of its fork. It is known only while the first entry is kept.
+   */
   readonly start?: StartInput
-  /** Absent in a reset, whose actor still has those children. */
+  /** Only a fork needs this. An actor that is reset still has the archived children. */
   readonly archive?: Archive
-  /** In place of `archive`: the limit in bytes that it exceeds. Only the fork's step knows whether it needs the copies. */
+  /**
+   * If the archive is too large, this is set instead, to the limit in bytes. The error is left to the fork's
+   * step, which alone knows whether it needs the archive.
+   */
   readonly archiveExceeds?: number
 }
 
 /** Parts of a state that are kept in children that end at once, such as the older messages of an agent. A fork gets copies of its own. */
 export interface Archive {
-  /** The state of a fork that gets them. */
+  /** The state of a fork that gets these copies. */
   readonly state: Uint8Array
   readonly children: readonly (Pick<Child, 'id' | 'src'> & StartInput)[]
 }
@@ -71,7 +76,7 @@ export function requestOf(operation: Operation): {
   return request
 }
 
-/** Ids named in a message; `details.running` has all. */
+/** The maximum number of ids in the error message. `details.running` lists all. */
 const NAMED_MAX = 5
 
 /** A revision would repeat or lose activities, asks or children that are in progress. */
@@ -83,7 +88,7 @@ export class WorkInProgressError extends PerdureError {
   }
 }
 
-/** Also for an error that came from another process. */
+/** Recognizes a `WorkInProgressError`, even one that came from another process. */
 export function isWorkInProgress(error: unknown): error is PerdureError {
   return error instanceof PerdureError && error.details?.running !== undefined
 }
@@ -103,11 +108,13 @@ export interface ResumePoint
     | 'cancelled'
     | 'failedTask'
   > {
-  /** What the actor has accepted since that state and must not lose: events, a cancellation, a result, a timer. Applied again. */
+  /** The events, cancellations, results and timers that the actor accepted later, which are applied again. */
   readonly commands: readonly Command[]
-  /** The ids of the calls that it had not received. Their callers were told so, and may use these ids again. */
+  /**
+   * The ids of the calls that the actor had not received. Their callers were told so, and may reuse the ids.
+   */
   readonly freedIds?: readonly string[]
-  /** For a child or a started actor that failed in its first step, which is repeated. */
+  /** The input of a child or started actor that failed in its first step, which is then repeated. */
   readonly start?: StartInput
 }
 

@@ -1,4 +1,6 @@
-/** Names that are stored or sent, and so cannot change, under the terms that the code and the manual use for them. */
+/**
+ * Maps the terms of the code and the manual to names that are stored or sent, and therefore cannot change.
+ */
 
 export const STORED_NAME = {
   /** In subjects, file names and facts of a journal, and as a step of an erasure. */

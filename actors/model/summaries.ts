@@ -1,4 +1,7 @@
-/** Joins parts of counts by state and of suggestions: those of a journal's rows and memtables, and those of a cluster's shards. */
+/**
+ * Merges partial counts by state, and partial suggestions, from a journal's tables and memtables or from a
+ * cluster's shards.
+ */
 
 import { encodeToken } from './address.js'
 import { type Comparable, compareStrings, compareValues } from './attributes.js'
@@ -16,12 +19,12 @@ export interface StateTotal {
   readonly active: number
   /** The earliest `enteredAt` of the active actors. */
   readonly oldestAt?: number
-  /** Absent if none. */
+  /** `retrying` and `failed` are omitted when they are 0. */
   readonly retrying?: number
   readonly failed?: number
 }
 
-/** Sums counts by state. Negative ones take actors away. */
+/** Sums counts by state. A negative count subtracts actors. */
 export class StateTotals {
   readonly #totals = new Map<string, Record<Exclude<keyof StateTotal, 'state'>, number>>()
 
@@ -60,7 +63,7 @@ export class StateTotals {
 
 export interface SuggestionQuery {
   readonly type: string
-  /** Absent: attribute names and keys are wanted. */
+  /** The attribute whose values are suggested. Without it, attribute names and actor keys are suggested. */
   readonly attribute?: string | undefined
   readonly prefix: string
   readonly limit: number

@@ -5,7 +5,7 @@
 
 import type { Command } from './command.js'
 
-/** Baggage is stored with every entry, timer and invocation of its trace. */
+/** Baggage is limited because it is stored with every entry, timer and invocation of its trace. */
 const BAGGAGE_CHARS_MAX = 2_048
 
 /** W3C requires that at least this much of `tracestate` is passed on; longer ones are dropped. */
@@ -17,14 +17,16 @@ export interface TraceHeaders {
   readonly baggage?: string | undefined
 }
 
-/** Undefined if there is nothing to carry. Members of the baggage that do not fit are left out. */
+/**
+ * Joins the headers into one string, or undefined if all are empty. Baggage that does not fit is left out.
+ */
 export function joinTrace({ traceparent = '', tracestate, baggage }: TraceHeaders): string | undefined {
   const span = traceparent && tracestate ? `${traceparent} ${tracestate}` : traceparent
   const kept = baggage && fitting(baggage)
   return (kept ? `${span}\n${kept}` : span) || undefined
 }
 
-/** Has only the parts that are present and can be sent as headers. */
+/** Splits a trace context into headers, leaving out parts that are not valid header values. */
 export function splitTrace(trace: string): TraceHeaders {
   const [, traceparent, tracestate, baggage] = /^([^ \n]*)(?: ([^\n]*))?(?:\n(.*))?$/s.exec(trace)!
   return {
@@ -54,7 +56,7 @@ function fitting(baggage: string): string {
 
 const UNTRACED = {}
 
-/** The field by which a step passes its trace context on. Without one, nothing is stored or allocated. */
+/** Returns `{ trace }` for spreading into an object. Without a trace, nothing is stored or allocated. */
 export function carried(trace: string | undefined): { readonly trace?: string } {
   return trace === undefined ? UNTRACED : { trace }
 }

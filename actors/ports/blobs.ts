@@ -12,9 +12,15 @@ export interface BlobStore extends BlobSource {
    * @param hash the SHA-256 of the content, in hex.
    */
   write(hash: string, content: Blob): Promise<void>
-  /** Keeps a blob from being collected until the returned function is called. Absent: the store is not that of a shard in this process. */
+  /**
+   * Keeps a blob from being collected until the returned function is called. Only the store of a shard in
+   * this process has pins.
+   */
   pin?(hash: string): () => void
-  /** Resolves once the blobs that removed actors referred to are deleted. Absent: a compaction of the journal waits for that. */
+  /**
+   * Resolves once the blobs of removed actors are deleted. A store omits this method if compacting the
+   * journal already waits for that.
+   */
   collected?(): Promise<void>
 }
 
@@ -22,9 +28,12 @@ export interface BlobStore extends BlobSource {
 export interface BlobReferences {
   /** The hashes that these roots and their children refer to. */
   referencedBy(...roots: readonly Address[]): string[]
-  /** Those of the hashes that no actor refers to and no pending command names. */
+  /** Returns the given hashes that no actor and no pending command refers to. */
   unreferenced(hashes: readonly string[]): string[]
-  /** Some blobs that must be stored. Not those of dead letters, which may have been refused for a missing blob. */
+  /**
+   * Returns a sample of the blobs that must exist in the store. It skips dead letters, whose command may have
+   * been refused because its blob was missing.
+   */
   sample(limit: number): HeldBlob[]
 }
 

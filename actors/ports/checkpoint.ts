@@ -11,7 +11,9 @@ import type { LogPosition } from './journal.js'
 
 /** Describes a checkpoint, and is used to verify it after a download. */
 export interface CheckpointMetadata {
-  /** Position of the last entry whose effect is in its state; number and hash of that commit in the chain. */
+  /**
+   * The position of the last entry that the checkpoint covers, then the number and chain hash of its commit.
+   */
   readonly position: number
   readonly commits: number
   readonly chain: string

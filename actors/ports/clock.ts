@@ -8,14 +8,16 @@ export interface Clock {
   elapsed(): number
   /** Runs `task` once, after at least `delayMs`. Returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void
-  /** As `after`, for maintenance: the process may end meanwhile, and a long delay may end early. Absent: use `after`. */
+  /** Like `after`, but the timer does not keep the process alive, and a long one may fire early. */
   inBackground?(delayMs: number, task: () => void): () => void
   /**
-   * As `after`, for the timeout of a caller that waits for a state; a test's clock advances meanwhile. Absent: use `after`.
-   * @param fail may get a reason other than that the time has passed
+   * Like `after`, for the timeout of a caller that waits for a state. A test's clock advances during the
+   * wait, and may call `fail` with a reason other than the timeout.
    */
   timeout?(delayMs: number, fail: (reason?: string) => void, isDefault: boolean): () => void
-  /** As `after`, for the poll of a worker, which has a clock of its own: a test's clock also counts real time. Absent: use `after`. */
+  /**
+   * Like `after`, for a worker's poll. Workers have their own clock, so a test's clock also counts real time.
+   */
   forWorker?(delayMs: number, task: () => void): () => void
   /** Runs `task` once the current turn and its microtasks are done. */
   soon(task: () => void): void

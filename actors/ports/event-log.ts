@@ -22,13 +22,13 @@ import { Event } from '../contract/views.js'
 import { InvalidEventError } from '../errors/errors.js'
 import { type Address, parentOf, typeOf } from '../model/address.js'
 
-/** Before all events. */
+/** The offset before all events. */
 export const START_OFFSET = '0.0'
 
 /** A page without events is sent after this many entries or events were skipped, so that a reader can store its progress. */
 export const SKIPPED_MAX = 1_000
 
-/** In the details of an error: the type whose events the stream `EVENTS` lacks. */
+/** The key in an error's details that names the type whose events are missing from the stream `EVENTS`. */
 export const UNEXPORTED = 'unexported'
 
 const LoggedEvent = named(
@@ -111,7 +111,7 @@ export function inShard(offset: string, shard: number | undefined): string {
   return shard === undefined ? offset : `${offset}:${shard}`
 }
 
-/** Undefined unless it is an offset in the log of a shard. */
+/** Returns the shard number at the end of an offset, if it has one. */
 export function shardIn(offset: string): number | undefined {
   const colon = offset.indexOf(':')
   return colon === -1 ? undefined : Number(offset.slice(colon + 1))

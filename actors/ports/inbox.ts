@@ -10,19 +10,19 @@ export interface Delivery {
   readonly command: Command
   /** Encoded size. */
   readonly bytes: number
-  /** Its position in a stream; stored with the commit that contains it. */
+  /** The command's position in its stream, which is stored with its commit. */
   readonly place?: InboxPosition
-  /** Whether it is a row of an outbox. */
+  /** Whether the command comes from a row of an outbox. */
   readonly isOfOutbox?: boolean
   /** An error found before any step, with which the command is refused. */
   readonly refusal?: PerdureError
   /** Whether nobody waits for a reply: if refused, the command becomes a dead letter. */
   readonly wantsNoReply?: boolean | undefined
-  /** Whether its sender learns only that it is stored, so that an actor that has failed must hold it. */
+  /** Whether a failed actor must hold the command, because its sender learns only that it is stored. */
   readonly holdIfFailed?: boolean | undefined
   /**
-   * A state's path, `#tag` or `done`: the reply may wait, for a limited time, for the first state at or after the command that matches. The sender checks
-   * the state it gets.
+   * A state path, `#tag` or `done`. The reply may be delayed, for a limited time, until the actor's state
+   * matches. The sender must still check the state that it gets.
    */
   readonly until?: string | undefined
   /**
@@ -31,7 +31,10 @@ export interface Delivery {
   readonly settle: (outcome: CommandOutcome) => void
 }
 
-/** Whether its sender was told that it is stored. Then a shard that cannot step it now keeps it, in its order. */
+/**
+ * Whether the sender was already told that the command is stored. A shard that cannot step such a command yet
+ * must keep it, in order.
+ */
 export function isAcknowledged({ place, isOfOutbox }: Delivery): boolean {
   return place !== undefined || isOfOutbox === true
 }
@@ -50,9 +53,9 @@ export interface AppliedCommand {
   readonly at: number
   /** The encoded state. */
   readonly state: Uint8Array
-  /** Decodes `state`. Absent: `snapshot` was made for this object alone. */
+  /** The logic that decodes `state`. It is omitted if `snapshot` is already a private copy. */
   readonly logic?: ActorLogic
-  /** How durable the commit is; absent: on the disk of the process that stepped it. */
+  /** How durable the commit is. The default, `disk`, is the disk of the process that took the step. */
   readonly durability?: 'disk' | 'replicated'
   /** The id was used before; this is the first result. */
   readonly duplicate: boolean
@@ -74,6 +77,6 @@ export interface Inbox {
   /** Takes the oldest delivery. */
   shift(): Delivery | undefined
   readonly size: number
-  /** Called whenever a command has arrived. Only one listener. */
+  /** Sets the only listener, which is called whenever a command arrives. */
   onArrival(listener: () => void): void
 }

@@ -48,13 +48,16 @@ export interface LogPosition {
   readonly hash: string
 }
 
-/** What the engine and the tools read. Everything is synchronous and runs no user code. */
+/**
+ * The durable contents of one shard: the records and histories of its actors, its dead letters, and the
+ * indexes on them. Reads are synchronous, see only committed data, and run no user code.
+ */
 export interface Journal extends CommitLog {
   /** Position of the last entry; 0 when empty. */
   readonly position: number
   /** Whether the last holder ended without closing the journal: a command may have killed its process. */
   readonly wasKilled: boolean
-  /** In a cluster only the holds are used: the bytes are in an object store. */
+  /** A cluster uses only the references, since it keeps the bytes in an object store. */
   readonly blobs: BlobStore & BlobReferences
   /** Commands that the last commit has left to be stepped. */
   pending(): readonly Command[]
@@ -63,20 +66,21 @@ export interface Journal extends CommitLog {
   /** Position of the newest commit in a cluster's log; undefined if it never was in one. */
   readonly logPosition: LogPosition | undefined
   /**
-   * Position of the first entry it may have, apart from pruning: 1, or the position after the checkpoint that the journal was started from. Actors whose last entry
-   * is older have no history here.
+   * The position at which this journal's history begins, ignoring pruning. It is 1, unless the journal was
+   * started from a checkpoint. Actors whose last entry is older have no history here.
    */
   readonly historyFrom: number
   /**
-   * In a journal that a restore has rebuilt from others, the position at which it began. Entries up to there have the positions of their
-   * former journals, which are lower than the positions of their events. Otherwise 0 or absent.
+   * The position at which this journal began, if a restore rebuilt it from others; otherwise 0 or undefined.
+   * The restored entries keep the positions of their former journals, which are lower than the positions of
+   * their events.
    */
   readonly rebuiltUpTo?: number
   /** The actor as last committed. */
   read(address: Address): StoredRecord | undefined
-  /** An id that has moved out of the actor's record, also one that has expired and is not deleted yet. */
+  /** Finds an id that has moved out of the actor's record, even if it has expired but is not deleted yet. */
   indexedId(address: Address, commandId: string): IndexedId | undefined
-  /** Only the encoded state; undefined when there is none, or it is damaged. */
+  /** Reads only the actor's encoded state. Returns undefined if that is missing or damaged. */
   stateOf(address: Address): StateAt | undefined
   /** Actors whose `timerDueAt` (or `retryDueAt`) is at most `until`, earliest first. */
   due(kind: 'timer' | 'retry', until: number, limit: number): readonly DueActor[]
@@ -91,27 +95,29 @@ export interface Journal extends CommitLog {
    * Only an empty page is the end.
    */
   entries(address: Address, after: number, limit: number, bytesMax?: number): readonly JournalEntry[]
-  /** As `entries`, but of each entry only the events that it has published. */
+  /** Like `entries`, but returns only the events that each entry published. */
   events(address: Address, after: number, limit: number, bytesMax?: number): readonly EntryEvents[]
   /** The newest record at or before `seq` that is kept, from which later states are folded. */
   recordAt(address: Address, seq: number): ActorRecord | undefined
-  /** A page of actors, in address order: fewer than `limit` are the last. */
+  /** Returns a page of actors, by default in address order. A page shorter than `limit` is the last. */
   list(query: ListQuery): readonly ListedActor[]
   count(query: ListFilter): number
   /** `list` in time slices. An actor that changes meanwhile is matched by its state when it is read. */
   listing(query: ListQuery): TimeSliced<readonly ListedActor[]>
-  /** `count` in time slices. It ends at `upTo`. */
+  /** Like `count`, in time slices. It stops counting at `upTo`. */
   counting(query: ListFilter, upTo?: number): TimeSliced<number>
-  /** The roots of a type, or of one of its versions, by state. */
+  /** Counts the root actors of a type, or of one of its versions, by state. */
   states(of: StatesQuery): TimeSliced<readonly StateTotal[]>
   suggestions(query: SuggestionQuery): Suggested
-  /** The groups of all types, or of one. */
+  /** Returns the problems (actors/model/problem.ts) of one type, or of all types. */
   problems(type: string | undefined): TimeSliced<Problems>
-  /** A page of a group or family, by address and dead letter: fewer than `limit` are the last. */
+  /**
+   * Returns a page of a problem's members, by address and letter. A page shorter than `limit` is the last.
+   */
   problemMembers(query: MemberQuery): TimeSliced<readonly Occurrence[]>
   /** Number of roots by type, version and status. */
   counts(): readonly ActorCount[]
-  /** How far the idle actors of a version have been added to the attribute index; undefined: none has been. */
+  /** How far the attribute index has been backfilled for a version, or undefined if that has not begun. */
   attributeIndexProgress(type: string, version: string): AttributeIndexProgress | undefined
   /**
    * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole page if the
@@ -163,7 +169,7 @@ export interface Journal extends CommitLog {
 export interface AttributeIndexProgress {
   /** Fingerprint of the code that computed the attributes. */
   readonly by: string
-  /** The last actor; undefined: all actors are done. */
+  /** The last actor that was indexed, or undefined once all are. */
   readonly to: Address | undefined
 }
 
@@ -182,13 +188,16 @@ export interface AttributeIndexPage {
 /** Actors with work to do, in address order. */
 export interface WorkCursor {
   /**
-   * The next ones as last committed, at most `limit`; only an empty list is the end. Actors that were committed after the cursor was made may be missing.
-   * Those that cannot be read are left out and reported.
+   * Returns up to `limit` more records as last committed, or an empty list at the end. Actors committed after
+   * the cursor was made may be missing. Unreadable records are reported and skipped.
    */
   next(limit: number): readonly StoredRecord[]
 }
 
-/** A record from the journal. `stale`: the newest one was damaged, and this is an older snapshot onto which entries up to `seq` must be folded. */
+/**
+ * A record from the journal. If the newest record is damaged, this is an older snapshot and `stale` is set.
+ * The reader must then replay the entries up to `stale.seq` onto it.
+ */
 export interface StoredRecord {
   readonly record: ActorRecord
   readonly stale?: { readonly seq: number; readonly reason: string }
@@ -203,7 +212,7 @@ export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'remo
 export interface JournalBacklog {
   readonly segments: number
   readonly bytes: number
-  /** `at` of the oldest of them; undefined when there is none. */
+  /** The time of the oldest commit in the backlog, if there is one. */
   readonly since: number | undefined
   /** Removed root actors whose rows are not deleted yet. */
   readonly removed: number
@@ -221,7 +230,10 @@ export interface ListQuery extends ListFilter, Ordering {
   /** An address, or a position in the order (actors/model/list.ts). */
   readonly after?: Address
   readonly limit: number
-  /** Whether the actors have their times. They always do if the query uses them. */
+  /**
+   * Adds `startedAt` and `enteredAt` to each listed actor. A query that filters or sorts by them implies
+   * this.
+   */
   readonly withTimes?: boolean
 }
 
@@ -231,7 +243,7 @@ export interface MemberQuery {
   readonly limit: number
 }
 
-/** In ms since 1970, as in the actor's entries. */
+/** The times of an actor, in ms since 1970, as its entries record them. */
 export interface ActorTimes {
   readonly startedAt: number
   /** When its state's value last changed. */
@@ -248,10 +260,8 @@ export interface ListedActor extends Partial<ActorTimes> {
   readonly version: string
   readonly seq: number
   readonly at: number
-  /** Absent: not quarantined. */
   readonly quarantined?: true
   readonly retrying?: true
-  /** Absent: none. */
   readonly attributes?: Attributes
 }
 
@@ -262,14 +272,13 @@ export interface ActorCount {
   readonly count: number
 }
 
-/** A dead letter with its id. */
 export interface StoredDeadLetter extends DeadLetter {
-  /** Sorts by age: the number of its commit and its number within that. */
+  /** The number of the letter's commit and its number within that commit, so ids sort by age. */
   readonly id: string
 }
 
 export interface BackedUp {
-  /** Position of the last entry in it. */
+  /** The position of the last entry in the backup. */
   readonly position: number
   /** Bytes of the journal. */
   readonly bytes: number
@@ -299,8 +308,10 @@ export interface Compacted {
 }
 
 /**
- * `rare`: held commands, poison commands and unreadable messages, which have an index. Or the events that a consumer group has given up,
- * by the hashes of their actors. Or the newest of one actor, newest first and whatever `after` is.
+ * Selects dead letters:
+ * - `rare`: held commands, poison commands and unreadable messages, which have their own index.
+ * - `{ group, actors }`: the events that a consumer group gave up on, by the hashes of their actors.
+ * - `{ address }`: the newest letters of one actor, newest first. `after` is ignored.
  */
 export type LetterFilter =
   | 'rare'
