@@ -36,8 +36,6 @@ export interface Behavior {
   readonly fingerprint: string
   /** Hash of structure and source code of the functions. */
   readonly sources: string
-  /** What another build of the user's functions keeps (machines/define/source-profile.ts). Absent for built-in types. */
-  sourceProfile?(): string
   /** The structure without retries and deadlines (machines/define/outline.ts). */
   outline(): Outline
   readonly logic: ActorLogic

@@ -23,7 +23,7 @@ import {
   seedAfter,
   seedWithActor,
 } from './random.js'
-import { FilledBuffers, fillsStringPool, noteDraw, noteFraction } from './random-pools.js'
+import { FilledBuffers, fillsStringPool, noteFraction } from './random-pools.js'
 
 /** Where a window gets its values from; a StepContext has these fields. */
 export interface WindowContext {
@@ -62,7 +62,7 @@ let filled: FilledBuffers | undefined
 let body: object | undefined
 let hasFrozenPrototype = false
 
-wrapPlatformSources({ at: () => current?.at, bits: callee => drawnBy(callee, nextSecondBits()), fill })
+wrapPlatformSources({ at: () => current?.at, bits: nextSecondBits, fill })
 
 /**
  * Runs `task`, which must be synchronous, with the clock and randomness of `context`.
@@ -210,14 +210,6 @@ function fill(next: RandomBits, bytes: Uint8Array): void {
   filled = FilledBuffers.noting(filled, bytes)
 }
 
-function drawnBy(
-  callee: (...parameters: never[]) => unknown,
-  next: RandomBits | undefined,
-): RandomBits | undefined {
-  if (next !== undefined) noteDraw(callee)
-  return next
-}
-
 function now(): number {
   return current === undefined ? NativeDate.now() : current.at
 }
@@ -263,14 +255,14 @@ function isPerActor(): boolean {
 }
 
 function random(): number {
-  const next = drawnBy(random, isPerActor() ? nextSecondBits() : nextBits())
+  const next = isPerActor() ? nextSecondBits() : nextBits()
   if (next === undefined) return realRandom()
   noteFraction(next)
   return randomFraction(next)
 }
 
 function uuid(): ReturnType<typeof crypto.randomUUID> {
-  const next = drawnBy(uuid, nextIdBits())
+  const next = nextIdBits()
   return next === undefined
     ? realUuid.call(platformCrypto)
     : (randomUuid(next) as ReturnType<typeof crypto.randomUUID>)
@@ -279,7 +271,7 @@ function uuid(): ReturnType<typeof crypto.randomUUID> {
 function values<View extends ArrayBufferView | null>(view: View): View {
   // First, so that wrong arguments throw as they do elsewhere.
   realValues.call(platformCrypto, view as never)
-  const next = drawnBy(values, nextIdBits())
+  const next = nextIdBits()
   if (next !== undefined && view !== null && !fillsStringPool(view, values))
     fill(next, new Uint8Array(view.buffer, view.byteOffset, view.byteLength))
   return view

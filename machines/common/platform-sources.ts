@@ -12,8 +12,7 @@ import { type RandomBits, randomBelow, randomUuid } from './random.js'
 /** The running step. `at` and `bits` return undefined outside of one. */
 export interface StepSources {
   at(): number | undefined
-  /** @param callee the function that the step has called */
-  bits(callee: AnyFunction): RandomBits | undefined
+  bits(): RandomBits | undefined
   fill(next: RandomBits, bytes: Uint8Array): void
 }
 
@@ -47,7 +46,7 @@ export function wrapPlatformSources({ at, bits, fill }: StepSources): void {
 /** Skips functions that this version of Node.js does not have. */
 function wrap<Source>(
   owner: object,
-  source: (callee: AnyFunction) => Source | undefined,
+  source: () => Source | undefined,
   replacements: Readonly<Record<string, Replacement<Source>>>,
 ): void {
   for (const [name, replace] of Object.entries(replacements)) {
@@ -55,7 +54,7 @@ function wrap<Source>(
     if (typeof real !== 'function') continue
     const wrapper: AnyFunction = function (...parameters) {
       const result = real.apply(this, parameters)
-      const found = source(wrapper)
+      const found = source()
       if (found === undefined || typeof parameters.at(-1) === 'function') return result
       return replace(found, result as never, parameters as never)
     }

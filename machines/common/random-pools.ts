@@ -10,7 +10,6 @@ import { randomFillSync } from 'node:crypto'
 import { types } from 'node:util'
 import { BoundedMap } from '../../actors/util/bounded-map.js'
 import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.js'
-import { drawingPackage, watchFirstDraws } from './library-draws.js'
 
 /** Larger than keys and ids; the smallest pool of nanoid. */
 const POOL_BYTES_MIN = 128
@@ -56,29 +55,12 @@ const unknownCallers: PoolKind = {
   count: 0,
 }
 const kinds = [bytePools, fractionPools, unknownCallers]
-const packages = new Map<string, PoolKind>()
 let fractionSource: object | undefined
 let fractions = 0
 
 function note(kind: PoolKind): void {
   kind.firstStack ??= new Error('random values were drawn here').stack
   kind.count++
-}
-
-/** To be called when a step draws a random value by `callee`. */
-export function noteDraw(callee: (...parameters: never[]) => unknown): void {
-  const name = drawingPackage(callee)
-  if (name === undefined) return
-  let kind = packages.get(name)
-  if (kind === undefined) {
-    const warning =
-      `the package '${name}' has drawn random values in a step. If it keeps them, or does not draw them in every replay, ` +
-      "its ids can repeat outside of steps, and the step's values change in a replay: call it in an activity"
-    kind = { warning, count: 0 }
-    packages.set(name, kind)
-    kinds.push(kind)
-  }
-  note(kind)
 }
 
 /** Counts a step's calls of `Math.random`. Where the values go cannot be seen, so many of them only cause a warning. @param source one for each step */
@@ -222,7 +204,6 @@ export class PoolWarning {
 
   constructor(warn: (fields: object, message: string) => void) {
     this.#warn = warn
-    watchFirstDraws()
   }
 
   check(): void {

@@ -63,7 +63,6 @@ import { checkOptions } from './check-options.js'
 import { migrationOf, type OldSnapshot } from './migration.js'
 import { outlineOf } from './outline.js'
 import { Problems } from './problems.js'
-import { profileOf } from './source-profile.js'
 
 /** Options that every definition has. */
 export interface DefinitionOptions<Input, Event extends EventObject, Previous extends Versions = Versions> {
@@ -478,7 +477,6 @@ export function createDefinition(
     versioned: definition.version !== undefined,
     fingerprint: hash,
     sources: sourcesFingerprint(structure),
-    sourceProfile: lazySourceProfile(structure),
     outline: lazyOutline(structure),
     ...executed,
     ...((definition.input ?? schemas?.input) !== undefined && { readsInput: true }),
@@ -528,33 +526,6 @@ export function fingerprint(definition: unknown): string {
 /** Includes the source of functions. Another build of the same code may give another hash. */
 function sourcesFingerprint(definition: unknown): string {
   return digest(structure(definition, new Set(), code => Function.prototype.toString.call(code)))
-}
-
-function lazySourceProfile(definition: unknown): () => string {
-  let profile: string | undefined
-  return () => (profile ??= sourceProfile(definition))
-}
-
-function sourceProfile(definition: unknown): string {
-  const texts = structure(definition, new Set(), code => FUNCTION + Function.prototype.toString.call(code))
-  return usersFunctionsIn(texts).map(profileOf).join(' ')
-}
-
-/** The texts in a structure, in the order of their keys. Those of XState and Perdure differ between their builds and releases. */
-function usersFunctionsIn(value: unknown): string[] {
-  if (typeof value === 'string') return value.startsWith(FUNCTION) ? [value.slice(FUNCTION.length)] : []
-  if (typeof value !== 'object' || value === null) return []
-  const fields = value as Record<string, unknown>
-  if (fields.kind === 'activity' || fields.kind === 'child') return []
-  if ('getInitialSnapshot' in fields) return usersFunctionsIn(fields.config)
-  const builtIn = Array.isArray(value) && String(value[0]).startsWith(FUNCTION) ? Object(value[1]) : {}
-  if ('resolve' in builtIn || 'check' in builtIn) {
-    const { resolve: _, retryResolve: __, execute: ___, check: ____, ...given } = builtIn
-    return usersFunctionsIn(given)
-  }
-  return Object.keys(fields)
-    .sort()
-    .flatMap(name => usersFunctionsIn(fields[name]))
 }
 
 function lazyOutline(definition: unknown): () => Outline {

@@ -25,10 +25,6 @@ export class Recorder {
   changedStep: string | undefined
   /** Whether the context that a replay has rebuilt is yet to be compared with the stored one. */
   hasUncheckedContext = false
-  /** Whether two replays have had different results, until that is logged. */
-  isUnrepeatable = false
-  /** Collects the messages, events and replies of a replay that is compared with another. */
-  sent: unknown[] | undefined
 
   /** Set while the code of a stopped branch runs up to its next step. It is asked before a message, an event or a reply, and may throw. */
   admitEffect: ((tool: string) => boolean) | undefined
@@ -54,7 +50,6 @@ export class Recorder {
   /** For a message or an event of the workflow's code. */
   send(tool: string, effect: Effect): void {
     if (this.admitEffect?.(tool) === false) return
-    this.sent?.push(effect)
     this.effect(effect)
   }
 
@@ -102,6 +97,5 @@ export class Recorder {
     this.outcomes = NONE
     this.patches = NONE
     this.inputs = undefined
-    this.sent = undefined
   }
 }

@@ -18,14 +18,12 @@ import { Mailbox, type MailboxData } from './mailbox.js'
 import { stepId } from './pending-waits.js'
 import { RecordedInputs } from './recorded-inputs.js'
 import { inputIn, type Recorded, RULES, type Rules } from './recorded-steps.js'
-import { isRepeatable, isTurnToCompare } from './second-replay.js'
 import { WorkflowMistake } from './steps.js'
 import { keyOf } from './stored-workflow.js'
 import type { WorkflowState } from './workflow-data.js'
 
 /**
  * @param rules those by which the body will continue
- * @param mayWarn whether a step follows, which can log what a second replay finds
  * @throws WorkflowMistake when the code does not match the recorded steps
  */
 export function restoredBody(
@@ -33,13 +31,9 @@ export function restoredBody(
   { recorded, data }: WorkflowState,
   self: Address,
   rules: Rules = RULES,
-  mayWarn = false,
 ): Body {
   const rows = recorded.read()
-  const isCompared = mayWarn && isTurnToCompare(definition, rows.length)
-  const run = (read: readonly Recorded[]) =>
-    replay(definition, read, data, keyOf(self), inputsOf(read, undefined), rules, isCompared)
-  const body = run(rows)
+  const body = replay(definition, rows, data, keyOf(self), inputsOf(rows, undefined), rules)
   const waits = body.waits.pending.ids
   const missing = data.waits.find((id, index) => id !== waits[index])
   if (missing !== undefined || waits.length > data.waits.length)
@@ -51,7 +45,6 @@ export function restoredBody(
     const { recorder } = replay(definition, inherited, data, key, inputsOf(inherited, key))
     body.recorder.changedStep ??= recorder.changedStep
   }
-  if (isCompared) body.recorder.isUnrepeatable = !isRepeatable(body, () => run(recorded.read()))
   // Its patches, and the effects of a `run` that is a plain function and returns a generator.
   body.recorder.clear()
   // Older rules store some values in another form, and a new fork has the context of its original.
@@ -125,7 +118,6 @@ function replay(
   key: string,
   inputs: RecordedInputs,
   nextRules: Rules = RULES,
-  isCompared = false,
 ): Body {
   const patches = new Set(rows.flatMap(row => row.patches))
   const adopter = { adoptsChange: (change: string) => patches.has(change) }
@@ -136,7 +128,6 @@ function replay(
     runDeterministically(row, () => {
       // Within the first window, as in the live run: the defaults of `run`'s parameters may read the clock.
       body ??= newBody(definition, start, oldest)
-      if (isCompared) body.recorder.sent ??= []
       body.recorder.isInherited = (row.key ?? key) !== key
       const unexpected = body.replay(row, inputs)
       const id = body.recorder.changedStep

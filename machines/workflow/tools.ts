@@ -75,7 +75,6 @@ function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to'
 
 function reply(body: Owner, event: ActorEvent, value: unknown): void {
   const call = takeCall('reply', body, event)
-  body.recorder.sent?.push(value)
   if (call === undefined) return
   callsOf(body).reply(call, storable(`the reply to '${event.type}'`, parsedReply(body, event, call, value)))
 }
@@ -84,7 +83,6 @@ function reject(body: Owner, event: ActorEvent, error: unknown): void {
   const call = takeCall('reject', body, event)
   if (error === undefined)
     throw new WorkflowMistake(`reject: expected an error after the event '${event.type}', found undefined`)
-  body.recorder.sent?.push(toErrorValue(error))
   if (call !== undefined) callsOf(body).reject(call, toErrorValue(error))
 }
 

@@ -46,7 +46,6 @@ import {
   replayProblem,
   restoredBody,
 } from './replay.js'
-import { UNREPEATABLE_WARNING } from './second-replay.js'
 import { locatingForgotten, WorkflowMistake } from './steps.js'
 import {
   keyOf,
@@ -237,8 +236,6 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const outer = openWindow(context)
     try {
       if (hasChangedContext(body, state) && progress.logs.length === 0) progress.logs = [CONTEXT_WARNING]
-      if (recorder.isUnrepeatable && progress.logs.length === 0) progress.logs = [UNREPEATABLE_WARNING]
-      recorder.isUnrepeatable = false
       body.open(context.at, progress.rules, progress.capacity)
       body.take(input)
       step = finish(body, state.recorded, context, progress)
@@ -252,9 +249,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   #takeBody(state: WorkflowState, context: StepContext): Body {
     const cached = State.take(state, this.definition)
-    return cached instanceof Body
-      ? cached
-      : restoredBody(this.definition, state, context.self, undefined, true)
+    return cached instanceof Body ? cached : restoredBody(this.definition, state, context.self)
   }
 
   /**

@@ -64,7 +64,7 @@ export async function admitBuiltIn(
 }
 
 /**
- * Fixes the source hash, so that a new release of Perdure causes no warning about changed code.
+ * Fixes the source hash, so that a new release of Perdure does not count as changed code.
  * @param bound the behavior whose activities use this runtime. It is made when an actor needs it.
  */
 function builtIn(shared: Behavior, bound: () => Behavior): Definition {

@@ -30,8 +30,8 @@ import type { ActorInstance } from '../../core/engine/step/actor-instance.js'
 import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
 import { Bindings } from '../../core/engine/step/bindings.js'
 import {
-  admitDefinitions,
   assertVersioned,
+  checkDefinitions,
   warnOfMissingVersions,
 } from '../../core/engine/verify/versions.js'
 import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
@@ -208,7 +208,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     const journal = this.#options.openJournal()
     let { storeId } = this.#options
     try {
-      admitDefinitions(this.bindings, journal, logger)
+      checkDefinitions(this.bindings, journal)
       warnOfMissingVersions(this.bindings, journal, logger)
       this.#loadPause()
       storeId ??= ensureStoreId(journal, () => this.#options.mintId())

@@ -207,22 +207,6 @@ async function warningsOf(draw: () => unknown): Promise<string[]> {
   return messages
 }
 
-test('a package that draws random values in a step is named once, unless it is known to keep none', async () => {
-  const from = (file: string, call: string) =>
-    runInThisContext(`randomBytes => () => ${call}`, { filename: `/app/node_modules/${file}` })(randomBytes)
-  for (const call of [
-    'Math.random()',
-    'randomBytes(5)',
-    'crypto.randomUUID()',
-    'crypto.getRandomValues(new Uint8Array(5))',
-  ]) {
-    const messages = await warningsOf(from('.pnpm/ids/node_modules/@shop/ids/index.js', call))
-    assert.equal(messages.length, 2, 'one before the crash, and one after it')
-    for (const message of messages) assert.match(message, /the package '@shop\/ids'/)
-  }
-  assert.deepEqual(await warningsOf(from('uuid/dist/v4.js', 'crypto.randomUUID()')), [])
-})
-
 test('a pool in a bundle that was deleted or replaced causes a warning', async t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-pool-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
@@ -289,85 +273,3 @@ test('a step that may fill a pool from Math.random causes one warning, and many 
   assert.equal(messages.length, 1)
   assert.match(messages.join(), /Math\.random 128 times/)
 })
-
-const copiedRandom = Math.random
-class Stamp extends Date {}
-let smallPool: Buffer | undefined
-let taken = 0
-
-for (const [source, read, count] of [
-  ['a copy of Math.random', () => copiedRandom(), 1],
-  ['a subclass of Date', () => new Stamp().getTime(), 1],
-  [
-    'a small pool',
-    () => {
-      smallPool ??= randomBytes(64)
-      return smallPool.readUInt32LE(4 * taken++)
-    },
-    1,
-  ],
-  ["the step's own values", () => [Math.random(), new Date(), randomBytes(256), new Error('late')], 0],
-] as const)
-  test(`an event that is made from ${source} causes ${count} warnings in a replay`, async () => {
-    const raffle = workflow({
-      type: 'raffle',
-      version: '1',
-      types: { events: {} as { type: 'GO' }, emitted: {} as { type: 'DRAWN'; value: unknown } },
-      *run({ receive, emit }) {
-        emit({ type: 'DRAWN', value: read() })
-        for (;;) yield* receive('GO')
-      },
-    })
-    const { messages, logger } = warnings()
-    await using runtime = await createTestRuntime({ actors: [raffle], logger })
-    await runtime.actor(raffle, 'r').start()
-    await runtime.crash()
-    await runtime.actor(raffle, 'r').ask({ type: 'GO' })
-    assert.equal(messages.filter(message => message.includes('two replays')).length, count)
-  })
-
-for (const [source, read, count] of [
-  ['a copy of Math.random', () => copiedRandom(), 1],
-  ["the step's own values", () => Math.random(), 0],
-] as const)
-  test(`a rejection that is made from ${source} causes ${count} warnings in a replay`, async () => {
-    const desk = workflow({
-      type: 'desk',
-      version: '1',
-      types: { events: {} as { type: 'GO' } },
-      *run({ receive, reject }) {
-        const ticket = read()
-        for (;;) reject(yield* receive('GO'), new Error(`see ticket ${ticket}`))
-      },
-    })
-    const { messages, logger } = warnings()
-    await using runtime = await createTestRuntime({ actors: [desk], logger })
-    await runtime.actor(desk, 'd').start()
-    await runtime.actor(desk, 'd').ask({ type: 'GO' })
-    await runtime.crash()
-    await runtime.actor(desk, 'd').ask({ type: 'GO' })
-    assert.equal(messages.filter(message => message.includes('two replays')).length, count)
-  })
-
-for (const [source, read, count] of [
-  ['a copy of Math.random', () => copiedRandom(), 1],
-  ["the step's own values", () => Math.random(), 0],
-] as const)
-  test(`${source} beside a reply that cannot be stored causes ${count} warnings in a replay`, async () => {
-    const booth = workflow({
-      type: 'booth',
-      version: '1',
-      types: { events: {} as { type: 'GO' }, emitted: {} as { type: 'DRAWN'; value: number } },
-      *run({ receive, reply, emit }) {
-        emit({ type: 'DRAWN', value: read() })
-        for (;;) reply(yield* receive('GO'), { read } as never)
-      },
-    })
-    const { messages, logger } = warnings()
-    await using runtime = await createTestRuntime({ actors: [booth], logger })
-    await runtime.actor(booth, 'b').start()
-    await runtime.actor(booth, 'b').ask({ type: 'GO' })
-    await runtime.crash()
-    await runtime.actor(booth, 'b').ask({ type: 'GO' })
-    assert.equal(messages.filter(message => message.includes('two replays')).length, count)
-  })

@@ -3,7 +3,6 @@
 import { SetupError } from '../../../../actors/errors/errors.js'
 import type { Behavior } from '../../../../actors/model/definition.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
-import { isEdited } from '../../../../machines/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { Bindings } from '../step/bindings.js'
 import {
@@ -20,27 +19,6 @@ import {
 /** The histories on which the members of a cluster agree, for each of a member's definitions. */
 export type SharedHistories = ReadonlyMap<Behavior, VersionHistory>
 
-/**
- * The check at startup, and when a shard is claimed. Also warns once of each edit of a version's functions.
- * @throws SetupError as `checkDefinitions` does
- */
-export function admitDefinitions(
-  bindings: Bindings,
-  journal: Journal,
-  logger: HostLogger,
-  shared?: SharedHistories,
-): void {
-  for (const { type, version, sources } of checkDefinitions(bindings, journal, shared)) {
-    const key = `${version} warned ${sources}`
-    if (journal.findFingerprint(type, key) !== undefined) continue
-    logger.warn(
-      { type, version },
-      'the functions of this version have changed since it was first run, and active actors now run the changed code: give incompatible changes a new version',
-    )
-    journal.fingerprint(type, key, sources)
-  }
-}
-
 /** Otherwise a rollback that drops a version shows only when one of its actors gets a command or a timer, maybe weeks later. */
 export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logger: HostLogger): void {
   for (const { type, version, status, count } of journal.counts())
@@ -54,14 +32,9 @@ export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logg
 /**
  * Compares the definitions with the journal's histories of their versions, and prepares `bindings` for that journal. Adds them to
  * the histories if all are accepted, unless the journal is opened for reading.
- * @returns the versions with the same structure whose functions were edited
  * @throws SetupError `InvalidDefinition` if active actors cannot continue with a definition
  */
-export function checkDefinitions(
-  bindings: Bindings,
-  journal: Journal,
-  shared?: SharedHistories,
-): readonly Behavior[] {
+export function checkDefinitions(bindings: Bindings, journal: Journal, shared?: SharedHistories): void {
   const histories = bindHistories(bindings, journal, shared)
   for (const [definition, history] of histories) {
     if (shared === undefined) {
@@ -73,24 +46,12 @@ export function checkDefinitions(
     const missingActors = removedActors(history, definition)
     if (missingActors.size > 0) bindings.setState(definition, { ...versionStateOf(history), missingActors })
   }
-  return [...histories].flatMap(([definition, history]) => {
+  for (const [definition, history] of histories) {
     writeHistory(journal, definition, history)
-    return wasEdited(definition, history, journal) ? [definition] : []
-  })
-}
-
-/**
- * Whether the functions of a version were edited since it first ran; another build is no edit. Stores their hash and profile if the
- * journal lacks them. Earlier releases stored only the hash, which cannot distinguish the two.
- */
-function wasEdited(definition: Behavior, history: VersionHistory, journal: Journal): boolean {
-  const { type, version, fingerprint, sources, sourceProfile } = definition
-  const suffix = fingerprint === history[0]?.fingerprint ? '' : ` ${fingerprint}`
-  const isSameText = journal.fingerprint(type, `${version} sources${suffix}`, sources) === sources
-  if (sourceProfile === undefined) return false
-  const key = `${version} profile${suffix}`
-  const first = journal.findFingerprint(type, key) ?? journal.fingerprint(type, key, sourceProfile())
-  return !isSameText && isEdited(first, sourceProfile())
+    const { type, version, fingerprint, sources } = definition
+    // code-trial.ts compares later code with the code that the version first ran.
+    if (fingerprint === history[0]?.fingerprint) journal.fingerprint(type, `${version} sources`, sources)
+  }
 }
 
 /** Prepares `bindings` to replay the journal's entries. Returns the history of each definition, ending with it. */

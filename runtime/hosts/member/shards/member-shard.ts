@@ -22,7 +22,7 @@ import { ShardHost, type ShardHostOptions } from '../../../core/engine/shard-hos
 import type { Bindings } from '../../../core/engine/step/bindings.js'
 import type { Records } from '../../../core/engine/step/parse-command.js'
 import {
-  admitDefinitions,
+  checkDefinitions,
   copyHistories,
   type SharedHistories,
 } from '../../../core/engine/verify/versions.js'
@@ -323,7 +323,7 @@ export class MemberShard {
 
   /** Claims the shard in the log and opens its inboxes at the same time. If the positions of the inboxes must change, that is committed first. */
   async #claimOnce(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
-    const { streams, logger, histories } = this.#deps
+    const { streams, histories } = this.#deps
     const bindings = this.#deps.bindings.copy()
     const journal = required(this.#journal, 'a shard that is claimed has an open journal')
     const inboxes = streams.inboxes(error => this.#lose(error), {
@@ -339,7 +339,7 @@ export class MemberShard {
     try {
       log = await streams.claim(epoch, this.#readTo, end)
       if (log !== undefined) {
-        admitDefinitions(bindings, journal, logger, histories)
+        checkDefinitions(bindings, journal, histories)
         if (recreated.length > 0) await this.#continueIn(log, journal, recreated)
         await (reading ?? inboxes.start(journal.taken()))
         return { log, inboxes, bindings }

@@ -42,7 +42,7 @@ export function verifyCommand(): Command {
 async function verify(directory: string, flags: Flags): Promise<void> {
   const { verifyDirectory } = await import('../sources/verified.js')
   const report = await verifyDirectory(dataDirectory(directory), flags.actors)
-  const { actors, entries, digests, effects, edited, differences, upgrades = [], withoutCode } = report
+  const { actors, entries, digests, effects, differences, upgrades = [], withoutCode } = report
   if (differences.length > 0 || upgrades.some(({ failed }) => failed > 0)) process.exitCode = exitCodes.no
   if (flags.quarantine === true) await quarantine(directory, flags, differences)
   if (flags.json) return printJson(report)
@@ -64,10 +64,6 @@ async function verify(directory: string, flags: Flags): Promise<void> {
     )
     if (failures[0] !== undefined) printLine(`  ${failures[0].what}`)
   }
-  for (const version of edited)
-    printLine(
-      `${version}: its functions have changed since it first ran; active actors use the changed functions`,
-    )
   if (withoutCode !== undefined)
     printLine(
       `${withoutCode} ended actors were not replayed: the definitions do not include the code that they ran`,

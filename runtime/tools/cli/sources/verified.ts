@@ -16,7 +16,7 @@ import { eventTimeLimits } from '../../../hosts/embedded/event-time.js'
 import { bindingsOf, openReadOnly } from './offline.js'
 
 export interface Verified extends VerifyReport {
-  /** Versions, such as `order@1`, whose functions have changed since the journal's actors started. */
+  /** Always empty. Scripts that were written for earlier releases may read it. */
   readonly edited: readonly string[]
   /** Absent when there is nothing to migrate. */
   readonly upgrades?: readonly UpgradeTrial[]
@@ -33,7 +33,7 @@ export async function verifyDirectory(path: string, module: string | undefined):
   const journal = openReadOnly(path)
   try {
     if (module === undefined) assertOfDemo(path, journal, bindings)
-    const edited = module === undefined ? [] : assertStartable(bindings, journal)
+    else assertStartable(bindings, journal)
     const limits = limitsWith(module === undefined ? eventTimeLimits : {})
     const report = verifyJournal(journal, bindings, limits)
     const deps = { journal, bindings, limits, now: new SystemClock().now() }
@@ -41,7 +41,7 @@ export async function verifyDirectory(path: string, module: string | undefined):
     const upgradesByReplay = await tryUpgrades('replay', deps)
     return {
       ...report,
-      edited,
+      edited: [],
       ...(upgrades.length > 0 && { upgrades }),
       ...(upgradesByReplay.length > 0 && { upgradesByReplay }),
     }
@@ -50,13 +50,10 @@ export async function verifyDirectory(path: string, module: string | undefined):
   }
 }
 
-/**
- * Refuses definitions with which a runtime would not start on that journal. Returns the versions whose functions have
- * changed. @throws SetupError
- */
-function assertStartable(bindings: Bindings, journal: Journal): readonly string[] {
+/** Refuses definitions with which a runtime would not start on that journal. @throws SetupError */
+function assertStartable(bindings: Bindings, journal: Journal): void {
   if (process.env.NODE_ENV === 'production') assertVersioned(bindings)
-  return checkDefinitions(bindings, journal).map(({ type, version }) => `${type}@${version}`)
+  checkDefinitions(bindings, journal)
 }
 
 /** With definitions of other actors that have the same type names, every actor would differ. */

@@ -70,16 +70,13 @@ suite('versions', () => {
     await (await run(of(plusOne, '1'))).stop()
   })
 
-  test('changed code with the same structure is accepted with a warning', async () => {
+  test('changed code with the same structure is accepted', async () => {
     await (await run(of(plusOne, '1'))).stop()
     const changed = of(plusTen, '1')
     const runtime = await run(changed)
     assert.equal((await runtime.actor(changed, 'a').ask({ type: 'GO' })).snapshot.context.n, 10)
     await runtime.stop()
-    assert.equal(warnings.length, 1)
-    assert.match(warnings[0]!, /functions of this version have changed/)
-    await (await run(changed)).stop()
-    assert.equal(warnings.length, 1, 'a restart with the same code does not warn again')
+    assert.deepEqual(warnings, [])
   })
 
   test('existing actors stay on their version, and new actors use the new version', async () => {
