@@ -116,6 +116,12 @@ const otherRules = [
     to: { path: under(part) },
   })),
   {
+    name: 'engine-index',
+    comment: 'Import the engine through runtime/core/engine/index.ts.',
+    from: { path: PRODUCT, pathNot: under('runtime/core/engine') },
+    to: { path: '^runtime/core/engine/(?!index[.]ts$)' },
+  },
+  {
     name: 'no-input-or-output',
     comment: 'actors/ and machines/ do no input or output. Take it as a port.',
     // The text around a call, and under Bun that of any function, can only be read from its file.

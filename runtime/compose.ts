@@ -21,13 +21,19 @@ import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js
 import { httpHandler } from './api/http/handler.js'
 import { CONNECTION_NAMES } from './api/nats/connection-options.js'
 import type { About } from './api/verbs/live-api.js'
-import { standingOf } from './core/engine/dispatch/activity-runner.js'
-import { HOOK_NAMES, type Hooks, hooksOf } from './core/engine/ports/hooks.js'
-import type { VerifyOptions } from './core/engine/ports/shard-options.js'
-import { warnOfIgnoredOptions } from './core/engine/step/activity-names.js'
-import { Bindings } from './core/engine/step/bindings.js'
-import { assertRunsReplay, logBrokenRuns } from './core/engine/verify/code-trial.js'
-import { assertVersioned, checkDefinitions } from './core/engine/verify/versions.js'
+import {
+  assertRunsReplay,
+  assertVersioned,
+  Bindings,
+  checkDefinitions,
+  HOOK_NAMES,
+  type Hooks,
+  hooksOf,
+  logBrokenRuns,
+  standingOf,
+  type VerifyOptions,
+  warnOfIgnoredOptions,
+} from './core/engine/index.js'
 import type { EngineMetrics } from './core/observe/engine-metrics.js'
 import { tracingFor } from './core/observe/engine-observer.js'
 import { openDataDirectory } from './core/shard/data-directory.js'

@@ -53,8 +53,7 @@ export type { Grant } from './api/http/grants.js'
 export type { Permission } from './api/http/permissions.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'
-export type { StopOptions } from './core/engine/dispatch/grace.js'
-export type { ActivityInterceptor, ActorErrorReport } from './core/engine/ports/hooks.js'
+export type { ActivityInterceptor, ActorErrorReport, StopOptions } from './core/engine/index.js'
 export type {
   ActorHandle,
   Applied,

@@ -6,8 +6,7 @@ import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorStatus } from '../../actors/model/logic.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import type { FollowedStep } from '../core/engine/dispatch/followers.js'
-import type { ActorInstance } from '../core/engine/step/actor-instance.js'
+import type { ActorInstance, FollowedStep } from '../core/engine/index.js'
 import type { Shard } from '../core/shard/shard-service.js'
 
 /** Earlier entries of an actor that a new viewer may get. */

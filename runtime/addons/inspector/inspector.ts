@@ -11,10 +11,14 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { FollowedStep } from '../../core/engine/dispatch/followers.js'
-import type { ActorInstance } from '../../core/engine/step/actor-instance.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
-import { entriesOf, instanceAfter, instanceAt } from '../../core/engine/step/history.js'
+import {
+  type ActorInstance,
+  type Bindings,
+  entriesOf,
+  type FollowedStep,
+  instanceAfter,
+  instanceAt,
+} from '../../core/engine/index.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import type { Inspection, InspectSource } from '../../hosts/inspector-options.js'
 import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf } from './messages.js'

@@ -8,8 +8,7 @@
 import { type Address, childAddress, idOf, rootOf } from '../../../actors/model/address.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { statePaths } from '../../../journal/common/query.js'
-import type { FollowedStep } from '../../core/engine/dispatch/followers.js'
-import { type ActorInstance, snapshotOf } from '../../core/engine/step/actor-instance.js'
+import { type ActorInstance, type FollowedStep, snapshotOf } from '../../core/engine/index.js'
 import type { Inspection, InspectQuery, InspectSource } from '../../hosts/inspector-options.js'
 
 /** The actor before a step; or, for a root that is shown from now on, its whole tree. */

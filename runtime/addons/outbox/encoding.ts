@@ -8,7 +8,7 @@ import { TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import { required } from '../../../actors/util/invariant.js'
-import { blobsIn, SPLIT_THE_BLOB } from '../../core/engine/inbox/blobs.js'
+import { blobsIn, SPLIT_THE_BLOB } from '../../core/util/blobs.js'
 import type { EncodedCommand, OutboxRow } from './store.js'
 
 const BLOB_BYTES_MAX = 16 * 1024 * 1024

@@ -20,10 +20,14 @@ import { mayChangeOwner } from '../../api/control/socket-path.js'
 import { WORKER_HEADER } from '../../api/http/paths.js'
 import { CONNECTION_NAMES } from '../../api/nats/connection-options.js'
 import { Reconnecting } from '../../api/remote/reconnecting.js'
-import { graceMsOf, type StopOptions } from '../../core/engine/dispatch/grace.js'
-import { type ActivityHooks, hooksOf } from '../../core/engine/ports/hooks.js'
-import { checkServedNames } from '../../core/engine/step/activity-names.js'
-import { taskSource } from '../../core/engine/step/policies.js'
+import {
+  type ActivityHooks,
+  checkServedNames,
+  graceMsOf,
+  hooksOf,
+  type StopOptions,
+  taskSource,
+} from '../../core/engine/index.js'
 import { EngineObserver, tracingFor } from '../../core/observe/engine-observer.js'
 import { startInEmptyContext } from '../../core/util/async-context.js'
 import { mintCommandId } from '../../core/util/command-id.js'

@@ -15,10 +15,13 @@ import { joinTrace } from '../../../actors/model/trace-context.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Slot } from '../../../actors/util/listeners.js'
-import { Attempt, type AttemptDeps } from '../../core/engine/dispatch/attempt.js'
-import type { ActivityHooks } from '../../core/engine/ports/hooks.js'
-import type { Observer } from '../../core/engine/ports/observer.js'
-import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
+import {
+  type ActivityHooks,
+  Attempt,
+  type AttemptDeps,
+  type AttemptRequest,
+  type Observer,
+} from '../../core/engine/index.js'
 import { admitPayload } from '../../core/handle/admission.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import type { Reporter, ReportSender } from './reporter.js'

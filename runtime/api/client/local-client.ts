@@ -14,7 +14,7 @@ import { filterFields, hasFields, isString } from '../../../actors/options/field
 import { warnOnce } from '../../../actors/options/option-names.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../../machines/index.js'
-import { unknownStateProblem } from '../../core/engine/step/until.js'
+import { unknownStateProblem } from '../../core/engine/index.js'
 import { LocalActorHandle } from '../../core/handle/actor-handle.js'
 import { callOptions } from '../../core/handle/call-options.js'
 import type { ActorService } from '../../core/handle/service.js'

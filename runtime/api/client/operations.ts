@@ -7,10 +7,10 @@ import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { Duration } from '../../../actors/options/duration.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import { defined } from '../../../actors/util/defined.js'
-import { BlobUpload } from '../../core/engine/inbox/blobs.js'
 import { admitPayload, admitWait } from '../../core/handle/admission.js'
 import type { ActorService } from '../../core/handle/service.js'
 import type { Receipt } from '../../core/handle/types.js'
+import { BlobUpload } from '../../core/util/blobs.js'
 
 /** A backup that was made. */
 export interface Backup {

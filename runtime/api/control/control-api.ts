@@ -16,7 +16,7 @@ import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { AttemptStanding } from '../../core/engine/dispatch/activity-runner.js'
+import type { AttemptStanding } from '../../core/engine/index.js'
 import { forwardingApi } from '../../core/views/forwarding-api.js'
 import {
   BLOB_PATH,

@@ -17,9 +17,9 @@ import { AccessError, asPublicError } from '../../../actors/errors/wire-error.js
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { originOf } from '../../../actors/model/command-id.js'
 import { defined } from '../../../actors/util/defined.js'
-import { hasEnded } from '../../core/engine/commit/conditions.js'
-import { blobsIn } from '../../core/engine/inbox/blobs.js'
+import { hasEnded } from '../../core/engine/index.js'
 import { admitCommandId } from '../../core/handle/admission.js'
+import { blobsIn } from '../../core/util/blobs.js'
 import { callByName } from '../../core/views/forwarding-api.js'
 import type { Permission } from './permissions.js'
 

@@ -10,7 +10,7 @@ import { type EventPage, parseOffset, shardIn } from '../../../actors/ports/even
 import { defined } from '../../../actors/util/defined.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import { type ClusterClient, unexportedError } from '../../../cluster/index.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
+import type { Bindings } from '../../core/engine/index.js'
 import type { GroupProgress } from '../../features/consumer-groups/unread-events.js'
 import { errorIn } from '../control/wire-reply.js'
 import type { ReadEvents } from '../verbs/system/lag.js'

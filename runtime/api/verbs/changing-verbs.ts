@@ -13,10 +13,13 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import { FORMAT_OF } from '../../../actors/model/formats.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { defined } from '../../../actors/util/defined.js'
-import { earlyRetries } from '../../core/engine/inbox/due-actors.js'
-import type { Relay } from '../../core/engine/ports/shard-options.js'
-import { rememberedCommand } from '../../core/engine/step/recent-commands.js'
-import { assertKnownState, versionedChild } from '../../core/engine/step/until.js'
+import {
+  assertKnownState,
+  earlyRetries,
+  type Relay,
+  rememberedCommand,
+  versionedChild,
+} from '../../core/engine/index.js'
 import { admitReason, endCommand, messageCommand, startCommand } from '../../core/handle/admission.js'
 import { completed, recordHeartbeat } from '../../core/handle/completing.js'
 import { Condition, firstSince, replyToCall } from '../../core/handle/first-state.js'

@@ -14,9 +14,7 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { describeLogic, describeOutline } from '../../../machines/index.js'
-import { expectedOneOf } from '../../core/engine/step/activity-names.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
-import { readHistory } from '../../core/engine/verify/version-history.js'
+import { type Bindings, expectedOneOf, readHistory } from '../../core/engine/index.js'
 
 interface DefinitionDeps {
   readonly journal: Journal

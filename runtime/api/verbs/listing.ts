@@ -11,7 +11,7 @@ import { orderOf, startBounds } from '../../../actors/model/list.js'
 import { kindOfProblem } from '../../../actors/model/problem.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal, ListFilter, TimeSliced } from '../../../actors/ports/journal.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
+import type { Bindings } from '../../core/engine/index.js'
 import { listedView } from '../../core/views/views.js'
 import { rootsWithProblem } from './problem-roots.js'
 

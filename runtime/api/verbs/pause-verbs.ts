@@ -6,7 +6,7 @@ import type { Pause } from '../../../actors/contract/views.js'
 import { InvalidEventError } from '../../../actors/errors/errors.js'
 import { defined } from '../../../actors/util/defined.js'
 import { required } from '../../../actors/util/invariant.js'
-import type { PauseSwitch } from '../../core/engine/ports/pause-switch.js'
+import type { PauseSwitch } from '../../core/engine/index.js'
 import { admitWait } from '../../core/handle/admission.js'
 import type { CommandDeps } from './changing-verbs.js'
 

@@ -2,7 +2,7 @@
 
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import { warnOnce } from '../../../actors/options/option-names.js'
-import { unknownStateProblem } from '../../core/engine/step/until.js'
+import { unknownStateProblem } from '../../core/engine/index.js'
 import type { ShardService } from '../../core/shard/shard-service.js'
 import type { ListingDeps } from './listing.js'
 

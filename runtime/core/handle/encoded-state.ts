@@ -12,7 +12,7 @@ import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import { warnOnce } from '../../../actors/options/option-names.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { endedSnapshot } from '../../../machines/index.js'
-import type { Bindings } from '../engine/step/bindings.js'
+import type { Bindings } from '../engine/index.js'
 import type { CommittedState, StateOutline } from './service.js'
 
 /** The parts of a view that are needed to decode its state. */

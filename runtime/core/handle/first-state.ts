@@ -18,8 +18,13 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import { ERASED } from '../../../actors/model/audit.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { readableState, readerOf } from '../../../machines/index.js'
-import { type CallOutcome, outcomeOfCall } from '../engine/step/call-outcome.js'
-import { matchesUntil, unreachableError, type Versioned } from '../engine/step/until.js'
+import {
+  type CallOutcome,
+  matchesUntil,
+  outcomeOfCall,
+  unreachableError,
+  type Versioned,
+} from '../engine/index.js'
 import {
   type CommittedState,
   outlineOf,

@@ -11,7 +11,7 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { BlobUpload, blobsIn } from '../engine/inbox/blobs.js'
+import { BlobUpload, blobsIn } from '../util/blobs.js'
 import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
 
 /** The caller needs only to know that its command is durable. */

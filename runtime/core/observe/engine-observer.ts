@@ -6,11 +6,16 @@ import type { Command, Outcome } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import { withTrace } from '../../../actors/model/trace-context.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { AttemptObserver, CommitObserver, Difference, Observer } from '../engine/ports/observer.js'
-import type { QueuedActivity } from '../engine/ports/queues.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { AttemptRequest } from '../engine/step/attempt-commands.js'
-import type { StepResult } from '../engine/step/step-result.js'
+import type {
+  ActorInstance,
+  AttemptObserver,
+  AttemptRequest,
+  CommitObserver,
+  Difference,
+  Observer,
+  QueuedActivity,
+  StepResult,
+} from '../engine/index.js'
 import type { HostLogger } from '../util/default-logger.js'
 import type { EngineMetrics } from './engine-metrics.js'
 import { StepCounts } from './step-counts.js'

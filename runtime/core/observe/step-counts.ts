@@ -1,8 +1,7 @@
 /** Counts the outcomes of a commit's commands while they are stepped, and how late its timers were. */
 import { typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { StepResult } from '../engine/step/step-result.js'
+import type { ActorInstance, StepResult } from '../engine/index.js'
 
 export interface CommandCount {
   /** From the address; there may be no definition for it. */

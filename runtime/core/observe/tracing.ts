@@ -41,9 +41,7 @@ import {
 } from '../../../actors/model/trace-context.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { AttemptRequest } from '../engine/step/attempt-commands.js'
-import type { StepResult } from '../engine/step/step-result.js'
+import type { ActorInstance, AttemptRequest, StepResult } from '../engine/index.js'
 
 /** A span that has begun, and the context for whatever it causes. */
 export interface Traced {

@@ -6,8 +6,7 @@
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Invocation } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
-import { keyHashesOf } from '../engine/step/key-hashes.js'
+import { type ActorInstance, keyHashesOf } from '../engine/index.js'
 import {
   firstToReplay,
   type History,

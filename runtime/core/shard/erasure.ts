@@ -6,7 +6,7 @@ import { type Address, parentOf, rootOf, typeOf } from '../../../actors/model/ad
 import { ERASED } from '../../../actors/model/audit.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type { ShardHost } from '../engine/shard-host.js'
+import type { ShardHost } from '../engine/index.js'
 import type { ShardService } from './shard-service.js'
 
 const CHILDREN_PAGE = 100

@@ -14,7 +14,7 @@ import {
 } from '../../../actors/ports/event-log.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
-import type { Followers } from '../engine/dispatch/followers.js'
+import type { Followers } from '../engine/index.js'
 
 /** Bounds of what is read before other work may run. */
 const PAGE_COMMITS_MAX = 32

@@ -15,17 +15,24 @@ import { FIRST_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import { auditRecordsOf, erasureRecord } from '../engine/commit/audit-records.js'
-import { durableState, indexOf, OpenCommit } from '../engine/commit/open-commit.js'
-import { refusalOfErased } from '../engine/commit/unapplied.js'
-import { erasingCommit } from '../engine/maintenance/retention.js'
-import type { ShardFeatures } from '../engine/ports/shard-options.js'
-import { lossesAfter } from '../engine/recovery/lost-attempts.js'
-import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
-import { applyCommand } from '../engine/step/apply-command.js'
-import type { Bindings } from '../engine/step/bindings.js'
-import type { StepResult } from '../engine/step/step-result.js'
-import { listedActor, withoutCode } from '../engine/step/without-code.js'
+import {
+  type ActorInstance,
+  applyCommand,
+  auditRecordsOf,
+  type Bindings,
+  durableState,
+  erasingCommit,
+  erasureRecord,
+  indexOf,
+  listedActor,
+  lossesAfter,
+  OpenCommit,
+  refusalOfErased,
+  revive,
+  type ShardFeatures,
+  type StepResult,
+  withoutCode,
+} from '../engine/index.js'
 import { assertErasable } from './erasure.js'
 
 interface OfflineDeps {

@@ -6,11 +6,15 @@ import type { Address } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { Bindings } from '../engine/step/bindings.js'
-import { effectsDiffer, outsideEffectsOf } from '../engine/step/entry.js'
-import { entryFrom, replay } from '../engine/step/history.js'
-import type { Applied } from '../engine/step/step-result.js'
+import {
+  type ActorInstance,
+  type Applied,
+  type Bindings,
+  effectsDiffer,
+  entryFrom,
+  outsideEffectsOf,
+  replay,
+} from '../engine/index.js'
 
 export interface History {
   readonly journal: Journal

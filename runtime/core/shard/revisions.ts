@@ -24,12 +24,17 @@ import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import type { Journal, ListFilter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
-import type { ActorInstance } from '../engine/step/actor-instance.js'
-import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
-import { isStartEntry, replay, startOf } from '../engine/step/history.js'
-import { rememberedCommand } from '../engine/step/recent-commands.js'
-import { awaitReparsing } from '../engine/step/reparse.js'
-import { previewUpgrade } from '../engine/verify/upgrade-trial.js'
+import {
+  type ActorInstance,
+  awaitReparsing,
+  cancellationInProgress,
+  continuing,
+  isStartEntry,
+  previewUpgrade,
+  rememberedCommand,
+  replay,
+  startOf,
+} from '../engine/index.js'
 import { admitCommandId, admitReason, admitWait } from '../handle/admission.js'
 import type { ActorService } from '../handle/service.js'
 import { assertSameCalls } from './changed-calls.js'

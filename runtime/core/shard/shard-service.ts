@@ -16,14 +16,25 @@ import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '..
 import type { Journal, ListFilter, StoredDeadLetter, TimeSliced } from '../../../actors/ports/journal.js'
 import { required } from '../../../actors/util/invariant.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
-import type { FollowedStep } from '../engine/dispatch/followers.js'
-import type { ShardHost } from '../engine/shard-host.js'
-import { type ActorInstance, NO_STATE, revive, snapshotOf, withState } from '../engine/step/actor-instance.js'
-import { isHeartbeat } from '../engine/step/attempt-operations.js'
-import type { Bindings } from '../engine/step/bindings.js'
-import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
-import { awaitHeldSchemas, awaitSchemas, heldForSchemas, type Records } from '../engine/step/parse-command.js'
-import { rememberedCommand } from '../engine/step/recent-commands.js'
+import {
+  type ActorInstance,
+  awaitHeldSchemas,
+  awaitSchemas,
+  type Bindings,
+  type FollowedStep,
+  foldTowards,
+  heldForSchemas,
+  instanceAfter,
+  instanceAt,
+  isHeartbeat,
+  NO_STATE,
+  type Records,
+  rememberedCommand,
+  revive,
+  type ShardHost,
+  snapshotOf,
+  withState,
+} from '../engine/index.js'
 import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../handle/send-order.js'
 import type { ActorService, CommittedState, StateListener, Watch } from '../handle/service.js'
 import { nothing } from '../handle/wait.js'

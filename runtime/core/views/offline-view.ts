@@ -8,10 +8,15 @@ import { type Address, idOf } from '../../../actors/model/address.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal, ListedActor } from '../../../actors/ports/journal.js'
 import { readableState } from '../../../machines/index.js'
-import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
-import type { Bindings } from '../engine/step/bindings.js'
-import { foldOnto, instanceAt } from '../engine/step/history.js'
-import { listedActor } from '../engine/step/without-code.js'
+import {
+  type ActorInstance,
+  type Bindings,
+  foldOnto,
+  instanceAt,
+  listedActor,
+  revive,
+  snapshotOf,
+} from '../engine/index.js'
 import { actorView, assertNotPruned, heartbeatsIn, quarantineIn, waitingView } from './views.js'
 
 export interface OfflineJournal {

@@ -16,10 +16,7 @@ import type { ActorRecord, Invocation, Task } from '../../../actors/model/record
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { invokingStates, readerOf } from '../../../machines/index.js'
-import { rulesOf } from '../engine/step/apply-operation.js'
-import { linkedAddress } from '../engine/step/linked-actors.js'
-import { taskSource } from '../engine/step/policies.js'
-import type { Writable } from '../engine/step/step-result.js'
+import { linkedAddress, rulesOf, taskSource, type Writable } from '../engine/index.js'
 import { stateLeaves } from './views.js'
 
 /** An actor after an entry. */

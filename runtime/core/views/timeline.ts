@@ -16,11 +16,16 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { readableState, readerOf } from '../../../machines/index.js'
-import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
-import type { Bindings } from '../engine/step/bindings.js'
-import { digestDifference } from '../engine/step/entry.js'
-import { isStartEntry, replay } from '../engine/step/history.js'
-import type { Applied } from '../engine/step/step-result.js'
+import {
+  type ActorInstance,
+  type Applied,
+  type Bindings,
+  digestDifference,
+  isStartEntry,
+  replay,
+  revive,
+  snapshotOf,
+} from '../engine/index.js'
 import { lastSeqOf } from './history-window.js'
 import { type KnownActor, TimelineRows } from './timeline-rows.js'
 

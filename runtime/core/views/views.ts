@@ -21,12 +21,14 @@ import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/por
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { stateHashOf, stateNames } from '../../../machines/index.js'
-import { queuesOf } from '../engine/step/activity-names.js'
-import type { Binding } from '../engine/step/actor-instance.js'
-import type { Bindings } from '../engine/step/bindings.js'
-import { lastEntryLost } from '../engine/step/history.js'
-import { linkedAddress } from '../engine/step/linked-actors.js'
-import { taskSource } from '../engine/step/policies.js'
+import {
+  type Binding,
+  type Bindings,
+  lastEntryLost,
+  linkedAddress,
+  queuesOf,
+  taskSource,
+} from '../engine/index.js'
 import type { CommittedState } from '../handle/service.js'
 
 /** Copies nothing, since callers encode the view at once. */

@@ -8,7 +8,7 @@ import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/er
 import type { Address } from '../../../actors/model/address.js'
 import type { Caller } from '../../../actors/model/caller.js'
 import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
-import { rememberedCommand } from '../../core/engine/step/recent-commands.js'
+import { rememberedCommand } from '../../core/engine/index.js'
 import type { Recipient } from '../../core/handle/service.js'
 import type { Retries } from '../../core/shard/retry/retries.js'
 import type { ShardService } from '../../core/shard/shard-service.js'

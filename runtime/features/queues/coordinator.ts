@@ -20,7 +20,7 @@ import type {
   QueuedActivity,
   SyncReply,
   SyncRequest,
-} from '../../core/engine/ports/queues.js'
+} from '../../core/engine/index.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { RepeatedFailures } from '../../core/util/repeated-failures.js'
 import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'

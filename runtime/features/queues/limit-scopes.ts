@@ -6,7 +6,7 @@
  */
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActivityPolicy, ActorLogic } from '../../../actors/model/logic.js'
-import { taskSource } from '../../core/engine/step/policies.js'
+import { taskSource } from '../../core/engine/index.js'
 
 /** The scope of each activity with such a function. An activity has one policy, wherever it is used. */
 export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<ActivityPolicy, string> {

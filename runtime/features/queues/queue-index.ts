@@ -25,11 +25,17 @@ import {
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { StoredPlace } from '../../../journal/sqlite/offer-overflow.js'
-import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../core/engine/ports/queues.js'
-import type { ShardOptions } from '../../core/engine/ports/shard-options.js'
-import { currentTask } from '../../core/engine/step/apply-result.js'
-import { resultOf } from '../../core/engine/step/attempt-commands.js'
-import { type ActorWork, policyOf } from '../../core/engine/step/lost-attempts.js'
+import {
+  type ActorWork,
+  type Backlog,
+  currentTask,
+  type Grant,
+  policyOf,
+  type QueuedActivity,
+  type QueueHost,
+  resultOf,
+  type ShardOptions,
+} from '../../core/engine/index.js'
 import { ByTask } from '../../core/util/by-task.js'
 import { Queue } from '../../core/util/queue.js'
 import { KeyedOffers, type Offer } from './keyed-offers.js'

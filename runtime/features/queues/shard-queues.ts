@@ -19,22 +19,24 @@ import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import { required } from '../../../actors/util/invariant.js'
 import {
+  type ActorWork,
   type Backlog,
   COORDINATOR_SHARD,
+  currentTask,
   type Grant,
+  heartbeatDueMs,
+  idempotencyKeyOf,
   type PollRequest,
+  policyOf,
   type QueueHost,
   type QueueMessage,
   type Queues,
+  reportCommand,
+  type ShardOptions,
   type Steps,
   type SyncReply,
   type SyncRequest,
-} from '../../core/engine/ports/queues.js'
-import type { ShardOptions } from '../../core/engine/ports/shard-options.js'
-import { currentTask } from '../../core/engine/step/apply-result.js'
-import { idempotencyKeyOf, reportCommand } from '../../core/engine/step/attempt-commands.js'
-import { heartbeatDueMs } from '../../core/engine/step/attempt-operations.js'
-import { type ActorWork, policyOf } from '../../core/engine/step/lost-attempts.js'
+} from '../../core/engine/index.js'
 import { Coordinator } from './coordinator.js'
 import { type IndexedAttempt, QueueIndex } from './queue-index.js'
 import { queuedWait, queueViews } from './queue-views.js'

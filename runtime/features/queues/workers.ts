@@ -6,7 +6,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { onAbort } from '../../../actors/util/listeners.js'
-import type { PollRequest } from '../../core/engine/ports/queues.js'
+import type { PollRequest } from '../../core/engine/index.js'
 
 /** The longest wait of a poll. */
 export const POLL_MS_MAX = 60_000

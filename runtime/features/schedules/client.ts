@@ -16,7 +16,7 @@ import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors
 import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import type { ActorDefinition } from '../../../machines/index.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
+import type { Bindings } from '../../core/engine/index.js'
 import { LocalActorHandle } from '../../core/handle/actor-handle.js'
 import { admitInput } from '../../core/handle/admission.js'
 import { lazyBehavior, noRuntime } from '../../core/handle/lazy-behavior.js'

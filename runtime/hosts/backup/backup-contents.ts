@@ -13,7 +13,7 @@ import {
   readManifest,
   restoreJournal,
 } from '../../../journal/index.js'
-import { losesNoAttempt } from '../../core/engine/recovery/lost-attempts.js'
+import { losesNoAttempt } from '../../core/engine/index.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.js'
 import {

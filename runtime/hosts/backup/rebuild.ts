@@ -31,11 +31,7 @@ import {
   openJournal,
   type SourceEntry,
 } from '../../../journal/index.js'
-import { indexOf } from '../../core/engine/commit/open-commit.js'
-import { orderlyStopAt } from '../../core/engine/recovery/lost-attempts.js'
-import { revive } from '../../core/engine/step/actor-instance.js'
-import { applyCommand } from '../../core/engine/step/apply-command.js'
-import { Bindings } from '../../core/engine/step/bindings.js'
+import { applyCommand, Bindings, indexOf, orderlyStopAt, revive } from '../../core/engine/index.js'
 import { mintCommandId } from '../../core/util/command-id.js'
 import { afterMoves, GROUP_TYPE, groupActor } from '../../features/consumer-groups/group-actor.js'
 import type { GroupState } from '../../features/consumer-groups/group-state.js'

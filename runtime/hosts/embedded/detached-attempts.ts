@@ -16,8 +16,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import { sleep, within } from '../../../actors/ports/timers.js'
 import { lockedSessions, lockSession } from '../../../journal/index.js'
 import type { ControlApi } from '../../api/control/control-api.js'
-import type { ActivityRunner, Successor } from '../../core/engine/dispatch/activity-runner.js'
-import type { Grace } from '../../core/engine/dispatch/grace.js'
+import type { ActivityRunner, Grace, Successor } from '../../core/engine/index.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 
 const RESEND_MS = 50

@@ -19,21 +19,24 @@ import { LocalClient } from '../../api/client/local-client.js'
 import type { Runtime } from '../../api/client/types.js'
 import { type HandlerDeps, type Health, metricsOff } from '../../api/http/handler.js'
 import { type About, type LiveDeps, liveApi } from '../../api/verbs/live-api.js'
-import { Followers } from '../../core/engine/dispatch/followers.js'
-import { type Grace, graceOf, type StopOptions, USERS_GO_ON } from '../../core/engine/dispatch/grace.js'
-import { MemoryInbox } from '../../core/engine/inbox/command-sources.js'
-import type { Hooks } from '../../core/engine/ports/hooks.js'
-import { PauseSwitch } from '../../core/engine/ports/pause-switch.js'
-import type { VerifyOptions } from '../../core/engine/ports/shard-options.js'
-import { ShardHost } from '../../core/engine/shard-host.js'
-import type { ActorInstance } from '../../core/engine/step/actor-instance.js'
-import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
-import { Bindings } from '../../core/engine/step/bindings.js'
 import {
+  type ActorInstance,
+  type AttemptRequest,
   assertVersioned,
+  Bindings,
   checkDefinitions,
+  Followers,
+  type Grace,
+  graceOf,
+  type Hooks,
+  MemoryInbox,
+  PauseSwitch,
+  ShardHost,
+  type StopOptions,
+  USERS_GO_ON,
+  type VerifyOptions,
   warnOfMissingVersions,
-} from '../../core/engine/verify/versions.js'
+} from '../../core/engine/index.js'
 import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
 import { EngineObserver } from '../../core/observe/engine-observer.js'
 import type { Tracing } from '../../core/observe/tracing.js'

@@ -21,11 +21,15 @@ import { invariant, required } from '../../../actors/util/invariant.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import type { ActorDefinition, AnyDefinition } from '../../../machines/index.js'
 import type { EventTimeRuntime } from '../../api/client/types.js'
-import { graceMsOf, type StopOptions } from '../../core/engine/dispatch/grace.js'
-import { dueRetries, dueTimers } from '../../core/engine/inbox/due-actors.js'
-import type { ActorInstance } from '../../core/engine/step/actor-instance.js'
-import { overdue } from '../../core/engine/step/attempt-operations.js'
-import { linkedAddress } from '../../core/engine/step/linked-actors.js'
+import {
+  type ActorInstance,
+  dueRetries,
+  dueTimers,
+  graceMsOf,
+  linkedAddress,
+  overdue,
+  type StopOptions,
+} from '../../core/engine/index.js'
 import { receipt } from '../../core/handle/actor-handle.js'
 import { messageCommand } from '../../core/handle/admission.js'
 import { inOrder } from '../../core/handle/send-order.js'

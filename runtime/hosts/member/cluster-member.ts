@@ -25,11 +25,16 @@ import type { Runtime } from '../../api/client/types.js'
 import { type HandlerDeps, metricsOff } from '../../api/http/handler.js'
 import { queueNetwork } from '../../api/nats/cluster-queues.js'
 import type { RemoteService } from '../../api/remote/remote-service.js'
-import { CommitScheduler } from '../../core/engine/commit/pacing.js'
-import { type Grace, graceOf, NO_GRACE, type StopOptions } from '../../core/engine/dispatch/grace.js'
-import type { PauseSwitch } from '../../core/engine/ports/pause-switch.js'
-import { PoisonLock } from '../../core/engine/recovery/poison-lock.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
+import {
+  type Bindings,
+  CommitScheduler,
+  type Grace,
+  graceOf,
+  NO_GRACE,
+  type PauseSwitch,
+  PoisonLock,
+  type StopOptions,
+} from '../../core/engine/index.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import type { MemberActors } from './api/member-actors.js'
 import type { Drained } from './api/member-views.js'

@@ -54,13 +54,17 @@ import { clusterApi } from '../../api/nats/cluster-api.js'
 import { waitForServers } from '../../api/nats/connect-cluster.js'
 import { RemoteService } from '../../api/remote/remote-service.js'
 import type { About } from '../../api/verbs/live-api.js'
-import type { Hooks } from '../../core/engine/ports/hooks.js'
-import { PauseSwitch } from '../../core/engine/ports/pause-switch.js'
-import type { Deploy, VerifyOptions } from '../../core/engine/ports/shard-options.js'
-import { Bindings } from '../../core/engine/step/bindings.js'
-import { awaitHeldSchemas, type Records } from '../../core/engine/step/parse-command.js'
-import { assertRunsReplay } from '../../core/engine/verify/code-trial.js'
-import { assertVersioned } from '../../core/engine/verify/versions.js'
+import {
+  assertRunsReplay,
+  assertVersioned,
+  awaitHeldSchemas,
+  Bindings,
+  type Deploy,
+  type Hooks,
+  PauseSwitch,
+  type Records,
+  type VerifyOptions,
+} from '../../core/engine/index.js'
 import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
 import { EngineObserver } from '../../core/observe/engine-observer.js'
 import type { Tracing } from '../../core/observe/tracing.js'

@@ -3,7 +3,7 @@
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { ClusterClient, ClusterLayout } from '../../../cluster/index.js'
 import { ShardRequests } from '../../api/nats/shard-requests.js'
-import type { RunOwner } from '../../core/engine/verify/code-trial.js'
+import type { RunOwner } from '../../core/engine/index.js'
 import { forwardingApi } from '../../core/views/forwarding-api.js'
 
 interface OwnersDeps {

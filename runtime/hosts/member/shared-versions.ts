@@ -13,9 +13,10 @@ import type { Journal } from '../../../actors/ports/journal.js'
 import type { ClusterClient, ClusterLayout, ClusterNotes } from '../../../cluster/index.js'
 import { waitForServers } from '../../api/nats/connect-cluster.js'
 import { DESCRIBE } from '../../api/nats/shard-requests.js'
-import type { Bindings } from '../../core/engine/step/bindings.js'
 import {
   assertActorsContinue,
+  type Bindings,
+  historyIn,
   packOutline,
   readHistory,
   structureChanged,
@@ -23,8 +24,7 @@ import {
   type VersionHistory,
   versionStateOf,
   withDefinition,
-} from '../../core/engine/verify/version-history.js'
-import { historyIn } from '../../core/engine/verify/versions.js'
+} from '../../core/engine/index.js'
 import { shardsIn } from '../../core/shard/directory-mode.js'
 import { openToRead, type ShardDirectoryDeps } from './shards/shard-directory.js'
 

@@ -6,7 +6,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ActivityCall, ActivitySource, ActorLogic, Source } from '../../../actors/model/logic.js'
 import { wrapLogic } from '../../../machines/statechart/machine-of.js'
-import { activitiesOf, behaviorsOf, expectedOneOf } from '../../core/engine/step/activity-names.js'
+import { activitiesOf, behaviorsOf, expectedOneOf } from '../../core/engine/index.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<

@@ -22,12 +22,18 @@ import type { AnyDefinition } from '../../../machines/index.js'
 import type { PauseOptions } from '../../api/client/operations.js'
 import type { Runtime } from '../../api/client/types.js'
 import { sequentialIds, thisProcess } from '../../compose.js'
-import { graceMsOf, type StopOptions } from '../../core/engine/dispatch/grace.js'
-import { areBlobsInTransfer } from '../../core/engine/inbox/blobs.js'
-import { HOOK_NAMES, type Hooks, hooksOf } from '../../core/engine/ports/hooks.js'
-import { expectedOneOf, warnOfIgnoredOptions } from '../../core/engine/step/activity-names.js'
-import type { AttemptRequest } from '../../core/engine/step/attempt-commands.js'
+import {
+  type AttemptRequest,
+  expectedOneOf,
+  graceMsOf,
+  HOOK_NAMES,
+  type Hooks,
+  hooksOf,
+  type StopOptions,
+  warnOfIgnoredOptions,
+} from '../../core/engine/index.js'
 import { openDataDirectory } from '../../core/shard/data-directory.js'
+import { areBlobsInTransfer } from '../../core/util/blobs.js'
 import { type HostLogger, quietLogger } from '../../core/util/default-logger.js'
 import { assertSupportedPlatform } from '../../core/util/platform.js'
 import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'

@@ -10,10 +10,7 @@ import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { readableState, readerOf, stateNames } from '../../../../machines/index.js'
-import type { ShardHost } from '../../../core/engine/shard-host.js'
-import type { Bindings } from '../../../core/engine/step/bindings.js'
-import { linkedAddress } from '../../../core/engine/step/linked-actors.js'
-import { taskSource } from '../../../core/engine/step/policies.js'
+import { type Bindings, linkedAddress, type ShardHost, taskSource } from '../../../core/engine/index.js'
 import { stateLeaves } from '../../../core/views/views.js'
 
 export interface WaitDeps {

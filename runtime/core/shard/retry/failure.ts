@@ -11,8 +11,7 @@ import { type ActorRecord, type Invocation, invocationIn } from '../../../../act
 import type { Waiter } from '../../../../actors/model/revision.js'
 import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
-import type { ActorInstance } from '../../engine/step/actor-instance.js'
-import { taskSource } from '../../engine/step/policies.js'
+import { type ActorInstance, taskSource } from '../../engine/index.js'
 import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 
 /**

@@ -14,9 +14,7 @@ import type { ResumePoint, Waiter } from '../../../../actors/model/revision.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
-import { type ActorInstance, DELAYED } from '../../engine/step/actor-instance.js'
-import { applyCommand } from '../../engine/step/apply-command.js'
-import { holdsTermination } from '../../engine/step/held-commands.js'
+import { type ActorInstance, applyCommand, DELAYED, holdsTermination } from '../../engine/index.js'
 import {
   entriesBackward,
   type History,

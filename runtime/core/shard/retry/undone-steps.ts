@@ -8,7 +8,7 @@
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { inputHash, machineWithContextOf } from '../../../../machines/index.js'
-import { type ActorInstance, revive } from '../../engine/step/actor-instance.js'
+import { type ActorInstance, revive } from '../../engine/index.js'
 import { ChangedCalls } from '../changed-calls.js'
 import {
   firstToReplay,

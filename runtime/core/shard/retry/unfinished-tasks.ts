@@ -7,10 +7,14 @@ import type { AskSource, TaskSource } from '../../../../actors/model/logic.js'
 import { type ActorRecord, type Invocation, type Task, taskAt } from '../../../../actors/model/record.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
-import type { ActorInstance } from '../../engine/step/actor-instance.js'
-import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
-import { callIdOf, startedAddress, timeOfCall } from '../../engine/step/linked-actors.js'
-import { taskSource } from '../../engine/step/policies.js'
+import {
+  type ActorInstance,
+  callIdOf,
+  idempotencyKeyOf,
+  startedAddress,
+  taskSource,
+  timeOfCall,
+} from '../../engine/index.js'
 import {
   entriesBackward,
   type History,

@@ -33,7 +33,7 @@ import {
   type ClusterClient,
 } from '../../../../cluster/index.js'
 import { errorIn } from '../../../api/control/wire-reply.js'
-import { assertSize, blobsIn } from '../../../core/engine/inbox/blobs.js'
+import { assertSize, blobsIn } from '../../../core/util/blobs.js'
 import type { HostLogger } from '../../../core/util/default-logger.js'
 
 const BLOBS_AT_ONCE = 1_000

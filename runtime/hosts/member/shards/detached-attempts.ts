@@ -16,8 +16,7 @@ import type { Limits } from '../../../../actors/limits/limits.js'
 import type { Command, MemberSession } from '../../../../actors/model/command.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { sleep, within } from '../../../../actors/ports/timers.js'
-import type { ActivityRunner } from '../../../core/engine/dispatch/activity-runner.js'
-import { NO_GRACE } from '../../../core/engine/dispatch/grace.js'
+import { type ActivityRunner, NO_GRACE } from '../../../core/engine/index.js'
 import type { HostLogger } from '../../../core/util/default-logger.js'
 
 export interface DetachedAttemptsDeps {

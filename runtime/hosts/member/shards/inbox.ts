@@ -10,9 +10,7 @@ import type { Behavior } from '../../../../actors/model/definition.js'
 import type { WarningLogger } from '../../../../actors/options/option-names.js'
 import type { Delivery, Inbox } from '../../../../actors/ports/inbox.js'
 import { isReservedType } from '../../../../machines/index.js'
-import type { MemoryInbox } from '../../../core/engine/inbox/command-sources.js'
-import type { Bindings } from '../../../core/engine/step/bindings.js'
-import { assertKnownState } from '../../../core/engine/step/until.js'
+import { assertKnownState, type Bindings, type MemoryInbox } from '../../../core/engine/index.js'
 import type { OpenInbox } from '../../../core/shard/shard-service.js'
 
 export class MemberInbox implements Inbox, OpenInbox {

@@ -15,17 +15,18 @@ import type { Journal, LogPosition } from '../../../../actors/ports/journal.js'
 import { within } from '../../../../actors/ports/timers.js'
 import { required } from '../../../../actors/util/invariant.js'
 import type { LastRelease } from '../../../../cluster/index.js'
-import { Followers } from '../../../core/engine/dispatch/followers.js'
-import type { Grace } from '../../../core/engine/dispatch/grace.js'
-import { MemoryInbox } from '../../../core/engine/inbox/command-sources.js'
-import { ShardHost, type ShardHostOptions } from '../../../core/engine/shard-host.js'
-import type { Bindings } from '../../../core/engine/step/bindings.js'
-import type { Records } from '../../../core/engine/step/parse-command.js'
 import {
+  type Bindings,
   checkDefinitions,
   copyHistories,
+  Followers,
+  type Grace,
+  MemoryInbox,
+  type Records,
+  ShardHost,
+  type ShardHostOptions,
   type SharedHistories,
-} from '../../../core/engine/verify/versions.js'
+} from '../../../core/engine/index.js'
 import { type Shard, ShardService } from '../../../core/shard/shard-service.js'
 import { shardFeatures } from '../../../features/built-in.js'
 import { type BlobCollector, ShardBlobs } from './cluster-blobs.js'

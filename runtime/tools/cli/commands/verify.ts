@@ -1,7 +1,7 @@
 /** `perdure verify`: replays a journal with the current code, and reports differences. */
 import { Command } from 'commander'
 import { type Address, rootOf } from '../../../../actors/model/address.js'
-import type { Difference } from '../../../core/engine/ports/observer.js'
+import type { Difference } from '../../../core/engine/index.js'
 import { type ClusterFlags, clusterNameOption } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'

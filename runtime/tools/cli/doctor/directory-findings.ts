@@ -29,9 +29,7 @@ import {
   versionFindings,
 } from '../../../api/verbs/system/findings.js'
 import { storedSystem } from '../../../api/verbs/system/shard-system.js'
-import { lettersExpireAt } from '../../../core/engine/maintenance/dead-letter-ages.js'
-import type { Bindings } from '../../../core/engine/step/bindings.js'
-import { checkDefinitions } from '../../../core/engine/verify/versions.js'
+import { type Bindings, checkDefinitions, lettersExpireAt } from '../../../core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../../core/shard/directory-mode.js'
 import { readPause } from '../../../core/shard/pause-file.js'
 import { SystemClock } from '../../../core/util/system-clock.js'

@@ -12,7 +12,7 @@ import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { SetupError } from '../../../../actors/errors/errors.js'
 import { behavior, type Definition } from '../../../../actors/model/definition.js'
 import { type Outbox, outboxStore } from '../../../addons/outbox/store.js'
-import type { Hooks } from '../../../core/engine/ports/hooks.js'
+import type { Hooks } from '../../../core/engine/index.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']

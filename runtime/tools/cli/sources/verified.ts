@@ -6,10 +6,15 @@ import { fileURLToPath } from 'node:url'
 import { SetupError } from '../../../../actors/errors/errors.js'
 import { limitsWith } from '../../../../actors/limits/limits.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
-import type { Bindings } from '../../../core/engine/step/bindings.js'
-import { tryUpgrades, type UpgradeTrial } from '../../../core/engine/verify/upgrade-trial.js'
-import { type VerifyReport, verifyJournal } from '../../../core/engine/verify/verify.js'
-import { assertVersioned, checkDefinitions } from '../../../core/engine/verify/versions.js'
+import {
+  assertVersioned,
+  type Bindings,
+  checkDefinitions,
+  tryUpgrades,
+  type UpgradeTrial,
+  type VerifyReport,
+  verifyJournal,
+} from '../../../core/engine/index.js'
 import { demoDefinitions } from '../../../core/util/demo-program.js'
 import { SystemClock } from '../../../core/util/system-clock.js'
 import { eventTimeLimits } from '../../../hosts/embedded/event-time.js'

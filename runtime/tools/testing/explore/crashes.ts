@@ -6,7 +6,7 @@
 import type { Command } from '../../../../actors/model/command.js'
 import type { Commit } from '../../../../actors/model/commit.js'
 import type { AppliedCommand } from '../../../../actors/ports/inbox.js'
-import { instanceAt } from '../../../core/engine/step/history.js'
+import { instanceAt } from '../../../core/engine/index.js'
 import type { SubmitUntil } from '../../../core/handle/send-order.js'
 import type { EmbeddedRuntime } from '../../../hosts/embedded/embedded-runtime.js'
 

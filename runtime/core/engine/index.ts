@@ -1,0 +1,168 @@
+/**
+ * What the engine offers to the rest of the source, which imports it only through this file. To learn how it works, read loop.ts.
+ * An import of a value loads the whole engine, so `perdure/client` and `perdure/postgres` may reach only its types.
+ */
+
+// Running a shard: what a host creates, passes in and stops.
+
+export { CommitScheduler } from './commit/pacing.js'
+export { type FollowedStep, Followers } from './dispatch/followers.js'
+export { type Grace, graceMsOf, graceOf, NO_GRACE, type StopOptions, USERS_GO_ON } from './dispatch/grace.js'
+export { MemoryInbox } from './inbox/command-sources.js'
+export {
+  type ActivityHooks,
+  type ActivityInterceptor,
+  type ActorErrorReport,
+  HOOK_NAMES,
+  type Hooks,
+  hooksOf,
+} from './ports/hooks.js'
+export type { AttemptObserver, CommitObserver, Difference, Observer } from './ports/observer.js'
+export { PauseSwitch } from './ports/pause-switch.js'
+export {
+  type Backlog,
+  COORDINATOR_SHARD,
+  type Grant,
+  type KeyBacklog,
+  type PollRequest,
+  type QueuedActivity,
+  type QueueHost,
+  type QueueMessage,
+  type QueueNetwork,
+  type Queues,
+  type Steps,
+  type SyncReply,
+  type SyncRequest,
+} from './ports/queues.js'
+export type {
+  Deploy,
+  ErasingCommit,
+  FirstUnread,
+  PauseRules,
+  Relay,
+  ShardFeatures,
+  ShardOptions,
+  VerifyOptions,
+} from './ports/shard-options.js'
+export { PoisonLock } from './recovery/poison-lock.js'
+export { ShardHost, type ShardHostOptions } from './shard-host.js'
+export { Bindings } from './step/bindings.js'
+
+// Checking definitions against stored actors.
+
+export {
+  activitiesOf,
+  behaviorsOf,
+  checkServedNames,
+  expectedOneOf,
+  queuesOf,
+  warnOfIgnoredOptions,
+} from './step/activity-names.js'
+export { assertRunsReplay, logBrokenRuns, type RunOwner } from './verify/code-trial.js'
+export { previewUpgrade, tryUpgrades, type UpgradeTrial } from './verify/upgrade-trial.js'
+export { type VerifyReport, verifyJournal } from './verify/verify.js'
+export {
+  assertActorsContinue,
+  packOutline,
+  readHistory,
+  structureChanged,
+  unpackOutline,
+  type VersionHistory,
+  versionStateOf,
+  withDefinition,
+} from './verify/version-history.js'
+export {
+  assertVersioned,
+  bindHistories,
+  checkDefinitions,
+  copyHistories,
+  historyIn,
+  type SharedHistories,
+  warnOfMissingVersions,
+} from './verify/versions.js'
+export { waitingRunOf } from './verify/waiting-run.js'
+
+// Preparing a command, and interpreting its reply.
+
+export { ConditionNotMetError, hasEnded } from './commit/conditions.js'
+export { refusalOfErased, refusedBy } from './commit/unapplied.js'
+export { type CallOutcome, outcomeOfCall } from './step/call-outcome.js'
+export { callerVersionFor } from './step/create-actor.js'
+export { awaitHeldSchemas, awaitSchemas, heldForSchemas, type Records } from './step/parse-command.js'
+export { rememberedCommand } from './step/recent-commands.js'
+export { awaitReparsing } from './step/reparse.js'
+export {
+  assertKnownState,
+  matchesUntil,
+  unknownStateProblem,
+  unreachableError,
+  type Versioned,
+  versionedChild,
+} from './step/until.js'
+
+// Attempts of activities, for queues and workers.
+
+export {
+  type ActivityRunner,
+  type AttemptStanding,
+  type Successor,
+  standingOf,
+} from './dispatch/activity-runner.js'
+export { Attempt, type AttemptDeps } from './dispatch/attempt.js'
+export { failureOf, isWait } from './dispatch/thrown-failure.js'
+export { backoffMs, currentTask, isStopping } from './step/apply-result.js'
+export {
+  type AttemptRequest,
+  idempotencyKeyOf,
+  isOfAttempt,
+  reportCommand,
+  resultOf,
+  taskNameOf,
+} from './step/attempt-commands.js'
+export { heartbeatDueMs, isHeartbeat, overdue } from './step/attempt-operations.js'
+export { type ActorWork, policyOf } from './step/lost-attempts.js'
+export { taskSource } from './step/policies.js'
+
+// Making steps and commits outside the loop, for resets, erasures and restores.
+
+export { auditRecordsOf, erasureRecord } from './commit/audit-records.js'
+export { durableState, indexOf, OpenCommit } from './commit/open-commit.js'
+export { erasingCommit } from './maintenance/retention.js'
+export { losesNoAttempt, lossesAfter, orderlyStopAt } from './recovery/lost-attempts.js'
+export { applyCommand } from './step/apply-command.js'
+export { rulesOf } from './step/apply-operation.js'
+export { cancellationInProgress, continuing } from './step/apply-revision.js'
+export { keyHashesOf } from './step/key-hashes.js'
+export type { Applied, StepResult, Writable } from './step/step-result.js'
+
+// Reading actors and their histories.
+
+export type { HeldSummary } from './commit/held-for-code.js'
+export { dueRetries, dueTimers, earlyRetries } from './inbox/due-actors.js'
+export { lettersExpireAt } from './maintenance/dead-letter-ages.js'
+export { mergeLoads } from './maintenance/load-history.js'
+export {
+  type ActorInstance,
+  type Binding,
+  DELAYED,
+  NO_STATE,
+  revive,
+  snapshotOf,
+  withState,
+} from './step/actor-instance.js'
+export { digestDifference, effectsDiffer, outsideEffectsOf } from './step/entry.js'
+export { holdsTermination } from './step/held-commands.js'
+export {
+  entriesOf,
+  entryFrom,
+  foldOnto,
+  foldTowards,
+  instanceAfter,
+  instanceAt,
+  isStartEntry,
+  lastEntryLost,
+  replay,
+  startOf,
+} from './step/history.js'
+export { callIdOf, linkedAddress, startedAddress, timeOfCall } from './step/linked-actors.js'
+export { listedActor, withoutCode } from './step/without-code.js'
