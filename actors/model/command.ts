@@ -161,8 +161,8 @@ export type Operation =
   | { readonly type: 'watch'; readonly token: InvocationToken }
   /**
    * Begin an attempt. This is needed after the wait before a retry, and where the start must be known after a
-   * crash: for an activity with `once`, and for a suspect (`Task.deaths`). `begunWith` is the size of the
-   * group in which a suspect begins. Without that field, the operation clears the suspect.
+   * crash: for an activity with `once`, and for a suspect (`Task.deaths`). A suspect begins together with
+   * `begunWith` others. Without that field, the operation clears the suspect.
    */
   | { readonly type: 'attempt'; readonly token: InvocationToken; readonly begunWith?: number }
   /**

@@ -233,7 +233,7 @@ export interface Task {
    * How many processes in a row died while the task ran. After three it is a suspect: it may be the cause.
    */
   readonly deaths?: number
-  /** The size of the group in which this suspect was last started. */
+  /** How many other suspects were started together with this one the last time. */
   readonly begunWith?: number
   /**
    * Set while a worker holds the attempt. `id` is the position of its claim, and `ms` the heartbeat timeout

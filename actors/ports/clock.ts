@@ -1,5 +1,6 @@
 /**
- * The engine's clock and timers. Nothing else in the engine may read a clock or set a timer, so tests and the simulation can control time.
+ * The engine's clock and timers. Nothing else in the engine may read a clock or set a timer, so tests and the
+ * simulation can control time. The optional methods are variants of `after`, to which callers fall back.
  */
 export interface Clock {
   /** Milliseconds since 1970, never running backwards. Commands are stamped with it. */

@@ -40,7 +40,7 @@ export class ActorCache {
   misses = 0
   /** The number of shards currently running in the process. */
   readonly #hosts: () => number
-  /** A runtime in event time reads each root again after its commits. */
+  /** Ended roots stay cached in event time, where the runtime reads each root again after its commits. */
   readonly #keepsEndedRoots: boolean
   /** This cache's capacity, recomputed at each commit. */
   #capacity: number

@@ -16,7 +16,7 @@ interface Action {
   readonly operation: string
   readonly reason?: string | undefined
   readonly detail?: string | undefined
-  /** Who the program says has decided. */
+  /** Who made the decision, according to the event's `by`. */
   readonly by?: string
 }
 
@@ -29,7 +29,9 @@ export const auditLog: Extension = {
   },
 }
 
-/** The records of a command that has taken effect: one for each decision in it, or else one at most. */
+/**
+ * Returns the audit records of a command: one for each tool approval or denial in it, or else at most one.
+ */
 export function auditRecordsOf(command: Command, at: number, seq?: number, isApplied = true): AuditRecord[] {
   // The redrive of a dead letter has its own record.
   if (command.redriven !== undefined) return []
@@ -47,7 +49,7 @@ export function auditRecordsOf(command: Command, at: number, seq?: number, isApp
 function decisionsIn(command: Command, isApplied: boolean): Action[] {
   if (command.kind !== 'message') return []
   const { event, sender, target } = command
-  // An agent passes on to its sub-agent what has a record already.
+  // A decision that an agent forwards to its sub-agent has been recorded already.
   if (sender !== undefined && rootOf(sender) === rootOf(target)) return []
   // The outcome of a message says nothing about each of its responses.
   const condition = event.type === 'MESSAGE' ? ', if the call was waiting' : ''
@@ -59,12 +61,12 @@ function decisionsIn(command: Command, isApplied: boolean): Action[] {
   }))
 }
 
-/** Names the type of the actor, but not its key. */
+/** Creates the record of an erasure, which names the actor's type but not its key. */
 export function erasureRecord(root: Address, caller: Caller | undefined, at: number): AuditRecord {
   return recordOf(root, { operation: 'erase' }, caller ?? PROGRAM, at)
 }
 
-/** Whether both belong to one retry by hand, which begins an attempt of each failed task. */
+/** Whether both records come from one manual retry, which sends a command for each failed task. */
 function isSameRetry(last: AuditRecord | undefined, next: AuditRecord): boolean {
   const isRetry = next.operation === 'retry' && last?.operation === 'retry'
   return isRetry && last.address === next.address && last.caller === next.caller && last.via === next.via

@@ -20,7 +20,8 @@ export const conditions: Extension = {
     const unknown =
       delivery?.until === undefined ? undefined : unknownState(open, command.target, delivery.until)
     const refusal = unknown ?? (command.onlyIf && unmetCondition(open, command, command.onlyIf))
-    // A batch skips such an actor, but an event that was held may have been acknowledged.
+    // An actor that no longer matches a batch is simply skipped. An event needs a dead letter, since it may
+    // have been held after its sender got an acknowledgement.
     const needsLetter = unknown !== undefined || isIfActive(command)
     if (refusal !== undefined) refuse(open, command, delivery, refusal, needsLetter)
     return refusal !== undefined
@@ -74,7 +75,7 @@ function unknownState(open: OpenCommit, target: Address, until: string): Perdure
   }
 }
 
-/** As the definition computes them now. The record has those of its last step, which may have run under other code. */
+/** Computes the attributes with the present code. Those in the record may come from older code. */
 function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attributes | undefined {
   const { logic, behavior } = binding
   const { attributes } = behavior
@@ -84,12 +85,12 @@ function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attri
     const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
     return storedAttributes(computed, limits)
   } catch {
-    // The index keeps these too.
+    // The index also falls back to the stored attributes.
     return record.attributes
   }
 }
 
-/** The command as it is stepped and recorded. */
+/** Removes `onlyIf`, which is neither stepped nor recorded. */
 export function withoutCondition({ onlyIf: _, ...command }: Command): Command {
   return command
 }

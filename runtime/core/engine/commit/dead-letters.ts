@@ -51,7 +51,7 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
     stepper.tookEffect(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
-  // Its count of crashes begins again.
+  // A redriven command starts with a crash count of zero.
   const { attempts: _, unheard: __, callerVersion: ___, ...original } = letter.command
   if (wasAppliedSince(original, open)) {
     open.resolvedLetters.set(id, { id, how: 'redriven' })

@@ -14,6 +14,7 @@ import type { ActorInstance } from '../step/actor-instance.js'
 import type { StepResult } from '../step/step-result.js'
 import type { OpenCommit } from './open-commit.js'
 
+/** A feature of a shard, such as retention or the audit log. It implements only the hooks that it needs. */
 export interface Extension {
   /** Whether `advance` would make progress. */
   readonly canAdvance?: boolean
@@ -22,24 +23,30 @@ export interface Extension {
   /** Chooses the commands of each turn in place of the loop, as `PoisonDetector` does after a kill. At most one extension has it. */
   readonly chooser?: Chooser
 
-  /** Returns true if it has held or refused the command, which then is not stepped. */
+  /** May hold or refuse a command. If it returns true, the command is not stepped. */
   hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
   /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
   release?(heldAs: string, open: OpenCommit): boolean
-  /** Returns true if it has dealt with the command in place of a step. Called only for operations, and with `onlyIf` or `until`. */
+  /**
+   * May handle a command instead of its step, and then returns true. It is called only for operations and for
+   * commands with `onlyIf` or `until`.
+   */
   intercept?(command: Command, delivery: Delivery | undefined, steps: Steps): boolean
   /** A command that the target must get before this one. */
   beforeStep?(command: Command, open: OpenCommit): Command | undefined
-  /** Refuses a command whose actor does not exist. It has a dead letter already, and gets no other. */
+  /** May refuse to create the command's actor. No dead letter is added, since one must exist already. */
   refuseStart?(command: Command): PerdureError | undefined
-  /** Called only for operations, approvals and commands with a caller. @param seq of its entry, if it has one */
+  /**
+   * Called after an operation, an approval or a command with a caller took effect. `seq` is its entry, if
+   * any.
+   */
   tookEffect?(command: Command, seq: number | undefined, open: OpenCommit): void
   /** Called with the index of the first entry that this turn has added. Returns true if the commit should wait for one more turn. */
   afterSteps?(open: OpenCommit, from: number): boolean
 
-  /** Whether it needs a commit even without commands, also while the shard is stopping. */
+  /** Requests a commit even if there are no commands, and even while the shard is stopping. */
   readonly wantsCommit?: boolean
-  /** From when it needs a commit even without commands, unless the shard is stopping. */
+  /** Requests a commit at this time even if there are no commands, unless the shard is stopping. */
   readonly commitDueAt?: number
   /** May add to the commit. No other commit is being written. */
   beforeCommit?(open: OpenCommit): void
@@ -58,7 +65,9 @@ export interface Extension {
   stop?(): void
 }
 
-/** For each member that loop and stepper use, the extensions that have it. Asking all the others would slow down every command. */
+/**
+ * The extensions grouped by the hooks that they implement. Asking all of them would slow down every command.
+ */
 export type ExtensionsWith = Readonly<
   Record<Exclude<keyof Extension, 'dispatch' | 'resumed'>, readonly Extension[]>
 >
@@ -88,7 +97,7 @@ export function byMember(extensions: readonly Extension[]): ExtensionsWith {
 
 export interface Chooser {
   readonly isActive: boolean
-  /** Whether it must wait. If so, it calls `wake` afterwards. */
+  /** Whether the chooser must wait. If so, it calls `wake` once it can continue. */
   isBlocked(wake: () => void): boolean
   /** Fills a new commit, which is sent at once. No other commit is being written. */
   fill(steps: Steps, sources: CommandSources): void

@@ -13,7 +13,7 @@ import type { Applied, CustomAction, FailedAttempt } from '../step/step-result.j
 export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'> {
   readonly address: Address
   readonly error: TracedErrorValue
-  /** The log line. Absent for refused commands, which are logged as counts. */
+  /** The message to log. Refused commands have none, since only their number is logged. */
   readonly message?: string
   readonly fields?: object
 }

@@ -44,13 +44,13 @@ import { withoutDeployFields } from './stepper.js'
 import { isInRecord, refuse, refusedBy } from './unapplied.js'
 
 interface Held {
-  /** Of its letter, once that is durable. */
+  /** The id of the command's letter, once that is durable. */
   id?: string
   readonly target: Address
   readonly commandId: string
   /** Recognizes a repetition of a command from outside. */
   readonly key: string | undefined
-  /** Whether it was sent within the root's own tree of actors. */
+  /** Whether sender and target belong to the same root. */
   readonly isInternal: boolean
   readonly code: MissingCode
   readonly at: number
@@ -69,7 +69,7 @@ type HeldLetter = StoredDeadLetter & { readonly heldFor: MissingCode }
 
 interface Target {
   readonly record: ActorRecord | undefined
-  /** Whether it is known to have its code. */
+  /** Whether the actor could be loaded, which proves that it needs no other code. */
   readonly isLoaded: boolean
 }
 
@@ -79,7 +79,7 @@ const OUTCOMES_MAX = 10_000
 
 export class HeldForCode implements Extension, Inbox {
   readonly #options: ShardOptions
-  /** Those that every commit stores as pending, until a runtime with their version starts. */
+  /** Held commands that every commit stores as pending, until a runtime with their version starts. */
   #inPending: readonly Command[] = []
   /** By root: its commands, oldest first, and how many of them are internal. */
   readonly #queues = new Map<Address, { readonly commands: Set<Held>; internal: number }>()
@@ -95,7 +95,10 @@ export class HeldForCode implements Extension, Inbox {
   /** Ids of the letters that were released and are not removed yet. A rollback replaces the set. */
   #released = new Set<string>()
   readonly #ready = new Queue<Delivery>()
-  /** For senders that repeat a released command. Its actor may have forgotten the id by then, after all the others. */
+  /**
+   * The outcomes of released commands, for senders that repeat one. So many commands may be released at once
+   * that the actor forgets the id before the repetition arrives.
+   */
   #outcomes: BoundedMap<string, CommandOutcome> | undefined
   readonly #hasActorsWithoutCode: boolean
   #cancelTimer = () => {}
@@ -118,7 +121,10 @@ export class HeldForCode implements Extension, Inbox {
     this.#load()
   }
 
-  /** Holds those of the journal's pending commands that cannot be held when they are stepped, and returns the others. Call it once, at the start. */
+  /**
+   * Returns the journal's pending commands that may be stepped. Where commands cannot be held as letters,
+   * those whose version is missing are set aside and stay pending. Call it once, at the start.
+   */
   sortPending(): readonly Command[] {
     const { journal, logger, deploy, format = () => CURRENT_FORMAT } = this.#options
     const pending = journal.pending()
@@ -143,7 +149,7 @@ export class HeldForCode implements Extension, Inbox {
     return version !== undefined && !this.#options.bindings.hasVersion(typeOf(command.target), version)
   }
 
-  /** False if it holds nothing and never will, so that it need not be attached. */
+  /** Whether the shard needs this extension: it holds commands, or may do so during a deploy. */
   get isNeeded(): boolean {
     return this.#options.deploy !== undefined || this.total > 0
   }
@@ -165,7 +171,7 @@ export class HeldForCode implements Extension, Inbox {
     return this.#stored.size
   }
 
-  /** Also counts those that are stored as pending. */
+  /** The number of held commands, including those that are stored as pending. */
   get total(): number {
     return this.#stored.size + this.#inPending.length
   }
@@ -320,7 +326,7 @@ export class HeldForCode implements Extension, Inbox {
     return { ok: false, error: new CommandHeldError(held.target, nameOf(held.code), held.position, isFirst) }
   }
 
-  /** Of the commands for that actor's tree. */
+  /** The oldest command that is held for the actor's root or any of its descendants. */
   #oldest(address: Address): Held | undefined {
     const [oldest] = this.#queues.get(rootOf(address))?.commands ?? []
     return oldest
@@ -349,7 +355,10 @@ export class HeldForCode implements Extension, Inbox {
       : undefined
   }
 
-  /** A version that is registered lacks only an activity, which a member has added. */
+  /**
+   * Whether a member with the code is expected. That is so if one has announced it, and also if the version
+   * is registered here: then it only lacks an activity that another member has added.
+   */
   #isExpected({ type, version }: MissingCode): boolean {
     const { bindings, deploy } = this.#options
     return (
@@ -358,7 +367,7 @@ export class HeldForCode implements Extension, Inbox {
     )
   }
 
-  /** The actor after the steps of `open`; without that, as it is durable. */
+  /** Looks the actor up in the open commit if one is given, and otherwise in the journal. */
   #targetOf(address: Address, open?: OpenCommit): Target {
     const loaded = open?.tryActor(address)
     if (loaded !== undefined) return { record: loaded.record, isLoaded: true }
@@ -371,7 +380,10 @@ export class HeldForCode implements Extension, Inbox {
     }
   }
 
-  /** What the earlier commands wait for that this one must not overtake. Within a tree of actors, those from outside do not count. */
+  /**
+   * Returns the code that earlier commands wait for, if this command must queue behind them. A command within
+   * a tree of actors may overtake those from outside.
+   */
   #codeAhead(command: Command): MissingCode | undefined {
     if (isInternal(command) && !this.#queues.get(rootOf(command.target))?.internal) return undefined
     return this.#oldest(command.target)?.code
@@ -502,7 +514,10 @@ export class HeldForCode implements Extension, Inbox {
     }
   }
 
-  /** Wakes up when the oldest command has waited too long. Without any, outcomes are kept while their senders may repeat them. */
+  /**
+   * Sets a timer for the expiry of the oldest held command. If none is held, the timer discards `#outcomes`
+   * once senders can no longer repeat their commands.
+   */
   #awaitExpiry(): void {
     const { clock, limits } = this.#options
     this.#cancelTimer()
@@ -522,7 +537,10 @@ export class HeldForCode implements Extension, Inbox {
   }
 }
 
-/** Not what the engine derives from records, operations that were requested of this owner, and what is wrong with any code. */
+/**
+ * Whether the command may be held for its code. That excludes commands that the engine regenerates from
+ * records, operations requested directly of this owner, and commands that no code could accept.
+ */
 function mayWait(command: Command, delivery: Delivery | undefined): boolean {
   if (command.heldAs !== undefined || isInRecord(command) || isDeadLetterCommand(command)) return false
   if (delivery === undefined) return true

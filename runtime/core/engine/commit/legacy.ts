@@ -2,7 +2,7 @@
 
 import type { Command } from '../../../../actors/model/command.js'
 
-/** Before `FORMAT_OF.audit`. */
+/** Removes the caller, which formats before `FORMAT_OF.audit` do not store. */
 export function withoutCaller(command: Command): Command {
   if (command.caller === undefined) return command
   const { caller: _, ...rest } = command

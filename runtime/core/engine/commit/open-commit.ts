@@ -52,14 +52,14 @@ export interface Base {
 export interface ShardState {
   /** @throws if the actor's record is damaged or its code is missing */
   actor(address: Address, now: number): ActorInstance | undefined
-  /** Also for an actor that cannot be loaded. */
+  /** Returns the record, even if the actor cannot be loaded. */
   record(address: Address): ActorRecord | undefined
-  /** Undefined once it is redriven or dropped. */
+  /** Returns a dead letter, unless it was redriven or dropped. */
   letter(id: string): StoredDeadLetter | undefined
   readonly indexedId: IdIndex
 }
 
-/** `journal` has the histories that the repeated calls of actors need. */
+/** `journal` is needed only to answer an actor's repeated call from the history (repeated-calls.ts). */
 type CommitOptions = Pick<ShardOptions, 'bindings' | 'limits' | 'storeId' | 'isHere' | 'deploy' | 'time'> &
   Partial<Pick<ShardOptions, 'journal'>>
 
@@ -72,8 +72,8 @@ export interface DueReply {
 }
 
 /**
- * Every commit stores all pending commands. It therefore steps at least one in this many, so that each command is
- * stored only a few times on average, however many a step has sent.
+ * A commit steps at least one in this many pending commands. Every commit stores all that remain, so this
+ * ensures that a command is stored only a few times on average, however many a step has sent.
  */
 const PENDING_RATIO = 4
 
@@ -89,7 +89,7 @@ export class OpenCommit {
   /** Finds a command that is no longer in its actor's record. */
   readonly olderId: OlderIds
 
-  /** The commands that it has taken from the shard's sources. */
+  /** The commands taken from the shard's sources for this commit. */
   readonly taken: Taken[] = []
   /** Commands processed, whether applied or not. */
   size = 0
@@ -97,9 +97,9 @@ export class OpenCommit {
   /** Size so far, slightly overestimated. */
   bytes = 0
 
-  // What is stored
+  // The following fields are stored in the journal.
   readonly entries: JournalEntry[] = []
-  /** The actors that it has changed, after their last entries. */
+  /** The actors that this commit changes, as they are after their last entries. */
   readonly instances = new Map<Address, ActorInstance>()
   readonly pending: PendingCommands
   /** Whether the pending commands must be stored although nothing was stepped. */
@@ -120,7 +120,7 @@ export class OpenCommit {
   readonly #offsets = new Map<InboxPosition['inbox'], InboxPosition>()
   readonly #snapshots = new Set<Address>()
 
-  // What is only dispatched
+  // The following fields are only dispatched, not stored.
   readonly replies: DueReply[] = []
   readonly deferred: DeferredEffect[] = []
   readonly failures: FailureReport[] = []
@@ -128,7 +128,7 @@ export class OpenCommit {
   readonly stepped: ActorInstance[] = []
   /** For actors with long lists: the instance before the commit, so that only their changes are written and dispatched. */
   readonly predecessors = new Map<Address, ActorInstance>()
-  /** When it was begun, by `clock.elapsed()`. */
+  /** When the commit was opened, by `clock.elapsed()`. */
   openedAt = 0
 
   constructor(options: CommitOptions, base: Base, now: number, format: number, observer?: CommitObserver) {
@@ -147,7 +147,7 @@ export class OpenCommit {
     return this.base.position + this.entries.length
   }
 
-  /** Whether its commands have left nothing to store. */
+  /** Whether the commit has nothing to store. */
   get isEmpty(): boolean {
     const letters = this.deadLetters.length + this.resolvedLetters.size
     return (
@@ -174,7 +174,7 @@ export class OpenCommit {
     return this.instances.get(address) ?? this.base.state.actor(address, this.now)
   }
 
-  /** As `actor`, but undefined if it cannot be loaded, which its step will report. */
+  /** Like `actor`, but returns undefined if the actor cannot be loaded. Its step will report the error. */
   tryActor(address: Address): ActorInstance | undefined {
     try {
       return this.actor(address)
@@ -183,7 +183,7 @@ export class OpenCommit {
     }
   }
 
-  /** The context of the next step. @param started the start of its actor, which is not added yet */
+  /** Returns the context of the next step. `started` is an implicit start that is not in the commit yet. */
   stepDeps(started?: Applied): StepDeps {
     const { bindings, limits, storeId, time } = this.options
     return {
@@ -220,7 +220,10 @@ export class OpenCommit {
     if (deadLetter !== undefined) this.deadLetters.push(deadLetter)
   }
 
-  /** Such an entry gets a snapshot, from which later states can be folded without the code of the version before. */
+  /**
+   * Whether the entry may switch its actor to other code. Such an entry gets a snapshot, so that later states
+   * can be rebuilt without the previous version.
+   */
   #changesCode({ instance: { record }, entry }: Applied): boolean {
     const { command, upgrade } = entry
     if ((command.kind === 'operator' && rulesOf(command.order).revise) || upgrade !== undefined) return true
@@ -255,7 +258,7 @@ export class OpenCommit {
     if (place !== undefined) this.#offsets.set(place.inbox, place)
   }
 
-  /** What the journal stores of it. */
+  /** Returns the part of this commit that the journal stores. */
   toCommit(): Commit {
     const pending = this.pending.toArray()
     return {
@@ -344,7 +347,10 @@ class PendingCommands {
     return this.#bytes
   }
 
-  /** For a command that a step has sent. Most are alone here and are stepped at once; such a one is not measured, and counts no bytes. */
+  /**
+   * Adds a command that a step has sent. It is not measured if the queue is empty, as it usually is, since it
+   * will then be stepped at once.
+   */
   pushSent(command: Command): void {
     this.push(command, this.size === 0 ? 0 : encodedLength(command))
   }

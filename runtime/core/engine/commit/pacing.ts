@@ -1,6 +1,6 @@
 /**
- * The pace of a shard, by the engine's clock: when a commit is sent, with how many commands, and which pauses are offered to the journal for
- * materialization. What the writer's thread does with a pause is decided in journal/sqlite/writer/pacing.ts.
+ * Decides when a shard sends a commit, how many commands go into it, and which pauses the journal may use for
+ * materialization. How the writer thread uses a pause is decided in journal/sqlite/writer/pacing.ts.
  */
 import type { Limits } from '../../../../actors/limits/limits.js'
 import type { Commit } from '../../../../actors/model/commit.js'
@@ -11,9 +11,12 @@ import { patchedBytesOf } from '../step/actor-instance.js'
 export interface CommitPace {
   /** Whether the open commit waits for those of other shards. */
   readonly isWaiting?: boolean
-  /** Steps up to `max` of the waiting commands, while no commit is being written. Absent: `max` are stepped. @param step steps that many */
+  /**
+   * Decides how many waiting commands to step while no commit is being written, and calls `step` with that
+   * count. Without this method, `max` commands are stepped.
+   */
   fill?(waiting: number, max: number, step: (count: number) => void): void
-  /** Whether the shard may commit now. If not, it is called later. Absent: it always may. */
+  /** Whether the shard may commit now, as it may by default. If not, the shard is called back later. */
   ask?(): boolean
   sent(commands: number): void
   /** The commit is durable or has failed. */
@@ -23,7 +26,10 @@ export interface CommitPace {
 
 /** For fewer commands, a second commit costs more than it saves. */
 const COMMANDS_MIN = 48
-/** Encoding and dispatching a command take about as long as stepping it, so all commands take that many times the steps of half. */
+/**
+ * Estimates the time for all commands from the time to step half of them: twice the commands, and twice the
+ * work, since encoding and dispatching take about as long as stepping.
+ */
 const WHOLE_PER_HALF = 4
 /** The weight of the latest commit in the average. */
 const WEIGHT = 1 / 8
@@ -70,8 +76,8 @@ const IMMEDIATE_COMMIT_COMMANDS_MAX = 1
 type SchedulerLimits = Pick<Limits, 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'>
 
 /**
- * Waiting continues only while a turn grows the open commits by more than one part in this many. Waiting for slower growth
- * could leave the process idle.
+ * A group keeps waiting only while each turn grows its commits by more than 1 / GROWTH_PARTS. Waiting for
+ * slower growth could leave the process idle.
  */
 const GROWTH_PARTS = 8
 
@@ -252,7 +258,7 @@ const INTERVAL_MS_MAX = 2_000
  */
 export class MaterializationPace {
   #lastAt = Number.NEGATIVE_INFINITY
-  /** Of the largest record since then. */
+  /** The size of the largest record committed since the last materialization. */
   #bytes = 0
 
   committed({ records }: Commit): void {

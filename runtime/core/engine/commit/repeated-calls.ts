@@ -1,4 +1,4 @@
-/** The result for an actor that repeats a call which the workflow remembers, but whose reply has left its state. The history has it. */
+/** Answers an actor's repeated call from the workflow's history, when the reply is no longer in its state. */
 
 import { NoReplyError } from '../../../../actors/errors/errors.js'
 import type { Outcome } from '../../../../actors/model/command.js'
@@ -7,10 +7,10 @@ import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.js'
 import { entriesOf, foldTowards } from '../step/history.js'
 import type { OpenCommit } from './open-commit.js'
 
-/** Entries after a call in which its reply is looked for. The loop waits meanwhile. */
+/** How many entries after a call are searched for its reply. The search blocks the loop. */
 const ENTRIES_MAX = 10_000
 
-/** @param seq of the entry that has applied the call */
+/** @param seq the entry that applied the call */
 export function earlierResult(open: OpenCommit, call: ActorCall, seq: number): Outcome {
   const { target, commandId } = call
   const lost = (cause?: unknown) => {

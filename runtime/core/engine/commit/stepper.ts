@@ -36,7 +36,7 @@ export class Stepper implements Steps {
   readonly #extensions: ExtensionsWith
   /** If set, collects the commands that an actor has held and a step releases, instead of stepping them at once. */
   released: Command[] | undefined
-  /** With `released`: a message has only reopened its actor, and must be taken again after those commands. */
+  /** Set if a message has only reopened its actor, and must be taken again after the `released` commands. */
   isPostponed = false
 
   constructor(open: OpenCommit, extensions: ExtensionsWith) {
@@ -116,7 +116,7 @@ export class Stepper implements Steps {
     this.#checkAndStep(withoutDeployFields(command), delivery, open.options.deploy?.startVersionOf(command))
   }
 
-  /** @param version on which it starts its actor; default: the newest */
+  /** @param version the version on which a new actor starts; by default the newest */
   #checkAndStep(given: Command, delivery?: Delivery, version?: string): void {
     const { open } = this
     if (delivery?.refusal !== undefined) return this.#refuseUnlessRepeated(given, delivery, delivery.refusal)
@@ -147,7 +147,10 @@ export class Stepper implements Steps {
     return 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
   }
 
-  /** If a message reopens an actor that has held events, only the start is applied, and those are returned. */
+  /**
+   * Applies a command, starting its actor first if needed. If that start reopens an actor that holds events,
+   * only the start is applied, and the held events are returned.
+   */
   #stepOrReopen(command: Command, version: string | undefined): StepResult | { held: readonly Command[] } {
     const { open } = this
     const stepResult = this.#apply(
@@ -157,7 +160,7 @@ export class Stepper implements Steps {
     const start = this.#startImplicitly(command, version) ?? stepResult
     // The dead letter holds the original message, not the start derived from it.
     if (start.kind === 'startFailed') return { ...start, deadLetter: { ...start.deadLetter, command } }
-    // A postponed message has reopened its actor already, and the held events have ended that again.
+    // This postponed message has already reopened its actor, and the held events have ended it again.
     if (start.kind === 'repeated' && command.attempts !== undefined) return this.#stepAfter([], command)
     if (start.kind !== 'applied') return start
     const result = this.#apply(command, open.stepDeps(start), start.instance)
@@ -179,7 +182,7 @@ export class Stepper implements Steps {
     return this.#apply(command, { ...this.open.stepDeps(), isJustStarted: true })
   }
 
-  /** Undefined if neither message nor definition provides an input. */
+  /** Applies the start that a message implies. Returns undefined if there is no input for one. */
   #startImplicitly(command: Command, version: string | undefined): StepResult | undefined {
     try {
       const start = implicitStartFor(command, this.open.options, version)
@@ -272,7 +275,7 @@ export class Stepper implements Steps {
       this.#refuseUnlessRepeated(withoutDeployFields(this.#inFormat(delivery.command)), delivery, error)
   }
 
-  /** A schema may refuse today what it has accepted before. */
+  /** A duplicate gets its first outcome, even if the present schema would refuse it. */
   #refuseUnlessRepeated(command: Command, delivery: Delivery, error: PerdureError): void {
     const before = this.open.tryActor(command.target)
     const repeated = before && repetition(before, command, this.open.olderId)
@@ -302,7 +305,7 @@ export class Stepper implements Steps {
   }
 }
 
-/** The command as it is stepped and recorded. */
+/** Removes the fields that only steer a command during a deploy, and are not recorded. */
 export function withoutDeployFields(command: Command): Command {
   if (command.heldAs === undefined && command.callerVersion === undefined) return command
   const { heldAs: _, callerVersion: __, ...rest } = command

@@ -1,6 +1,6 @@
 /**
- * What becomes of a command whose step has made no entry: it is a repeat, obsolete or refused. Its sender gets a reply; a refused one that
- * nobody waits for is held or becomes a dead letter.
+ * Handles a command that made no entry because it is a duplicate, obsolete or refused. Its sender gets a
+ * reply. A refused command that nobody waits for is held, or becomes a dead letter.
  */
 
 import { toErrorValue } from '../../../../actors/codec/codec.js'
@@ -83,13 +83,13 @@ export function refuse(
   if (keep && wantsNoReply(command, delivery) && !isInRecord(command)) addDeadLetter(open, command, value)
 }
 
-/** To the actor that waits for the command, if there is one. */
+/** Sends the outcome to the actor that waits for the command, if there is one. */
 function sendResult(open: OpenCommit, command: Command, why: 'refused' | 'repeated', outcome: Outcome): void {
   const result = resultFor(command, why, outcome)
   if (result !== undefined) open.send(result)
 }
 
-/** For a command that is erased with its target: the error for the actor that waits for it, if there is one. */
+/** Returns the error result for the actor, if any, that waits for a command whose target is being erased. */
 export function refusalOfErased(command: Command): Command | undefined {
   const error = toErrorValue(new NotStartedError(command.target))
   return resultFor(command, 'refused', { status: 'error', error, retry: false })
@@ -116,7 +116,7 @@ export function addDeadLetter(open: OpenCommit, command: Command, error: ErrorVa
   open.deadLetters.push({ position: open.position, at: open.now, command, error })
 }
 
-/** The entry that holds the command in its actor's record, if that is quarantined or has failed. Otherwise the result as it is. */
+/** Lets a quarantined or failed actor hold the command. Otherwise returns `stepResult` unchanged. */
 export function orHeld(
   open: OpenCommit,
   stepResult: StepResult,
@@ -131,7 +131,7 @@ export function orHeld(
   return holdInstead(stepResult, before, command, delivery, open.stepDeps())
 }
 
-/** A refusal, not a failed step: the actor's definition or record is unavailable. */
+/** Turns an error in loading an actor's definition or record into a refusal, since no step has run. */
 export function refusedBy(error: unknown, address: Address): Extract<StepResult, { kind: 'refused' }> {
   const refusal =
     error instanceof PerdureError ? error : new UnavailableError(toErrorValue(error).message, address, false)
@@ -154,7 +154,7 @@ function wantsNoReply(command: Command, delivery: Delivery | undefined): boolean
   return command.attempts === undefined || command.unheard === true
 }
 
-/** The first outcome, with the actor's current state. The dispatcher replaces that with the state of then, if it can. */
+/** Returns the first outcome with the current state. The dispatcher puts in the original state if it can. */
 function replyToRepeat(open: OpenCommit, command: Command, recent: RecentCommand): CommandOutcome {
   const { seq, position, handled, error } = recent
   if (error !== undefined) return { ok: false, error: stepFailed(command.target, seq, error) }

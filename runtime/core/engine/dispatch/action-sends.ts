@@ -1,9 +1,9 @@
 /**
- * Events that custom actions send with `ref.send()`, at once or from callbacks that they have begun. An action runs after its commit,
- * so its event is a message of a later one.
+ * Delivers the events that custom actions send with `ref.send()`, directly or from their callbacks. An action
+ * runs after its commit, so its events are messages in a later commit.
  *
- * Invariant: a command gets its reply only when the events are durable that the actions of its root have sent before they returned.
- * An event that cannot be queued is reported as a failure of its action.
+ * Invariant: the reply to a command waits until the events that the actions of its root sent synchronously
+ * are durable. An event that cannot be queued is reported as a failure of its action.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -42,7 +42,7 @@ interface ActionSendsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'time'
 
 /** The replies of one commit for one root. */
 interface Replies {
-  /** Events that are not durable, and one more until the actions have run. */
+  /** The number of events that are not durable yet, plus one until the actions have run. */
   open: number
   /** Why the events may never be durable. */
   problem?: string
@@ -53,7 +53,7 @@ interface Replies {
 export class ActionSends {
   readonly #deps: ActionSendsDeps
   readonly #queued = new Map<Command, { readonly action: string; readonly replies: Replies | undefined }>()
-  /** By root, while a commit is dispatched. */
+  /** The replies of the commit that is being dispatched, by root. */
   readonly #replies = new Map<Address, Replies>()
   #count = 0
   #isOver = false
@@ -62,7 +62,9 @@ export class ActionSends {
     this.#deps = deps
   }
 
-  /** Call before the replies of a durable commit. Sends the earlier replies that have waited for its commands. */
+  /**
+   * Call before a durable commit's replies are sent. Releases earlier replies that waited for its commands.
+   */
   begin({ taken, deferred }: OpenCommit): void {
     if (this.#queued.size > 0)
       for (const { command } of taken) {
@@ -74,7 +76,7 @@ export class ActionSends {
       if ('run' in effect) this.#replies.set(rootOf(effect.address), { open: 1, waiting: [] })
   }
 
-  /** The delivery to reply through. */
+  /** Wraps a delivery so that its reply waits for the events of its root's actions. */
   delayed(delivery: Delivery): Delivery {
     const replies = this.#replies.size === 0 ? undefined : this.#replies.get(rootOf(delivery.command.target))
     if (replies === undefined) return delivery
@@ -125,7 +127,7 @@ export class ActionSends {
 
   /** Reports instead of throwing: the caller may be a timer, whose error would end the process. */
   #send(action: Omit<CustomAction, 'run'>, to: Reference, event: unknown): void {
-    // Such code runs again in a replay.
+    // Code in a deterministic window runs again in a replay, and would send the event twice.
     if (isInWindow()) throw cannotSend(to)
     try {
       this.#queue(action, this.#message(action, to, event))

@@ -1,11 +1,11 @@
 /**
- * Runs the attempts that committed records ask for. After each commit of an actor, starts the attempts that its record
- * contains and cancels those that it no longer contains. When all slots are taken, attempts wait in a bounded queue; when
- * that is full, they are found again by a scan of the records. Of a long list of tasks, only those that the commit has
- * changed are looked at.
+ * Runs the attempts that committed records ask for. After each commit of an actor, starts the attempts that
+ * its record contains and cancels those that it no longer contains. When all slots are taken, attempts wait
+ * in a bounded queue; when that is full, they are found again by a scan of the records. In a long list of
+ * tasks, it examines only those that the commit changed.
  *
- * Holds no state of its own that matters: a new runner continues from the records. Invariant: an attempt that has ended is
- * not started again while its outcome is being committed, though the record still contains it.
+ * Holds no state of its own that matters: a new runner continues from the records. Invariant: an attempt that
+ * has ended is not started again while its outcome is being committed, though the record still contains it.
  */
 
 import { joined } from '../../../../actors/codec/split-bytes.js'
@@ -57,7 +57,7 @@ import { Suspects } from './suspects.js'
 
 export interface RunnerOptions extends ShardOptions {
   readonly followers: Followers
-  /** Serializes, among the shards of a process, the restart of activities suspected of crashes. Absent for a single shard. */
+  /** Lets only one shard of the process at a time restart its suspects. A single shard needs no lock. */
   readonly suspectsLock?: PoisonLock
   readonly poisonLock?: PoisonLock
 }
@@ -127,10 +127,14 @@ export class ActivityRunner {
   readonly #attemptDeps: AttemptDeps
   /** Attempts that run, and those that have ended but are still in the committed record. */
   readonly #attempts = new Map<Address, Attempts>()
-  /** Records with long lists of which every task was dispatched. */
+  /**
+   * Records with long lists whose tasks were all dispatched, so that the next commit only needs its changes.
+   */
   readonly #reconciled = new WeakSet<ActorRecord>()
   readonly #pools: SlotPools
-  /** Pools whose queue was too short for an attempt, which is now only in its actor's record. */
+  /**
+   * Pools whose full queue has turned an attempt away. A scan of the records must find that attempt again.
+   */
   readonly #overflowed = new Set<SlotPool>()
   readonly #suspects: Suspects
   /** Ids of the operations already submitted for lost attempts; at most one for each attempt of another member. */
@@ -138,7 +142,7 @@ export class ActivityRunner {
   #runningCount = 0
   #stopping = false
   #isStopped = false
-  /** Whether its attempts are detached, so that no later commit reaches it. */
+  /** Whether the attempts were detached from the shard. The runner then sees no further commits. */
   #hasLeft = false
   /** Actors whose attempts were interrupted by a stop. */
   readonly #interrupted = new Set<Address>()
@@ -194,7 +198,7 @@ export class ActivityRunner {
     return this.#unended().reduce((ms, { request }) => Math.max(ms, request.source.policy.attemptMs), 0)
   }
 
-  /** Of attempts that are reading or storing blobs. */
+  /** Returns the blob transfers that running attempts have in progress. */
   transfers(): Promise<unknown>[] {
     return this.#unended().flatMap(({ transfer }) => transfer ?? [])
   }
@@ -249,7 +253,7 @@ export class ActivityRunner {
     this.#host.queues.note(committed, changes)
   }
 
-  /** Undefined if the unchanged tasks may need attention too. */
+  /** Returns the changed invocations, or undefined if all tasks must be examined. */
   #changesSince(before: ActorWork, after: ActorWork): readonly InvocationChange[] | undefined {
     if (!this.#reconciled.has(before.record) || before.binding !== after.binding) return undefined
     return invocationChanges(before.record.invocations, after.record.invocations)
@@ -294,7 +298,7 @@ export class ActivityRunner {
     this.#fill(this.#pools.of(address))
   }
 
-  /** @param invocation that of the attempt, if the record still has it */
+  /** @param invocation the attempt's invocation, if the record still has it */
   #cancelIfObsolete(
     instance: ActorWork,
     attempts: Attempts,
@@ -317,7 +321,7 @@ export class ActivityRunner {
     this.#release(attempt)
   }
 
-  /** @param indexes of the tasks to look at; default: all */
+  /** @param indexes the tasks to examine; by default all */
   #dispatch(
     instance: ActorWork,
     invocation: Invocation,
@@ -346,7 +350,7 @@ export class ActivityRunner {
     }
   }
 
-  /** A stopped invocation waits for the outcomes of its attempts, also of those that run nowhere. */
+  /** Reports an attempt that never began as stopped, since its stopped invocation waits for every outcome. */
   #endUnbegun(token: InvocationToken, trace: string | undefined): void {
     if (!this.#stopping && this.#mayBegin) this.#host.submit(resultOf(token, STOPPED, trace))
   }
@@ -366,7 +370,11 @@ export class ActivityRunner {
       this.#enqueue(instance, invocation, task, source, token, now)
   }
 
-  /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
+  /**
+   * Returns the operation to submit instead of running a ready attempt, if any. An attempt with `once` must
+   * first record its start. One that an earlier process claimed goes back to its queue if only workers may
+   * run it now.
+   */
   #operationBefore({ policy }: ActivitySource, { input }: Task): 'unclaim' | 'attempt' | undefined {
     if (this.#host.queues.isElsewhere(policy, input)) return 'unclaim'
     return policy.once ? 'attempt' : undefined
@@ -489,7 +497,7 @@ export class ActivityRunner {
     this.#release(attempt)
   }
 
-  /** Successes are stored without it: they are most of what is written. */
+  /** Adds this member's name to a failure. Successes go without it, since they are most of what is stored. */
   #withMember(outcome: Outcome): Outcome {
     if (outcome.status !== 'error') return outcome
     const { member: worker, format } = this.#options
@@ -528,7 +536,7 @@ export class ActivityRunner {
     return [...running].map(([target, tokens]) => detachCommand(target, at, tokens))
   }
 
-  /** For detached attempts, in place of `reconcile`. @param ask gives the standing of each token, as the new owner has it */
+  /** Replaces `reconcile` once the attempts are detached. `ask` gets their standings from the new owner. */
   async reconcileDetached(
     ask: (tokens: readonly InvocationToken[]) => Promise<readonly AttemptStanding[]>,
   ): Promise<void> {

@@ -36,7 +36,7 @@ import { failureOf, isAbortError } from './thrown-failure.js'
 export interface AttemptDeps {
   readonly clock: Clock
   readonly limits: Limits
-  /** Changes when the attempts are detached from their journal. */
+  /** This store is replaced when the attempts are detached from their journal. */
   blobs: BlobStore
   readonly logger: HostLogger
   readonly hooks?: ActivityHooks | undefined
@@ -70,7 +70,7 @@ export class Attempt {
   #upload: BlobUpload | undefined
   /** Settles when the blobs of its input are read, or those of its result are stored. Undefined while neither is in progress. */
   transfer: Promise<unknown> | undefined
-  /** While an interceptor waits for the function: ends that wait for a hand-off. */
+  /** Set while an interceptor awaits the function. A hand-off calls it to end that wait. */
   #onHandOff: (() => void) | undefined
   #ended = false
   #isInterrupted = false
@@ -88,7 +88,10 @@ export class Attempt {
     return this.#ended
   }
 
-  /** A slot may be freed by another attempt or by a request, whose context this one must not inherit. */
+  /**
+   * Starts in an empty async context, so as not to inherit that of whichever attempt or request freed the
+   * slot.
+   */
   start(now: number): void {
     inEmptyContext(() => this.#start(now))
   }
@@ -128,7 +131,10 @@ export class Attempt {
     return this.#run(input)
   }
 
-  /** Waits while the store of blobs is full or cannot be reached. That is no failure of the activity, which must not run again for it. */
+  /**
+   * Retries a transfer while the blob store is full or unreachable. That is not a failure of the activity,
+   * and must not make it run again.
+   */
   async #retried<Result>(transfer: () => Promise<Result>): Promise<Result> {
     for (let waitMs = RECONNECT_INITIAL_MS; ; waitMs = Math.min(2 * waitMs, RECONNECT_MS_MAX)) {
       try {
@@ -157,7 +163,7 @@ export class Attempt {
   }
 
   #threw(thrown: unknown): void {
-    // It did what it was asked to, so there is no failure to report.
+    // The function aborted as requested, so there is no failure to report.
     if (this.#isStopRequested && isAbortError(thrown, this.#aborted)) return this.#end(STOPPED)
     const { policy } = this.request.source
     // The activity may have done its work before it was interrupted.
@@ -207,7 +213,10 @@ export class Attempt {
     return this.observer === undefined ? run() : this.observer.within(run)
   }
 
-  /** A hand-off ends `next()`, and takes effect when the interceptor has returned: its transaction may still fail. */
+  /**
+   * Runs the function through the interceptor. A hand-off resolves `next()`, but takes effect only after the
+   * interceptor has returned, since the interceptor's transaction may still fail.
+   */
   async #intercepted(call: Call, interceptor: ActivityInterceptor): Promise<unknown> {
     let last: Promise<unknown> | undefined
     let isHandedOff = false
@@ -369,7 +378,9 @@ export class Attempt {
   }
 }
 
-/** The argument of the activity function. All that its type lists are own properties, so that `{ ...call }` has them. */
+/**
+ * The argument of the activity function. Its public fields are own properties, so `{ ...call }` copies them.
+ */
 class Call implements ActivityCall {
   /** A copy: the function may change it, which must affect neither the record nor the next attempt. */
   readonly input: unknown
@@ -421,7 +432,7 @@ class Call implements ActivityCall {
   })
 }
 
-/** For an argument that most functions do not need. An interceptor may replace it. */
+/** Describes a lazy property, for a field that most functions never read. An interceptor may overwrite it. */
 function computedOnUse(
   name: keyof Call,
   compute: (call: Call) => unknown,
@@ -453,7 +464,7 @@ export class HeartbeatStore {
   #latest: unknown
   #bytes = 0
   #stored: unknown
-  /** In the time of `clock.elapsed()`. */
+  /** When the next details may be stored, by `clock.elapsed()`. */
   #nextMs = Number.NEGATIVE_INFINITY
   #cancelTimer: (() => void) | undefined
 

@@ -23,10 +23,13 @@ import { ActionSends } from './action-sends.js'
 import type { ActivityRunner, RunnerOptions } from './activity-runner.js'
 import { WaitingReplies } from './waiting-replies.js'
 
-/** Entries folded to give a duplicate command its original reply; with more, it gets the current state. */
+/**
+ * At most this many entries are replayed to rebuild a duplicate's reply. Beyond that it gets the current
+ * state.
+ */
 const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
 
-/** Log lines with `isOnce` that are remembered. */
+/** How many log lines with `isOnce` are remembered. */
 const ONCE_LINES_MAX = 10_000
 
 export class Dispatcher {
@@ -93,8 +96,7 @@ export class Dispatcher {
     repeatOf: NonNullable<DueReply['repeatOf']>,
   ): CommandOutcome {
     const { journal, bindings, limits } = this.#options
-    // Repeats the first reply if a snapshot near its entry still exists. Replaying the entries from it blocks the event
-    // loop.
+    // Replaying entries blocks the event loop, so the first reply is rebuilt only if a snapshot is near.
     const base = journal.recordAt(repeatOf.address, repeatOf.seq)
     const isFar = repeatOf.seq - (base?.seq ?? 0) > DUPLICATE_FOLD_ENTRIES_MAX
     if (isFar) return outcome

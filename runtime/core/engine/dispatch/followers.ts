@@ -77,7 +77,7 @@ export class Followers {
     this.#notify(listeners, error)
   }
 
-  /** As an `Extension` of the shard. */
+  /** Notifies the listeners of a durable commit. This implements `Extension.dispatch`. */
   dispatch({ entries, stepped, published }: DurableSteps): void {
     this.#notifySteps(entries, stepped)
     if (this.#published.isEmpty) return

@@ -22,7 +22,9 @@ export interface Grace {
 
 export const NO_GRACE: Grace = { ms: 0, covers: () => false }
 
-/** At a handover the attempts of users go on. Those of built-in actors need the runtime that ends. */
+/**
+ * The grace period of a handover. Users' attempts keep running, but built-in ones need the ending runtime.
+ */
 export const USERS_GO_ON: Grace = {
   ms: Number.POSITIVE_INFINITY,
   covers: ({ token }) => !isBuiltIn(token.actor),
@@ -48,7 +50,10 @@ export function graceMsOf(options: StopOptions | undefined, logger?: WarningLogg
   return ms
 }
 
-/** The activities of built-in actors are safe to repeat, and may wait for long. @throws as `graceMsOf` */
+/**
+ * Returns the grace period of a stop. It never covers the activities of built-in actors, which are safe to
+ * repeat and may wait for a long time. @throws SetupError `InvalidDefinition`
+ */
 export function graceOf(options: StopOptions | undefined, limits: Limits, logger: WarningLogger): Grace {
   const given = graceMsOf(options, logger)
   const ms = given ?? limits.onceGraceMs

@@ -1,12 +1,14 @@
 /**
- * Finds the activity that crashes the process. Attempts that ran each time when three processes in a row ended are
- * suspects. They begin in a few groups, one group after another. Each begins by an operation, so that the records show the next
- * process which ones were running. There these are tried first and in smaller groups, until one runs alone; if the process
- * ends again, that activity fails permanently.
+ * Finds the activity that crashes the process.
  *
- * The number of waiting suspects is bounded by what the scan after a start reads ahead. Invariants: while suspects wait, a
- * group is being tried in this shard or in another one of the process. A group is finished when all its attempts have ended
- * or its time is over.
+ * An attempt is a suspect if it was running at three crashes in a row. Suspects are restarted in a few
+ * groups, one after another. Each start is committed first, so the next process knows which group was
+ * running. It tries those suspects first, in smaller groups, until one runs alone. If the process crashes
+ * again, that activity fails permanently. The number of waiting suspects is bounded by how far the startup
+ * scan reads ahead.
+ *
+ * Invariants: while suspects wait, some shard of the process is trying a group. A group is finished when all
+ * its attempts have ended or its time is over.
  */
 
 import { isBuiltIn } from '../../../../actors/model/address.js'
@@ -27,7 +29,7 @@ interface SuspectsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'logger'>
   submit(command: Command): void
   /** Whether the attempt may still begin. It may have been cancelled while it waited. */
   isPending(token: InvocationToken): boolean
-  /** Whether its operation is committed and it waits for a slot. */
+  /** Whether the attempt's start is committed and it waits for a slot. */
   isQueued(token: InvocationToken): boolean
 }
 
@@ -39,7 +41,7 @@ export class Suspects {
   readonly #waiting = new Map<string, Suspect>()
   /** The group that is being tried. */
   readonly #group = new Map<string, Suspect>()
-  /** The number of ended processes for the current suspects, and the size of their groups. */
+  /** The crash count of the suspects that are being tried, and the size of their groups. */
   #deaths = 0
   #groupSize = 0
   #cancelTurn: (() => void) | undefined
@@ -96,7 +98,7 @@ export class Suspects {
     this.#awaitTurn()
   }
 
-  /** The next group, from the suspects that were running when most processes ended. */
+  /** Chooses the next group from the suspects with the highest crash count. */
   #choose(): readonly Suspect[] {
     const group: Suspect[] = []
     while (group.length === 0 && this.#waiting.size > 0) {

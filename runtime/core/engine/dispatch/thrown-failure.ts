@@ -17,7 +17,7 @@ export function failureOf(
 ): Failure {
   const causes = causesOf(thrown)
   const retryAfterMs = causes.map(cause => toMs(read(cause, 'retryAfterMs'))).find(isWait)
-  // The stored error may have the name of its class instead.
+  // Check for the name `Error` here, since the stored error may carry the name of its class instead.
   const isPlainError = nonRetryable.includes('Error') && read(Object(thrown), 'name') === 'Error'
   return {
     status: 'error',
@@ -64,7 +64,7 @@ function isInstance(error: object, classes: readonly ErrorClass[]): boolean {
   try {
     return NON_RETRYABLE in error || classes.some(errorClass => error instanceof errorClass)
   } catch {
-    // A revoked proxy, or one that throws.
+    // `instanceof` throws on a revoked proxy, and on one whose trap throws.
     return false
   }
 }

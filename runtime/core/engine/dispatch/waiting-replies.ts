@@ -35,7 +35,7 @@ export class WaitingReplies {
     })
   }
 
-  /** Replies now or later. Subscribers must be notified of commits after `applied` only after this call. */
+  /** Replies now, or once the state matches. Call it before subscribers are notified of any later step. */
   reply(delivery: Delivery, applied: AppliedCommand): void {
     // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
     const { until, command, bytes, settle } = delivery

@@ -91,7 +91,7 @@ export function isOfAttempt(command: Command): boolean {
   return command.order.type === 'beat' || command.order.type === 'handOff'
 }
 
-/** Starts a suspect attempt in a group of size `begunWith`. Without `begunWith`, clears it of suspicion. */
+/** Starts a suspect attempt together with `begunWith` others. Without that number, clears it of suspicion. */
 export function trialCommand({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
   const operation = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
   return reportCommand(operation, trace)

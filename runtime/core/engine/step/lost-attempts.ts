@@ -73,7 +73,7 @@ export function withoutCrashCount({ deaths: _, begunWith: __, ...task }: Task): 
   return task
 }
 
-/** Marks a suspect as started in a group of `begunWith`; without that number, clears it after it ran long enough. */
+/** Marks a suspect as started with `begunWith` others. Without that number, clears it of suspicion. */
 export function markInTrial(task: Task, begunWith: number | undefined): Task {
   return begunWith === undefined
     ? { ...withoutCrashCount(task), state: 'ready', deaths: SUSPECT_CRASHES - 1 }
