@@ -52,7 +52,8 @@ export class ApiReference {
     if (isExported)
       for (const one of children(statement, 'specifiers'))
         this.#exports.set(nameOf(child(one, 'exported'))!, nameOf(child(one, 'local'))!)
-    const node = child(statement, 'declaration') ?? statement
+    const declared = child(statement, 'declaration') ?? statement
+    const node = children(declared, 'declarations')[0] ?? declared
     const name = nameOf(child(node, 'id'))
     if (name === undefined) return
     if (isExported) this.#exports.set(name, name)
@@ -97,7 +98,7 @@ function shapeOf({ source, node }: Declaration): string {
 }
 
 function partsOf(node: SyntaxNode): SyntaxNode[] {
-  if (node.type === 'MethodDefinition') return []
+  if (node.type === 'MethodDefinition' || node.type === 'VariableDeclarator') return []
   if (!/Declaration$|Body$|^TS(IntersectionType|TypeLiteral)$/.test(node.type)) return [node]
   return PARTS.flatMap(field => child(node, field) ?? children(node, field)).flatMap(partsOf)
 }
