@@ -24,6 +24,10 @@ export const behavior: unique symbol = Symbol.for('perdure.behaviour')
 
 export type Outline = string | { readonly [name: string]: Outline }
 
+/**
+ * One version of an actor type. `logic` computes its steps. The other fields identify its code, so that a
+ * change is noticed, and tell the engine how to start, upgrade and retain its actors.
+ */
 export interface Behavior {
   readonly type: string
   readonly kind: 'machine' | 'store' | 'workflow'
@@ -54,36 +58,39 @@ export interface Behavior {
   /** Older versions, for actors that were started on them. */
   readonly previous: readonly Behavior[]
   readonly migration: Migration
-  /** Which ended actors a start replaces; absent: none. */
+  /** Which ended actors a start may replace. By default it replaces none. */
   readonly reopen?: 'ended' | 'failed'
   readonly unhandled: 'ignore' | 'refuse'
   /** The event that requests cancellation. If absent, the logic's own `cancel` is used. */
   readonly cancelEvent?: CancelEvent
   readonly parser?: Parser | undefined
-  /** The option `schemas`, which only checks. */
+  /** The option `schemas`, which validates values without converting them. */
   readonly checkedSchemas?: DeclaredSchemas | undefined
   readonly snapshotEvery: number
-  /** How long an actor is kept after it has ended; undefined: forever. */
+  /** How long an actor is kept after it has ended. By default it is kept forever. */
   readonly retainMs?: number
-  /** How long an id that a caller gave is remembered; undefined: as the limits say. */
+  /** How long an actor remembers an id that a caller chose. The default comes from the limits. */
   readonly rememberIdsMs?: number
-  /** Whether a cluster also publishes its events on NATS subjects; undefined: it does. */
+  /** Whether a cluster also publishes the actor's events on NATS subjects, as it does by default. */
   readonly exportEvents?: boolean
-  /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
+  /**
+   * Limits a history to its newest `entries` and to all entries younger than `ms`. By default all are kept.
+   */
   readonly keep?: { readonly entries?: number; readonly ms?: number }
   /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
   readonly readsInput?: boolean
-  /** Of a built-in type: the field of an input that members before a format would ignore, if it has one. */
+  /** Lets a built-in type name a field of the input that members older than `format` would ignore. */
   newerInput?(input: unknown): { readonly field: string; readonly format: number } | undefined
-  /** The same for an event, in that state of its actor. */
+  /** Like `newerInput`, for an event that the actor gets in the given state. */
   newerEvent?(
     event: ActorEvent,
     state: unknown,
   ): { readonly field: string; readonly format: number } | undefined
   /**
-   * Adjusts the state that a reset or fork restores; undefined if it fits.
-   * @param rerun the ids of the work that runs again @param present the decoded state before a reset
-   * @param revision unique to this reset or fork
+   * Adjusts the state that a reset or fork restores. Returns undefined if it needs no change.
+   * @param rerun the ids of the work that runs again
+   * @param present the decoded state before a reset
+   * @param revision a string that is unique to this reset or fork
    */
   restored?(
     state: Uint8Array,
@@ -91,7 +98,7 @@ export interface Behavior {
     present: unknown,
     revision: string,
   ): Uint8Array | undefined
-  /** The ended children that belong to a state, for a fork. @param stateOf reads a child */
+  /** Collects the ended children that a fork of this state must copy. `stateOf` reads a child's state. */
   archive?(state: Uint8Array, stateOf: (id: string) => Uint8Array | undefined): Archive | undefined
   /** Turn the large parts of what a caller sends into Blobs, before its size is checked. */
   packInput?(input: unknown): unknown
@@ -109,7 +116,7 @@ export interface Migration {
   run(old: OldActor, start: StartInput | undefined): unknown
   /** @param migrated the result of `run`, live or from an entry */
   resume(migrated: unknown, old: OldActor, context: StepContext): Resumed
-  /** Only of a definition from `workflow`. */
+  /** Only workflows have this. */
   readonly workflow?: WorkflowMigration | undefined
 }
 
@@ -118,17 +125,24 @@ export interface WorkflowMigration {
   readonly logic: ActorLogic
   /** Whether runs of older versions continue on this one at `continueAsNew`. */
   readonly isAtContinueAsNew: boolean
-  /** Lets the code continue from the recorded steps, without giving it anything. */
+  /** The stimulus that lets the code continue after its recorded steps, without an event or a result. */
   readonly resumption: Stimulus
-  /** The state with converted events in its mailbox. @param isReplayed also converts its input and the events that it has received */
+  /**
+   * Returns the state with its mailbox converted, and with `isReplayed` also its input and received events.
+   */
   convert(old: OldActor, conversion: Conversion, isReplayed: boolean): Uint8Array
   /** Throws unless this version takes the recorded steps, and can continue the work in progress. @param state from `convert` */
   assertReplays(old: OldActor, state: Uint8Array): void
-  /** Runs user code, without effects. @param restarted the decoded state after an upgrade by `migrate` */
+  /**
+   * Finds the finished calls that an upgrade by `migrate` would repeat. Runs user code, without effects.
+   * @param restarted the decoded state after that upgrade
+   */
   repeatedSteps(old: OldActor, restarted: unknown, context: StepContext): RepeatedSteps
 }
 
-/** The names of a workflow's finished calls that it would make again, and of those for which that depends on what happens later. */
+/**
+ * The names of finished calls that a workflow will make again, or may make again depending on later events.
+ */
 export interface RepeatedSteps {
   readonly repeats: readonly string[]
   readonly mayRepeat: readonly string[]

@@ -45,7 +45,7 @@ interface LoopParts {
   readonly cache: ActorCache
   readonly dispatcher: Dispatcher
   readonly extensions: ExtensionsWith
-  /** The commands of the journal that are to be stepped first. */
+  /** The journal's pending commands, which are stepped first. */
   readonly pending: readonly Command[]
   /** Called once if the loop fails, after it has ended. */
   onFailed(error: Error): void
@@ -55,9 +55,9 @@ interface LoopParts {
 interface SentCommit {
   readonly open: OpenCommit
   readonly commit: Commit
-  /** The durable base, if it succeeds. */
+  /** What `#durable` becomes if the commit succeeds. */
   readonly after: Base
-  /** Whether it contains all due commands, so that the next ones may be fetched once it is durable. */
+  /** Whether all fetched due commands are in this commit, so that more may be fetched once it is durable. */
   readonly hasAllDue: boolean
 }
 
@@ -65,7 +65,9 @@ interface SentCommit {
 const SLICE_COMMANDS_MAX = 128
 
 export class Loop {
-  /** While it is `stopping`, it steps what was accepted, but fetches no due commands and begins no work of its own. */
+  /**
+   * A `stopping` loop steps the commands it has accepted, but fetches no due ones and begins no other work.
+   */
   state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   readonly #options: LoopOptions
   readonly #parts: LoopParts
@@ -245,7 +247,10 @@ export class Loop {
     cache.sweep(now)
   }
 
-  /** After a full disk both commits are rolled back, and the loop goes on later. Any other error ends it. */
+  /**
+   * Handles a failed write. A full disk rolls back this commit and the next, and the loop retries later. Any
+   * other error ends the loop.
+   */
   #onCommitFailed(failed: OpenCommit, error: unknown): void {
     const { storage, limits } = this.#options
     const { sources, cache, extensions } = this.#parts

@@ -1,6 +1,6 @@
 /**
- * One shard in this process. It puts the loop (loop.ts) together with its parts and extensions, is what the rest of the runtime
- * calls, and stops them in order.
+ * `ShardHost` runs one shard in this process, and is the runtime's entry point to the engine. It assembles
+ * the loop (loop.ts) with its parts and extensions, and stops them in order.
  *
  * Invariant: a start runs no user code. It reads positions and schedules lost attempts again.
  */
@@ -95,7 +95,7 @@ export class ShardHost implements Host {
     this.runner = new ActivityRunner(withLock, this, lostAttempts)
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
     const listed: readonly (Extension | undefined)[] = [
-      // It comes first, since the next three look at the entries and removals that it adds to a commit.
+      // Retention comes first, since the next three read the entries and removals that it adds to a commit.
       this.retention,
       this.pause,
       lostAttempts,
@@ -147,7 +147,9 @@ export class ShardHost implements Host {
     this.wake()
   }
 
-  /** A command of the engine that needs a reply. It bypasses the limit of the inbox. Call it only while there is no `refusal`. */
+  /**
+   * Queues an engine command that needs a reply, bypassing the inbox's limit. `refusal` must be undefined.
+   */
   deliver(delivery: Delivery): void {
     this.#sources.deliver(delivery)
     this.wake()
@@ -237,9 +239,11 @@ export class ShardHost implements Host {
   }
 
   /**
-   * Stops but leaves attempts running; their results go to `onLate`. Commits that they continue in this member's session, and returns
-   * whether that succeeded in time. If not, they are aborted. Commits made or still being written may then say that they continue, so
-   * the next owner is notified that they are lost.
+   * Stops the shard but leaves its attempts running, with their results going to `onLate`. It commits that
+   * they continue in this member's session, and returns whether that succeeded in time.
+   *
+   * If it did not, the attempts are aborted. A commit may still say that they continue, so the next owner is
+   * told that they are lost.
    */
   async leave(withinMs: number, at: MemberSession): Promise<boolean> {
     let isDetached = false
@@ -262,8 +266,9 @@ export class ShardHost implements Host {
   }
 
   /**
-   * As `leave`, for a journal that another process opens next. That learns from the journal which attempts go on here, and that no others
-   * are lost. If this cannot be committed in time they are aborted, as by a crash. Requires `runner.stop`.
+   * Like `leave`, when another process opens the same journal next. That process reads from the journal which
+   * attempts continue here, and that no others are lost. If this cannot be committed in time, the attempts
+   * are aborted as in a crash. Call `runner.stop` first.
    */
   async handOver(withinMs: number, successor: Successor): Promise<void> {
     const { runner } = this

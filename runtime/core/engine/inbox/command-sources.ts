@@ -37,7 +37,7 @@ export class CommandSources {
   readonly #read: Read
   readonly #internal = new Queue<Command>()
   readonly #due = new Queue<Command>()
-  /** Deliveries to take again and those of the engine, before any new ones of the inbox. */
+  /** Deliveries from a failed commit or from the engine. They are taken before those in the inbox. */
   readonly #priority = new Queue<Delivery>()
   readonly #timers: DueActors
   readonly #retries: DueActors
@@ -81,9 +81,9 @@ export class CommandSources {
   }
 
   /**
-   * Internal commands that will not be taken any more, for the next owner of the shard. Operations about attempts that continue
-   * here are left out: applied late, they would affect attempts that the next owner has begun. So are the events of custom actions,
-   * whose targets may be in other shards; they are reported as lost.
+   * Removes the waiting internal commands and returns them for the shard's next owner. Two kinds are left
+   * out. A late `away` would affect attempts that the next owner has begun. The events of custom actions may
+   * be for other shards, and are reported as lost.
    */
   remainingInternal(): readonly Command[] {
     const left = this.#internal.toArray()
@@ -134,7 +134,7 @@ export class CommandSources {
     return this.#isDueFetched && this.#due.size === 0
   }
 
-  /** @param hasAllDue whether all due commands are committed with it */
+  /** @param hasAllDue whether all due commands that were fetched are now committed */
   committed({ records }: Commit, hasAllDue: boolean): void {
     const timers = this.#timers
     const retries = this.#retries

@@ -27,7 +27,10 @@ export class DueActors {
   readonly #limits: Limits
   /** No actor is due before this time; Infinity when none waits. It is lowered for each record that is committed. */
   nextAt: number
-  /** Due actors that cannot be loaded, as for lack of their code. They are left out until `#retryAt`, so that they delay no others. */
+  /**
+   * Due actors that cannot be loaded, for example without their code. They are skipped until `#retryAt`, so
+   * that they delay no others.
+   */
   readonly #unloadable = new Set<Address>()
   #retryAt = Number.POSITIVE_INFINITY
 
@@ -124,7 +127,7 @@ export function dueRetries(instance: ActorInstance, until: number): readonly Com
   )
 }
 
-/** Begins every attempt that waits after a failure, before its time. */
+/** Returns the commands that begin all waiting retries now, ahead of their time. */
 export function earlyRetries(instance: ActorInstance): readonly Command[] {
   return dueRetries(instance, Number.POSITIVE_INFINITY).filter(({ kind }) => kind === 'operator')
 }

@@ -75,7 +75,10 @@ export class AttributeBackfill implements Extension {
     return format() >= FORMAT_OF.attributes && since > startedAt
   }
 
-  /** The fingerprint does not cover the helpers of the function, so a sample is computed again. */
+  /**
+   * Recomputes a sample of the index, since the fingerprint misses changes in helpers that `attributes`
+   * calls.
+   */
   #isOutdated(type: string, version: string, definition: Definition): boolean {
     return this.#deps.journal
       .list({ roots: true, type, version, limit: ACTORS })

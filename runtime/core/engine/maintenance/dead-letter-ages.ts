@@ -1,6 +1,7 @@
 /**
- * When the dead letters of a journal expire. Letters from before the journal had limits count their age from then, so that an upgrade
- * deletes nothing at once. The journal also notes the age limit of its last runtime, for a `doctor` that has only the files.
+ * Computes when dead letters expire. A letter that predates the journal's limits ages from their
+ * introduction, so that an upgrade deletes nothing at once. The journal also notes the age limit of its last
+ * runtime, for a `doctor` that has only the files.
  */
 import { limits } from '../../../../actors/limits/limits.js'
 import type { Command } from '../../../../actors/model/command.js'
@@ -9,9 +10,11 @@ import { awaits } from '../step/apply-result.js'
 
 const NOTES = '$deadLetters'
 const WARNING_MS = 7 * 86_400_000
-/** Letters that `expiresSoonAt` reads. Those before the first that can expire are held or awaited. */
+/** How many letters `expiresSoonAt` reads at most, while it skips held and awaited ones. */
 const SEARCHED_MAX = 100
-/** In event time, letters that were made within one such part of the age limit expire together. */
+/**
+ * In event time, the age limit is divided into this many periods. The letters of a period expire together.
+ */
 const PERIODS = 100
 
 interface Period {
@@ -26,10 +29,12 @@ export class DeadLetterAges {
   readonly #ageMs: number
   /** When the journal was first opened with limits. */
   readonly #since: { readonly position: number; readonly at: number }
-  /** Only in event time, where `at` of a letter may be years ago: when letters were made, oldest first. */
+  /** When letters were really made, oldest first. Only event time needs this, where `at` may be years ago. */
   readonly #periods: Period[] | undefined
 
-  /** @param runtime the settings of the runtime that writes the journal; absent: it is only read */
+  /**
+   * @param runtime the settings of the runtime that writes the journal; omitted if the journal is only read
+   */
   constructor(
     journal: Journal,
     now: number,
@@ -75,7 +80,7 @@ export class DeadLetterAges {
     return stored.record.timers.some(timer => timer.number === command.timer)
   }
 
-  /** When the first letter after that id is dropped for its age; undefined unless that is within a week. */
+  /** When the next letter after `after` will expire, if that is within a week. */
   expiresSoonAt(now: number, after?: string): number | undefined {
     for (let read = 0, last = after; read < SEARCHED_MAX; read++) {
       const [letter] = this.#journal.deadLetters(last, 1)

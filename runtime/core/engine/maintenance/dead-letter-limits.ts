@@ -24,7 +24,7 @@ const READ_LETTERS = 32
 const LOG_EVERY_MS = 10_000
 /** Shortest interval between two checks whether an actor still waits for a letter. */
 const RECHECK_MS_MIN = 60_000
-/** While this many internal commands wait, expired letters wait for `BUSY_MS`. */
+/** While this many internal commands wait, dropping expired letters is put off by `BUSY_MS`. */
 const BUSY_COMMANDS = 1_000
 const BUSY_MS = 10
 
@@ -52,7 +52,7 @@ class Quota {
     this.#sizes.delete(id)
   }
 
-  /** The oldest letter and a limit, while that is exceeded. The caller removes each. */
+  /** While a limit is exceeded, yields the oldest letter and the limit's name. The caller must remove it. */
   *excess(): Generator<readonly [id: string, limit: string]> {
     for (const id of this.#sizes.keys())
       if (this.#sizes.size > this.#lettersMax) yield [id, 'deadLettersMax']
@@ -71,7 +71,10 @@ export class DeadLetterLimiter implements Extension {
   #lastCounted: string | undefined
   /** Letters committed since the last count. */
   #uncounted = 0
-  /** The letters up to this one are dropped, or were held or awaited. The latter are looked at again at `#recheckAt`. */
+  /**
+   * The last letter checked for expiry. Held and awaited ones were kept, and are checked again at
+   * `#recheckAt`.
+   */
   #lastExpired: string | undefined
   #recheckAt = Number.POSITIVE_INFINITY
   /** Counts by cause since the last log line. */

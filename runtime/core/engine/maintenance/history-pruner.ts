@@ -30,7 +30,9 @@ export class HistoryPruner {
   readonly #deps: ShardOptions
   readonly #host: Pick<Host, 'wake'>
   readonly #mayRemove: () => boolean
-  /** Those that wait for a commit, each with the incarnation that the actor had when its fold began. */
+  /**
+   * Base records that wait for a commit, each with the incarnation that its actor had when the fold began.
+   */
   readonly bases: { readonly base: ActorRecord; readonly incarnation: number }[] = []
   #cancel: (() => void) | undefined
   /** Whether another pass has to follow. */
@@ -102,7 +104,7 @@ export class HistoryPruner {
     if (this.bases.length > 0) this.#host.wake()
   }
 
-  /** The bases are added to a commit that may be full already. */
+  /** Whether more bases may be collected. They are limited, since their commit may be full already. */
   get #hasSpace(): boolean {
     const { retentionShareMax, readAheadBytesMax } = this.#deps.limits
     const bytes = this.bases.reduce((sum, { base }) => sum + base.state.length, 0)
@@ -158,7 +160,7 @@ export class HistoryPruner {
     const upTo = present && this.#lastToPrune(present, keep, unread)
     if (present === undefined || upTo === undefined) return
     const from = journal.recordAt(address, upTo)
-    // The version that it had before an upgrade may be retired. A later entry will have a snapshot of a newer one.
+    // This snapshot may be of a retired version. A later pass will reach a snapshot from after the upgrade.
     if (from !== undefined && !bindings.hasCode(from)) return
     const refold = new VerifyingReplay(address, from && revive(from, bindings.of(from)), this.#deps)
     for (const entry of entriesOf(
@@ -176,7 +178,9 @@ export class HistoryPruner {
       this.bases.push({ base: refold.record, incarnation: present.incarnation })
   }
 
-  /** By bisection, since times and positions never decrease within a history. Undefined: nothing is to be pruned. */
+  /**
+   * Finds the last entry to prune, if any. It bisects, since times and positions never decrease in a history.
+   */
   #lastToPrune({ address, seq, at }: ActorRecord, keep: Keep, unread: number): number | undefined {
     const { journal, clock, time } = this.#deps
     const now = time === 'event' ? at : clock.now()
@@ -188,7 +192,7 @@ export class HistoryPruner {
     let low = journal.entries(address, 0, 1)[0]?.seq ?? seq
     let high = seq - (keep.entries ?? 1)
     if (low > high) return undefined
-    // Entries get older, and a commit may fail.
+    // Another pass is needed in any case, since entries keep aging and the commit may fail.
     this.#isDue = true
     if (!isPrunable(low)) return undefined
     while (low < high) {

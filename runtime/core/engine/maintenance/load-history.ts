@@ -50,9 +50,9 @@ export class LoadHistory {
   }
 }
 
-/** The sum over shards, for the periods of which all of them know. */
+/** Sums the load of several shards, over the periods that all of them have observed. */
 export function mergeLoads(loads: readonly LoadView[]): LoadView {
-  // A shard that has moved knows only a part of the period in which it did.
+  // Skip the period in which a shard moved, since its new owner has seen only a part of it.
   const since = periodOf(Math.max(...loads.map(load => load.since)) + PERIOD_MS - 1)
   const merged = new Map<number, Sample>()
   for (const { at, commands, failures, histogram } of loads.flatMap(load => load.samples)) {
@@ -76,7 +76,7 @@ function withPercentiles(sample: Sample): LoadSample {
   return { ...sample, p50Ms: percentile(sample, 0.5), p99Ms: percentile(sample, 0.99) }
 }
 
-/** Interpolated within its bucket, to three digits. */
+/** Estimates a percentile by interpolating within its bucket, to three significant digits. */
 function percentile({ commands, histogram }: Sample, fraction: number): number {
   let rank = commands * fraction
   let bucket = 0

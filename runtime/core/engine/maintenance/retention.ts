@@ -28,7 +28,9 @@ import { HistoryPruner } from './history-pruner.js'
 /** Time between two groups of removals while more actors have expired, and between two sweeps while actors keep expiring. */
 const GROUP_MS = 5
 const BUSY_SWEEP_MS = 250
-/** Backpressure: with this many removals waiting for the journal's writer, only as many actors are removed as end. */
+/**
+ * Backpressure: once this many removals wait for the writer, actors are removed only as fast as others end.
+ */
 const UNAPPLIED_MAX = 2_048
 
 const NONE: readonly never[] = []
@@ -54,8 +56,8 @@ export class Retention implements Extension {
   /** Retention time in ms, by type. */
   readonly #retainMs: ReadonlyMap<string, number>
   /**
-   * By type, the time up to which ended actors were looked at. Their rows may still exist, and would be read again and
-   * again.
+   * The end time up to which each type has been swept. Rows of removed actors may linger, and would otherwise
+   * be read again in every sweep.
    */
   readonly #reached = new Map<string, number>()
   #rescanAt = 0
@@ -89,7 +91,7 @@ export class Retention implements Extension {
     this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
   }
 
-  /** At once for an erasure or a pruned history; otherwise at the next search for expired actors. */
+  /** A commit is due at once for an erasure or a pruned history, and otherwise at the next sweep. */
   get commitDueAt(): number {
     return this.#waiting.length > 0 || this.#pruner.bases.length > 0 ? Number.NEGATIVE_INFINITY : this.#nextAt
   }
@@ -104,13 +106,16 @@ export class Retention implements Extension {
       )
   }
 
-  /** Resolves once a commit has removed the root and its children; with true if it has changed consumer groups. */
+  /** Erases a root and its children. Resolves after the commit, with whether that changed consumer groups. */
   async erase(root: Address, caller?: Caller): Promise<boolean> {
     this.assertCanErase(root)
     return this.#request({ root, caller })
   }
 
-  /** Resolves once a commit has removed the root's events from the consumer groups of this shard; with false if none reads them. */
+  /**
+   * Erases the root's events from this shard's consumer groups. Resolves after the commit, or with false if
+   * no group reads them.
+   */
   eraseEvents(root: Address): Promise<boolean> {
     return this.#request({ root, caller: undefined, isOnlyOfEvents: true })
   }
@@ -127,7 +132,7 @@ export class Retention implements Extension {
     if (this.#retainMs.size > 0)
       for (const { record } of open.instances.values()) if (record.status !== 'active') this.#ended++
     if (this.commitDueAt > this.#deps.clock.now() && groupBases.length === 0) return
-    // What an actor has sent is stepped first: it may start or stop children.
+    // A root is not removed while commands that it sent are pending, since they may start or stop children.
     const busy = new Set(
       open.pending.toArray().flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))),
     )
@@ -190,7 +195,10 @@ export class Retention implements Extension {
       reject(new UnavailableError('the runtime ended during the erasure: run it again'))
   }
 
-  /** Whether actors expired in a period that has ended. Periods count from 1970. */
+  /**
+   * Whether the bytes of expired actors must be erased now. That happens at the end of the period of
+   * `retentionEraseMs` in which they were removed. Periods count from 1970.
+   */
   get #isErasureDue(): boolean {
     const { clock, journal, limits } = this.#deps
     const periodMs = Math.max(1, limits.retentionEraseMs)
@@ -210,7 +218,10 @@ export class Retention implements Extension {
     return this.#deps.format?.() ?? CURRENT_FORMAT
   }
 
-  /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */
+  /**
+   * Returns the next expired actors. Their number grows with `stepped`, the number of actors in the commit,
+   * so that removal keeps up with any load.
+   */
   #expired(stepped: number): EndedActor[] {
     const { clock, limits, hosts, journal } = this.#deps
     const now = clock.now()
@@ -229,7 +240,10 @@ export class Retention implements Extension {
     return found
   }
 
-  /** Undefined while other shards are asked. The sweep is repeated with their answer. */
+  /**
+   * Asks how far consumer groups have read. Returns undefined if other shards must answer, and repeats the
+   * sweep when they have.
+   */
   #askGroups(): FirstUnread | undefined {
     if (this.#isAsking) return undefined
     const answer = this.#deps.features.firstUnread(this.#deps)
@@ -300,7 +314,7 @@ function warnOfUndelivered({ address, status }: EndedActor, { journal, logger }:
   logger.warn({ address, undelivered }, message)
 }
 
-/** Ids go with their actor, so a short retention also shortens the time in which a repeat is recognized. */
+/** Command ids are deleted with their actor, so a short retention also shortens deduplication. */
 function warnOfForgottenIds(
   type: string,
   retainMs: number,

@@ -18,9 +18,9 @@ export interface Observer {
   commit(): CommitObserver
   /** An attempt begins. */
   attempt(request: AttemptRequest): AttemptObserver
-  /** An attempt has left its queue after that long. */
+  /** An attempt has left its queue after waiting for `waitedMs`. */
   claimed?(activity: QueuedActivity, waitedMs: number): void
-  /** An actor was folded again from that many entries. `difference`: the first one found. */
+  /** An actor was verified by replaying `entries` entries. `difference` is the first mismatch, if any. */
   verified?(entries: number, difference: Difference | undefined): void
 }
 
@@ -29,16 +29,16 @@ export interface CommitObserver {
   readonly isTracing?: boolean
   /** A command is about to be stepped. Returns the command to step and store. */
   stepping(command: Command, before: ActorInstance | undefined): Command
-  /** The result of a step. Also for an actor's creation by a message, for which `stepping` was not called. */
+  /** A command was stepped. The implicit start of an actor is reported too, without a call of `stepping`. */
   stepped(command: Command, stepResult: StepResult): void
   /** No more commands for now, until `resumed`. */
   paused(): void
   resumed(): void
-  /** All its commands are stepped; it is sent next. */
+  /** All commands are stepped, and the commit is sent next. */
   committing(): void
-  /** It is durable. `commit` is undefined when there was nothing to store; `bytes`: an estimate of its size. */
+  /** The commit is durable. `commit` is undefined if it had nothing to store, and `bytes` is an estimate. */
   committed(commit: Commit | undefined, bytes: number): void
-  /** It will never be durable. Its commands may be stepped again in another one. */
+  /** The commit will never be durable. Its commands may be stepped again in another one. */
   lost(reason: string): void
 }
 

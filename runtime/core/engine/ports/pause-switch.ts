@@ -3,7 +3,10 @@
 import type { Pause } from '../../../../actors/contract/views.js'
 import type { HostLogger } from '../../util/default-logger.js'
 
-/** Stores a pause unless there is one, or with undefined its end. Resolves with what is stored then. */
+/**
+ * Stores a pause, keeping an existing one, or ends the pause if given undefined. Resolves with what is
+ * stored.
+ */
 export type StorePause = (wanted: Pause | undefined) => Promise<Pause | undefined>
 
 export class PauseSwitch {
@@ -11,7 +14,7 @@ export class PauseSwitch {
   readonly #logger: HostLogger
   readonly #listeners = new Set<() => void>()
   #current: Pause | undefined
-  /** The last write, while it is under way. All shards of a member ask for the same one. */
+  /** The write in progress. All shards of a member request the same change, and share this write. */
   #writing: { readonly isPause: boolean; readonly done: Promise<void> } | undefined
 
   constructor(store: StorePause, logger: HostLogger) {

@@ -16,29 +16,31 @@ export const COORDINATOR_SHARD = 0
 
 /** An activity with its queue and its limits. */
 export interface QueuedActivity {
-  /** The same in all shards. */
+  /** Identifies the activity in all shards. */
   readonly id: string
   readonly src: string
   readonly queue: string | undefined
   readonly queueOptions: QueueOptions
-  /** `isPerKey`: the limits hold for each key that `limitKey` computes. */
+  /** With `isPerKey`, the limits apply separately to each key that `limitKey` computes. */
   readonly throttle: (Throttle & { readonly key: string; readonly isPerKey?: true }) | undefined
-  /** What those keys belong to. A member of a release that counts them by `src` does not send it. */
+  /** The namespace of those keys. Members of older releases omit it, and count keys by `src`. */
   readonly scope?: string
-  /** Absent: 0, or a function of the input. */
+  /**
+   * A constant priority. It is omitted if the priority is the default of 0, or is computed from the input.
+   */
   readonly priority?: number
   /** Whether its attempts are reported and granted by key, because `limitKey` or `priority` is a function. */
   readonly takesTurns?: true
   readonly isQueueComputed?: true
 }
 
-/** The attempts of one key of an activity in one shard. Without any, the key is gone. */
+/** The attempts that one key of an activity has in one shard. A report without attempts removes the key. */
 export interface KeyBacklog {
   readonly key: string
   readonly waiting: number
   readonly waitedMs: number
   readonly running: number
-  /** Those of the first waiting attempts, in order, if `priority` is a function. */
+  /** The priorities of the first waiting attempts, in order, if `priority` is a function. */
   readonly priorities?: readonly number[]
 }
 
@@ -48,11 +50,11 @@ export interface Backlog {
   readonly isPartial?: true
   readonly activity: QueuedActivity
   readonly waiting: number
-  /** How long the first of them has waited. */
+  /** How long the first waiting attempt has waited. */
   readonly waitedMs: number
   /** Includes those whose claim is being committed. */
   readonly running: number
-  /** Those of `running` that workers hold. */
+  /** How many of the running attempts are leased to workers. */
   readonly leased: number
   /** In the reply to a sync: keys that were granted by it or have changed since they were last reported. */
   readonly keys?: readonly KeyBacklog[]
@@ -62,16 +64,22 @@ export interface Backlog {
 export interface Grant {
   readonly activity: string
   readonly count: number
-  /** Absent: the oldest attempts of any key. */
+  /** Restricts the grant to one key. By default it covers the oldest attempts of any key. */
   readonly key?: string
-  /** Set for a worker, 0 if it promises no heartbeats. Absent: the shard's owner runs the attempts. */
+  /**
+   * The lease of the worker that gets the attempts, or 0 if it sends no heartbeats. Without this field the
+   * shard's owner runs them.
+   */
   readonly leaseMs?: number
   readonly worker?: string | undefined
 }
 
 export interface SyncRequest {
   readonly type: 'sync'
-  /** Of the shard's last reply. With any other the grants are ignored, so a delayed request cannot exceed a limit. */
+  /**
+   * The ticket from the shard's last reply. The shard ignores grants with any other ticket, so a delayed
+   * request cannot exceed a limit.
+   */
   readonly ticket: string | undefined
   readonly grants: readonly Grant[]
 }
@@ -122,11 +130,13 @@ export interface QueueHost {
 
 /** The actors of an open commit. */
 export interface Steps {
-  /** After each entry. */
+  /** The actor after each entry. */
   readonly stepped: readonly ActorWork[]
-  /** After their last entries. */
+  /** Each actor after its last entry. */
   readonly instances: ReadonlyMap<Address, ActorWork>
-  /** Before the commit, for those with long lists. Their offers are taken from the changes of their commit. */
+  /**
+   * Actors with long lists, as they were before the commit. Their offers are found from the commit's changes.
+   */
   readonly predecessors: ReadonlyMap<Address, ActorWork>
 }
 
@@ -139,7 +149,7 @@ export interface Queues {
   /** Claims that are being committed. */
   readonly claiming: number
   backlogs(): readonly Backlog[]
-  /** For the verb `system`; also the queues that have no work. */
+  /** Describes all queues, including idle ones, for the verb `system`. */
   views(): QueueView[]
   /** Why that offered task has not begun. Undefined if its route cannot be computed. */
   waitOf(actor: ActorWork, invocation: Invocation, task: number): Omit<Wait, 'actor' | 'path'> | undefined

@@ -25,7 +25,7 @@ export interface ShardOptions {
   readonly journal: Journal
   /** Makes commits durable and also appends them to the journal. Default: the journal itself. */
   readonly log?: CommitLog
-  /** Default: the journal's. */
+  /** Where blobs are stored. The default is the journal. */
   readonly blobs?: BlobStore
   readonly inbox: Inbox
   readonly bindings: Bindings
@@ -34,7 +34,9 @@ export interface ShardOptions {
   readonly limits: Limits
   /** The newest format that all readers of its commits support. Default: the current one. */
   readonly format?: () => number
-  /** The identity of the data directory or cluster. Absent: idempotency keys consist of positions only. */
+  /**
+   * The identity of the data directory or cluster. Without it, idempotency keys consist only of positions.
+   */
   readonly storeId?: string
   readonly logger: HostLogger
   readonly hooks?: Hooks | undefined
@@ -44,12 +46,12 @@ export interface ShardOptions {
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
   /** Called when an attempt starts. */
   readonly onAttempt?: (request: AttemptRequest) => void
-  /** Absent: it cannot be paused. */
+  /** Without a switch the shard cannot be paused. */
   readonly pause?: PauseSwitch | undefined
   readonly queues?: QueueSettings
-  /** Absent: this is the only shard. */
+  /** Connects the queues of a cluster's shards. A single shard needs none. */
   readonly queueNetwork?: QueueNetwork
-  /** Absent: no other process can have code that this one lacks, so no command is held for it. */
+  /** Tells which code other members have. Without it, no command is held until its code arrives. */
   readonly deploy?: Deploy | undefined
   readonly observer?: Observer
   /** Tracks whether the journal is full. If absent, the log handles that. */
@@ -82,11 +84,14 @@ export interface ShardOptions {
   readonly onFailed?: (error: Error) => void
 }
 
-/** What the engine calls of the features that are built on it (runtime/features). */
+/** The functions by which the engine calls the features that are built on it (runtime/features). */
 export interface ShardFeatures {
   readonly inPause: PauseRules
   createQueues(options: ShardOptions, host: QueueHost): Queues
-  /** A promise, which never rejects, where other shards must be asked. */
+  /**
+   * Finds how far consumer groups have read. If other shards must be asked, returns a promise that never
+   * rejects.
+   */
   firstUnread(options: ShardOptions): FirstUnread | Promise<FirstUnread>
   /** Removes the events of these roots from consumer groups. */
   eraseEvents(roots: readonly Address[], commit: ErasingCommit, journal: Journal): void
@@ -94,7 +99,10 @@ export interface ShardFeatures {
 
 /** What built-in actors do during a pause. */
 export interface PauseRules {
-  /** Whether the activity runs all the same. It must be safe to repeat. @param position of the journal when the pause began */
+  /**
+   * Whether the activity may run during a pause, for which it must be safe to repeat.
+   * @param position the journal's position when the pause began
+   */
   mayRun(record: ActorRecord, src: string, position: number): boolean
   /** Whether a command from outside is refused, because its sender asks for work. */
   refuses(command: Command, read: (address: Address) => ActorInstance | undefined): boolean
@@ -107,22 +115,28 @@ export type FirstUnread = (type: string) => number
 
 /** The open commit that has an erasure. No other commit is being written. */
 export interface ErasingCommit {
-  /** Applies a command to a changed record of its target, which becomes the base of its history. False if `change` returns undefined. */
+  /**
+   * Replaces the target's record with the result of `change`, prunes its history up to that record, and
+   * applies the command to it. Returns false if there is no target or `change` returns undefined.
+   */
   rewrite(command: Command, change: (before: ActorInstance) => ActorRecord | undefined): boolean
-  /** Drops the letters that match, of the stored ones and of its own. */
+  /** Drops the matching dead letters, both from `stored` and from this commit. */
   dropLetters(stored: readonly StoredDeadLetter[], matches: (letter: DeadLetter) => boolean): void
 }
 
 /** The code that other members of a cluster have and this one lacks. */
 export interface Deploy {
-  /** Whether there is any. */
+  /** Whether another member has code that this one lacks. */
   readonly isUnderWay: boolean
   isAnnounced(type: string, version?: string): boolean
   /** Whether a member starts new actors on that version, and lists this member's under `previous`. */
   isNewer(type: string, version: string): boolean
   /** Whether members start new actors of the type on different versions. */
   isMixed(type: string): boolean
-  /** The version on which the command starts its actor, if that is its sender's older one, which a member still starts actors on. */
+  /**
+   * Returns the sender's older version if the command should start its actor on that, which is so while some
+   * member still starts actors on it.
+   */
   startVersionOf(command: Command): string | undefined
   /** Checks a command from outside, as the inbox does. */
   validate(command: Command): PerdureError | undefined | Promise<PerdureError | undefined>
@@ -137,6 +151,9 @@ export interface VerifyOptions {
 export interface Relay {
   /** Deletes the rows of a root that is about to be erased, and waits for those that are being delivered. @throws UnavailableError */
   erase(root: Address): Promise<void>
-  /** The rows that the shard of this inbox has applied before that time will not come again. Later ones need their actors' ids. */
+  /**
+   * Outbox rows that this inbox's shard applied before the returned time will not be delivered again. Later
+   * rows may be, so their actors must still remember the command ids.
+   */
   markedUntil(inbox: object): number
 }

@@ -1,17 +1,18 @@
 /**
- * Attempts that were lost when earlier processes ended, until each actor has counted them in its record. One mark in the
- * shard's commits stands for very many actors, instead of an entry for each.
+ * Tracks the attempts that were lost in crashes, until each actor has counted them in its record.
  *
- * An actor counts its losses by the operation `recover`, an entry like any other. It is applied in the first commit that
- * contains the actor, before the actor's other commands. Until then, attempts are run as if the operation had been applied.
+ * An entry for every affected actor would be too costly, so the shard commits one **mark** (`Loss`) that
+ * covers a range of addresses. An actor counts its losses by the operation `recover`, which is applied before
+ * its next command and makes an ordinary entry. Until then its attempts run as if it had been applied.
  *
- * Invariants
- * 1. An attempt begins only when the loss of the earlier ones is durable: the mark contains the last address whose attempts
- * may begin.
- * 2. A loss counts exactly once for each affected actor, however many processes have ended since, and for no other actor.
- * 3. A record changes only by its entries: a mark affects it only through the operation.
- * 4. A process that stopped in an orderly way lost nothing. It records this by a mark without actors at its last position,
- * which must be removed before the next process begins an attempt. A paused shard writes it too (shard-pause.ts).
+ * Invariants:
+ * - An attempt begins only after the loss of its predecessor is durable: the mark holds the last address
+ * whose attempts may begin.
+ * - A loss counts exactly once for each affected actor, however many crashes follow, and for no other actor.
+ * - A record changes only by its entries, so a mark affects it only through `recover`.
+ * - An orderly stop loses nothing. It is recorded as a mark that covers no actors, at the last position. The
+ * next process must remove that mark before it begins an attempt. A paused shard writes it too
+ * (shard-pause.ts).
  */
 
 import { limits } from '../../../../actors/limits/limits.js'
@@ -39,7 +40,10 @@ const LAST_ADDRESS: Address = '\uffff'
 /** Less than any address. */
 const NO_ADDRESS: Address = ''
 
-/** The marks for a commit of so many entries that is made without a runtime: an orderly stop stays one. */
+/**
+ * Returns the marks for a commit that is written without a runtime. The mark of an orderly stop moves forward
+ * by the number of new entries, so that it stays valid.
+ */
 export function lossesAfter(journal: LossesDeps['journal'], entries: number): readonly Loss[] {
   const { position } = journal
   return journal
@@ -67,11 +71,11 @@ export function orderlyStopAt(position: number): Loss {
 }
 
 export class LostAttempts implements Extension {
-  /** Everything up to this position was begun by an earlier process; 0 when nothing was lost with it. */
+  /** Attempts begun up to this position were lost with the previous process. It is 0 if none was lost. */
   readonly until: number
   /** Marks of earlier processes, oldest first. */
   #earlier: readonly Loss[]
-  /** The mark of this start: attempts may begin up to this address. First the requested value, then the durable one. */
+  /** This process's mark, as requested and as durable. Attempts may begin up to the durable address. */
   #wanted: Address | undefined
   #durable: Address | undefined
   /** The address up to which attempts have begun. */
@@ -83,7 +87,7 @@ export class LostAttempts implements Extension {
   #isChanged: boolean
   /** Whether the journal contains the mark of an orderly stop at its last position. */
   #isCleanStop: boolean
-  /** Whether this mark is requested. */
+  /** Whether the mark of an orderly stop is requested. */
   #isLeaving = false
   #isArriving = false
   /** Results that an earlier process received but did not step. Their attempts are not lost. */
@@ -91,7 +95,7 @@ export class LostAttempts implements Extension {
   /** The attempts of these results. */
   readonly #ended: ReadonlySet<string>
 
-  /** Actors for which such a result was stepped. */
+  /** Actors that have stepped an inherited result before counting their other losses. */
   readonly #passed = new Set<Address>()
 
   readonly #max: number
@@ -286,9 +290,9 @@ export class LostAttempts implements Extension {
   }
 
   /**
-   * Whether attempts may begin by a mark of this start. Otherwise each actor counts its losses first: when the previous
-   * process lost nothing, or when there are already as many marks as allowed because many processes ended during their
-   * scan.
+   * Whether this process records the losses by a mark. It does not if the previous process lost nothing, or
+   * if repeated crashes during the scan have used up the allowed marks. Each actor must then count its losses
+   * before its attempts begin.
    */
   get isMarking(): boolean {
     return this.until > 0 && this.#earlier.length < this.#max

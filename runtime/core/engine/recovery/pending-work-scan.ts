@@ -99,8 +99,8 @@ export class PendingWorkScan implements Extension {
   }
 
   /**
-   * @param isQuiet whether no operation waits to be stepped. Only then have all actors counted the losses whose marks are
-   * removed.
+   * @param isQuiet whether no operation waits to be stepped. Old marks are removed only then, since a waiting
+   * `recover` has not counted its losses yet.
    */
   advance(isQuiet: boolean): void {
     if (this.#deps.runner.takeOverflow('users')) this.#isWantedAgain = true
@@ -209,11 +209,12 @@ export class PendingWorkScan implements Extension {
 }
 
 /**
- * Dispatches the pending work of built-in actors. The scan of all actors goes in address order and
- * waits while users' activities have a backlog, so it may reach them late.
+ * Dispatches the pending work of built-in actors. The scan of all actors goes in address order and waits
+ * while users' activities have a backlog, so it may reach them late.
  *
- * A mark of losses covers all addresses up to one, so this scan cannot use marks: each actor counts its losses by an operation
- * first. Invariant: an actor is dispatched as last committed, since nothing is read ahead.
+ * A mark of losses would also cover all lower addresses, so this scan cannot use marks: each actor counts its
+ * losses by an operation first. Invariant: an actor is dispatched as last committed, since nothing is read
+ * ahead.
  */
 class BuiltInScan {
   readonly #deps: ScanDeps
@@ -256,8 +257,9 @@ class BuiltInScan {
   }
 
   /**
-   * Also for the scan of all actors. If that began an attempt by its mark, an operation that is stored and not yet stepped would
-   * miss the loss of this attempt.
+   * Dispatches a built-in actor, also on behalf of the scan of all actors. That scan must not begin the
+   * attempt under its mark: a `recover` that is stored but not yet stepped would then miss the attempt's
+   * loss.
    */
   begin(stored: StoredRecord): void {
     const actor = actorOf(stored, this.#deps)
@@ -268,7 +270,7 @@ class BuiltInScan {
   }
 }
 
-/** Without loading its state, unless its record is damaged and must be rebuilt. */
+/** Pairs a record with its code. The state is loaded only if the record is damaged and must be rebuilt. */
 function actorOf(
   { record, stale }: StoredRecord,
   { host, bindings, logger }: ScanDeps,

@@ -40,7 +40,9 @@ interface Progress {
   left: number
   /** Number of commands at the front of the pending list that must be stepped one by one. */
   suspects: number
-  /** Whether the first suspect is marked for this attempt; without suspects, whether the pending commands are. */
+  /**
+   * Whether the next commands to step are marked: the first suspect, or without suspects all pending ones.
+   */
   isMarked: boolean
   /** Keyed by the marked command object, because two commands may share an id and both senders need a reply. */
   readonly deliveries: Map<Command, Delivery>
@@ -52,10 +54,10 @@ export class PoisonDetector implements Extension, Chooser {
   readonly #lock: PoisonLock
   readonly #letters: PoisonLetters
   #progress: Progress
-  /** The progress before its last commit, until that is durable. No other commit is sent meanwhile. */
+  /** The progress to restore if the detector's last commit fails. No other commit is sent meanwhile. */
   #before: Progress | undefined
 
-  /** Undefined unless the previous process was killed, or has left marked commands. @param pending the commands that it left */
+  /** Creates a detector if the previous process was killed, or left marked commands among `pending`. */
   static ifNeeded(
     options: DetectorOptions,
     pending: readonly Command[],
@@ -205,7 +207,7 @@ export class PoisonDetector implements Extension, Chooser {
     // Commands that the actor has held are suspects too. No client waits for them.
     const suspects = released.map((command): Command => ({ ...command, unheard: true }))
     if (stepper.isPostponed) {
-      // The crashes so far were not its own.
+      // The earlier crashes were not caused by the postponed message, so its count starts again.
       const { attempts: _, ...postponed } = withoutDeployFields(head)
       suspects.push(postponed)
       if (delivery !== undefined) progress.deliveries.set(postponed, delivery)
@@ -218,7 +220,7 @@ export class PoisonDetector implements Extension, Chooser {
     open.pending.replace(pending)
   }
 
-  /** A copy that counts one more attempt. The delivery moves to it. */
+  /** Returns a copy of the command with one more attempt counted, and moves the delivery to that copy. */
   #mark(command: Command, delivery = this.#takeDelivery(command)): Command {
     const marked = { ...command, attempts: (command.attempts ?? 0) + 1 }
     if (delivery !== undefined) this.#progress.deliveries.set(marked, delivery)
@@ -236,7 +238,7 @@ export class PoisonDetector implements Extension, Chooser {
   }
 }
 
-/** Makes the commit as if nothing had been pending; the detector puts back what stays. */
+/** Empties the commit's pending list. The detector then puts back the commands that stay pending. */
 function clearPending({ open }: Steps): void {
   open.pending.replace([])
   open.sizeMax = open.options.limits.commitCommandsMax

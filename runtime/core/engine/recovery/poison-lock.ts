@@ -25,7 +25,7 @@ export class PoisonLock {
     for (const wake of delayed) wake()
   }
 
-  /** If so, `wake` is called when they may begin. */
+  /** Whether activities must wait. If so, `wake` is called when they may begin. */
   delaysActivities(wake: () => void): boolean {
     if (this.#atLastAttempt.size === 0) return false
     this.#delayed.add(wake)

@@ -1,8 +1,10 @@
 /**
- * A shard's part in a pause. Commands are stepped as always, but what begins work by itself asks `Host.isPaused` first.
+ * A shard's part in a pause. Commands are stepped as always, but every part that begins work by itself asks
+ * `Host.isPaused` first.
  *
- * A record does not say whether a ready attempt has begun, so a crash counts each as lost. Once nothing runs, every commit therefore
- * has the mark of an orderly stop (lost-attempts.ts): neither a crash nor a restore then costs an attempt.
+ * A record does not say whether a ready attempt has begun, so a crash counts each as lost. Once nothing runs,
+ * every commit therefore has the mark of an orderly stop (lost-attempts.ts): neither a crash nor a restore
+ * then costs an attempt.
  *
  * Invariant: no attempt of a user's activity runs while the journal may have that mark.
  */
@@ -32,7 +34,7 @@ interface PauseParts {
 }
 
 const RECORDS_PER_SLICE = 64
-/** Leases expire and members are lost without a commit, so a wait also looks this often. */
+/** How often `drain` polls, since leases expire and members are lost without any commit. */
 const RECHECK_MS = 250
 
 export class ShardPause implements Extension {
@@ -138,7 +140,8 @@ export class ShardPause implements Extension {
   }
 
   /**
-   * Waits until nothing runs for this shard, in any process, and all results are durable. Returns how much still does after that time.
+   * Waits until no attempt of this shard runs in any process and all results are durable. Returns the number
+   * that still run at the timeout, or 0.
    * @throws UnavailableError if the shard or the pause ends first
    */
   async drain(
@@ -170,7 +173,10 @@ export class ShardPause implements Extension {
     })
   }
 
-  /** Also has actors count their losses: a restore cannot carry the marks of those into other shards. */
+  /**
+   * Finds the actors that `drain` must wait for. It also makes actors count their losses, since a restore
+   * cannot carry the marks of losses into other shards.
+   */
   *#findAwaited(): TimeSliced<Address[]> {
     const { host, lostAttempts } = this.#parts
     const cursor = this.#options.journal.pendingWork()
@@ -191,7 +197,10 @@ export class ShardPause implements Extension {
     return actor !== undefined && lostAttempts.hasLosses(actor)
   }
 
-  /** Attempts on workers and former owners. One that was handed off runs in no process, and may take days. */
+  /**
+   * Counts the actor's attempts on workers and former owners. A handed-off attempt is not counted, since it
+   * runs in no process and may take days.
+   */
   #awaitedIn(record: ActorRecord | undefined): number {
     if (record === undefined) return 0
     const { clock, isGone } = this.#options

@@ -1,9 +1,11 @@
 /**
- * Tries this process's code on a sample of the waiting runs: it replays their recorded steps, which runs no activity, effect or log line.
+ * Tries this process's code on a sample of the waiting runs: it replays their recorded steps, which runs no
+ * activity, effect or log line.
  *
- * Nothing shows whether code is unchanged: a list or flag that `run` reads may change while the text of every function stays. So a
- * takeover and a joining member, which can still be refused, always try (`assertRunsReplay`). Any other start tries the versions
- * whose text differs from that of the start before, and only logs (`logBrokenRuns`).
+ * The source text cannot prove that code is unchanged: a list or flag that `run` reads may change while the
+ * text of every function stays. So a takeover and a joining member, which can still be refused, always try
+ * (`assertRunsReplay`). Any other start tries the versions whose text differs from that of the start before,
+ * and only logs (`logBrokenRuns`).
  */
 
 import { toErrorValue } from '../../../../actors/codec/codec.js'
@@ -30,12 +32,12 @@ interface TrialDeps {
   readonly logger: HostLogger
 }
 
-/** Roots in a sample, which the versions and owners share, and the least that each of them gets. */
+/** The number of roots in a sample. It is divided among versions and owners, each of which gets a minimum. */
 const SAMPLE_RUNS = 400
 const SHARE_RUNS_MIN = 8
-/** A sampled root and its descendants. */
+/** The maximum number of actors that are tried for one sampled root, counting its descendants. */
 const FAMILY_RUNS_MAX = 32
-/** For replaying the sample, and again for asking the owners about it. */
+/** The time limit of each phase: replaying the sample, and asking the owners about it. */
 const PHASE_MS_MAX = 10_000
 const NAMED_RUNS_MAX = 20
 const NAMED_IN_MESSAGE_MAX = 5
@@ -58,9 +60,10 @@ function replayingVersions({ defined }: Bindings): readonly Behavior[] {
 }
 
 /**
- * For a takeover or a join, while the owners still serve. A run counts against the code only if it replays with that of its owner.
- * A version that repairs at least as many runs as it breaks is accepted, so that a deploy can be rolled back.
- * @throws SetupError `InvalidDefinition`, unless `acceptBrokenRuns`
+ * Refuses code that breaks waiting runs. It is called before a takeover or a join, while the old owners still
+ * serve. A run counts as broken by the new code only if it replays with its owner's code. A version that
+ * repairs at least as many runs as it breaks is accepted, so that a deploy can be rolled back. @throws
+ * SetupError `InvalidDefinition`, unless `acceptBrokenRuns`
  */
 export async function assertRunsReplay(
   owners: readonly RunOwner[],
@@ -79,7 +82,9 @@ interface StartDeps extends TrialDeps {
   readonly isTried?: boolean
 }
 
-/** For a start on a journal, once its runtime runs. Never rejects. */
+/**
+ * Logs the waiting runs that changed code breaks. Call it after the runtime has started. It never rejects.
+ */
 export async function logBrokenRuns(owner: RunOwner, journal: () => Journal, deps: StartDeps): Promise<void> {
   const { bindings, logger, shards = 1 } = deps
   try {
@@ -96,7 +101,10 @@ export async function logBrokenRuns(owner: RunOwner, journal: () => Journal, dep
   }
 }
 
-/** Rows of fingerprints are never replaced, so each text gets a row after that with which the version first ran. */
+/**
+ * Returns the hash of the source that was tried last, and the key under which to store the next. Fingerprint
+ * rows cannot be replaced, so each change of the source appends one.
+ */
 function lastTried({ type, version }: Behavior, journal: Journal) {
   let sources = journal.findFingerprint(type, `${version} sources`)
   for (let index = 0; ; index++) {
@@ -209,7 +217,9 @@ function isBroken({ problem }: TriedRun): boolean {
   return problem !== undefined && problem.isWarning !== true
 }
 
-/** The runs that the code breaks, in versions of which it repairs fewer. */
+/**
+ * Returns the runs that only the new code breaks, in the versions where it breaks more runs than it repairs.
+ */
 async function newlyBroken(tried: readonly TriedRun[], deps: TrialDeps): Promise<readonly TriedRun[]> {
   const broken = tried.filter(isBroken)
   if (broken.length === 0) return []

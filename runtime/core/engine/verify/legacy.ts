@@ -1,4 +1,4 @@
-/** For owners of earlier releases, which lack the verb `waitingRun`: the same information, from the verbs that they have. */
+/** Emulates the verb `waitingRun` with older verbs, for owners that run an earlier release. */
 
 import type { Api } from '../../../../actors/contract/contract.js'
 import { hasFailedTimer, type WaitingRun } from '../../../../actors/contract/views.js'
@@ -27,7 +27,10 @@ async function namesOfChild(owner: EarlierOwner, address: Address): Promise<read
   return command?.kind === 'operator' && command.order.type === 'spawn' ? command.order.srcs : undefined
 }
 
-/** Either a step has failed already, or the owner's code does not reproduce the history, from which it builds a timeline. */
+/**
+ * Whether a run is broken at such an owner: a step has failed already, or the owner's timeline reports that
+ * its code does not reproduce the history.
+ */
 export async function isBrokenAtEarlierRelease(owner: EarlierOwner, address: Address): Promise<boolean> {
   const view = await owner.get({ address })
   if (view === undefined) return false

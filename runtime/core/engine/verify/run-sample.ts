@@ -23,7 +23,7 @@ export interface SampledRun {
 
 const PERIODS_MAX = 16
 
-/** Yields about `size` runs, and at least two for each waiting point. One may occur twice. */
+/** Yields about `size` runs, and at least two for each waiting point. A run may be yielded twice. */
 export async function* sampleOf(
   owner: RunLister,
   { type, version, count }: ActorCount,
@@ -34,7 +34,7 @@ export async function* sampleOf(
   if (count <= size) return yield* listed(owner, { ...active, limit: size })
   let waiting: readonly StateCount[]
   try {
-    // First, since counting by state reads every actor while the journal lacks its indexes.
+    // Sample by period first, since counting by state reads every actor while the journal lacks its indexes.
     yield* byPeriod(owner, active, size / 2, clock)
     waiting = (await owner.states({ type, version, withTags: true })).filter(point => point.active > 0)
   } catch {

@@ -31,10 +31,10 @@ export interface UpgradeTrial {
 
 interface RepeatedActivity {
   readonly activity: string
-  /** False if that depends on later results and events. */
+  /** False if later results and events decide whether the activity runs again. */
   readonly isCertain: boolean
   actors: number
-  /** The first of them. */
+  /** The first actor that would repeat the activity. */
   readonly actor: Address
 }
 
@@ -45,7 +45,7 @@ interface TrialDeps extends VerifyDeps {
 const FAILURES_MAX = 20
 const NO_REPEATS: RepeatedSteps = { repeats: [], mayRepeat: [] }
 
-/** One trial for each older version that has active actors and is upgraded in that way. */
+/** Runs one trial for each older version that has active actors and can be upgraded by the method `by`. */
 export async function tryUpgrades(by: UpgradePreview['by'], deps: TrialDeps): Promise<UpgradeTrial[]> {
   const { journal, bindings } = deps
   const trials: UpgradeTrial[] = []

@@ -26,14 +26,14 @@ export interface VerifyReport {
   /** Entries whose digest of the state was compared. */
   readonly digests: number
   /**
-   * Entries that had effects, such as an activity, a message or a timer; and those of them whose effects were compared. Before
-   * format 6 only a sample of entries has a hash of them.
+   * How many entries had effects, such as an activity, a message or a timer, and for how many the effects
+   * were compared. Before format 6 only a sample of entries has a hash of its effects.
    */
   readonly effects: { readonly entries: number; readonly compared: number }
   readonly differences: readonly Difference[]
-  /** Ended actors that were not replayed, because their code is not among the definitions. Absent: none. */
+  /** How many ended actors were skipped because their code is not among the definitions, if any were. */
   readonly withoutCode?: number
-  /** Actors whose first entries are missing, because the journal was started from a checkpoint. Absent: none. */
+  /** Set if some actors lack their first entries, because the journal was started from a checkpoint. */
   readonly incomplete?: { readonly actors: number; readonly historyFrom: number }
 }
 
@@ -51,7 +51,7 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
   const differences: Difference[] = []
   for (const { address, status } of listAll(journal, { limit: limits.pageRowsMax })) {
     if (isIncomplete(address, journal)) incomplete++
-    // With a type missing altogether, the definitions are more likely the wrong ones.
+    // A retired version is skipped. A missing type is reported, since it suggests the wrong definitions.
     if (status !== 'active' && bindings.has(typeOf(address)) && isRetired(address, deps)) {
       withoutCode++
       continue
@@ -130,7 +130,7 @@ function readableRecord(address: Address, journal: Journal): StoredRecord | unde
 export class VerifyingReplay {
   entries = 0
   digests = 0
-  /** Entries that had effects, and those of them with a hash of these. */
+  /** How many entries had effects, and how many of those had a hash to compare. */
   effects = 0
   effectsCompared = 0
   readonly #address: Address

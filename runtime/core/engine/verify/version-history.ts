@@ -27,11 +27,11 @@ import { listAll } from './verify.js'
 /** A definition as it was run. Earlier releases stored only its fingerprint. */
 export interface StoredOutline {
   readonly fingerprint: string
-  /** Absent: the first. */
+  /** The first generation has no name. */
   readonly generation?: string
-  /** One that is too large to store is replaced by its digest. */
+  /** An outline that is too large to store is replaced by its digest. */
   readonly outline?: Outline
-  /** Only the first outline of a generation has them. */
+  /** The original policies, which are stored only with the first outline of a generation. */
   readonly policies?: Policies
 }
 
@@ -75,12 +75,12 @@ export function writeHistory(journal: Journal, { type, version }: Version, histo
   }
 }
 
-/** The history, ending with this definition. The same object if it does so already. */
+/** Appends the definition to the history. Returns the same object if the history already ends with it. */
 export function withDefinition(history: VersionHistory, definition: Behavior): VersionHistory {
   const { fingerprint } = definition
   const last = history.at(-1)
   if (last?.fingerprint === fingerprint && last.outline !== undefined) return history
-  // A fingerprint alone is completed when its definition is seen.
+  // If an earlier release stored only this definition's fingerprint, the full outline replaces it.
   const isFirst = last === undefined || (history.length === 1 && last.fingerprint === fingerprint)
   const earlier = isFirst ? [] : history
   const compatible = earlier.findLast(
@@ -109,7 +109,10 @@ function lastOf(history: VersionHistory, generation: string | undefined): Stored
   return history.findLast(stored => stored.generation === generation)
 }
 
-/** Undefined if something has changed and the outline is not known. */
+/**
+ * Lists the changes that active actors cannot survive. Returns undefined if the definition has changed but
+ * the old outline is not available.
+ */
 function breakingChanges(
   { fingerprint, outline }: StoredOutline,
   definition: Behavior,
@@ -172,7 +175,9 @@ function assertNoneRemoved(history: VersionHistory, definition: Behavior, journa
   journal.fingerprint(type, checked, definition.fingerprint)
 }
 
-/** The names that other outlines of the definition's generation have under a workflow's `actors`, and it lacks. */
+/**
+ * Returns the names under a workflow's `actors` that this definition lacks but others of its generation have.
+ */
 export function removedActors(history: VersionHistory, definition: Behavior): ReadonlySet<string> {
   const { generation } = newestOf(history)
   return new Set(

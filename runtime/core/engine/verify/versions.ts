@@ -19,7 +19,10 @@ import {
 /** The histories on which the members of a cluster agree, for each of a member's definitions. */
 export type SharedHistories = ReadonlyMap<Behavior, VersionHistory>
 
-/** Otherwise a rollback that drops a version shows only when one of its actors gets a command or a timer, maybe weeks later. */
+/**
+ * Warns of active actors whose version is missing. Without this, a rollback that drops a version would go
+ * unnoticed until one of them gets a command, maybe weeks later.
+ */
 export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logger: HostLogger): void {
   for (const { type, version, status, count } of journal.counts())
     if (status === 'active' && bindings.has(type) && !bindings.hasVersion(type, version))
@@ -69,7 +72,7 @@ export function bindHistories(
   return histories
 }
 
-/** The history that counts for a journal, ending with the definition. */
+/** Returns the version history that applies to a journal, ending with the definition. */
 export function historyIn(
   journal: Journal,
   definition: Behavior,
@@ -79,14 +82,17 @@ export function historyIn(
   return withDefinition(isPrefix(own, shared) ? shared : own, definition)
 }
 
-/** For a standby's journal. Versions that have never changed need no history to be replayed. */
+/** Copies the histories to a standby's journal. A version that never changed can be replayed without one. */
 export function copyHistories(journal: Journal, shared: SharedHistories): void {
   for (const [definition, history] of shared)
     if (history.length > 1 && isPrefix(readHistory(journal, definition), history))
       writeHistory(journal, definition, history)
 }
 
-/** If not, the journal's own history counts: it has come from a backup, and its entries refer to it. */
+/**
+ * Whether the cluster's history continues the journal's. If not, the journal came from a backup and keeps its
+ * own history, to which its entries refer.
+ */
 function isPrefix(own: VersionHistory, shared: VersionHistory): boolean {
   return own.every(({ fingerprint }, index) => fingerprint === shared[index]?.fingerprint)
 }

@@ -1,4 +1,7 @@
-/** What the trial of changed code (code-trial.ts) needs of one active actor. The verb `waitingRun` serves it. */
+/**
+ * Implements the verb `waitingRun`, which reads an active actor for the trial of changed code
+ * (code-trial.ts).
+ */
 
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import type { Input } from '../../../../actors/contract/contract.js'
@@ -11,7 +14,7 @@ import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
 import type { Bindings } from '../step/bindings.js'
 
-/** Of the children that one actor has started under one name. */
+/** The maximum number of children that are sampled for each actor and source name. */
 const CHILDREN_MAX = 8
 
 /** The logic of a root, or of a child with that path of names. Undefined if the definitions lack it. */
@@ -77,7 +80,7 @@ function someChildren(parent: Address, children: readonly Child[]): Address[] {
     .map(({ id }) => childAddress(parent, id))
 }
 
-/** Includes the first and the last. */
+/** Picks up to `CHILDREN_MAX` evenly spaced items, including the first and the last. */
 export function evenlySpaced<Item>(items: readonly Item[]): readonly Item[] {
   if (items.length <= CHILDREN_MAX) return items
   const step = (items.length - 1) / (CHILDREN_MAX - 1)
