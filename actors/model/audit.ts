@@ -12,7 +12,10 @@ export const ERASED = 'erased'
 
 type Event = Readonly<Record<string, unknown>>
 
-/** The approvals and denials of an agent's tool calls: the event itself, or the responses of a message. */
+/**
+ * Finds the approvals and denials of tool calls in an event. An event can be one, or list them in
+ * `responses`.
+ */
 export function approvalsIn(event: Event): readonly Event[] {
   if (isApproval(event)) return [event]
   return event.type === 'MESSAGE' && Array.isArray(event.responses) ? event.responses.filter(isApproval) : []
@@ -33,7 +36,7 @@ export interface AuditRecord {
   /** The hash of the actor's root address, from `auditKeyOf`. */
   readonly actor: string
   readonly type: string
-  /** Absent once the actor is erased. */
+  /** The actor's address, which an erasure removes. */
   readonly address?: Address
   /** The entry that applied the operation. */
   readonly seq?: number

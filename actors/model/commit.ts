@@ -212,11 +212,12 @@ export interface StateAt {
 export type StatesBefore = (address: Address, estimatedBytes?: number) => StateAt | undefined
 
 /**
- * A commit as it is read from the log of a cluster. The record of a large state may hold only a patch against the state after the previous
- * commit, with the digest of that state, and only the changes of long lists. Everything but the records can be read without it.
+ * A commit as it is read from a cluster's log. A large record may be stored as a patch against the previous
+ * commit: the changes of its state and of its long lists, with the digest of the previous state. `whole`
+ * applies the patches. The rest of the commit can be read without that.
  *
- * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax` patches in a row (more for
- * a very large one), and when the patches have grown larger than the whole record.
+ * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax`
+ * patches in a row (more for a very large state), and when the patches have grown larger than the record.
  */
 export interface LoggedCommit extends Omit<Commit, 'records'> {
   /**

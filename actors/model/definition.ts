@@ -77,7 +77,9 @@ export interface Behavior {
    * Limits a history to its newest `entries` and to all entries younger than `ms`. By default all are kept.
    */
   readonly keep?: { readonly entries?: number; readonly ms?: number }
-  /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
+  /**
+   * Whether the definition declares an input: by a schema, or by a parameter of its `run` or its `context`.
+   */
   readonly readsInput?: boolean
   /** Lets a built-in type name a field of the input that members older than `format` would ignore. */
   newerInput?(input: unknown): { readonly field: string; readonly format: number } | undefined

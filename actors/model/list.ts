@@ -35,7 +35,7 @@ export class AttributeOrder {
     this.after = after === undefined ? undefined : readPosition(after)
   }
 
-  /** Undefined for an actor without the attribute, which is not listed. */
+  /** Returns the actor's sort key. An actor without the attribute has none, and is not listed. */
   keyOf({ address, attributes = {} }: Sortable): SortKey | undefined {
     if (!Object.hasOwn(attributes, this.attribute)) return undefined
     const value = comparable(attributes[this.attribute]!)

@@ -338,8 +338,8 @@ export function itemCount({ invocations, children }: RecordLists): number {
 }
 
 /**
- * The estimated size of a task or child: the least in a stored record, and the usual one, stored or in
- * memory.
+ * Size estimates for one task or child. It adds at least `least` bytes to a stored record, and typically
+ * takes `usual` bytes, whether stored or in memory.
  */
 export const ITEM_BYTES = { least: 64, usual: 256 } as const
 

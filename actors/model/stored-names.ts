@@ -3,9 +3,9 @@
  */
 
 export const STORED_NAME = {
-  /** In subjects, file names and facts of a journal, and as a step of an erasure. */
+  /** Appears in subjects, file names and facts of a journal, and as a step of an erasure. */
   checkpoint: 'image',
-  /** In the name of their stream, in messages about an erasure, and as the subject of a finding. */
+  /** Appears in the name of their stream, in messages about an erasure, and as the subject of a finding. */
   checkpoints: 'images',
   /** The key in a cluster's buckets and in a member's directory. */
   clusterPause: 'cluster.pause',
@@ -17,7 +17,7 @@ export const STORED_NAME = {
   invalidOutput: 'misfit',
   /** In an agent's answer: how many such outputs it has had in a row. */
   invalidOutputs: 'misfits',
-  /** In the request for a feed. */
+  /** A field of the request for a feed. */
   isCompact: 'isBare',
   /** In a member's reply about its shards: why it cannot store commits. */
   storageProblem: 'trouble',

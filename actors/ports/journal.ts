@@ -126,7 +126,6 @@ export interface Journal extends CommitLog {
   indexAttributes(page: AttributeIndexPage): void
   /** Dead letters after the one with that id, oldest first. @param only the letters that are needed; others may be left out */
   deadLetters(after: string | undefined, limit: number, only?: LetterFilter): readonly StoredDeadLetter[]
-  /** Undefined when the dead letter does not exist. */
   deadLetter(id: string): StoredDeadLetter | undefined
   countDeadLetters(): number
   /** A page of the audit log, newest first. */

@@ -177,7 +177,7 @@ export class ShardHost implements Host {
     return state === 'running' ? undefined : new UnavailableError(REFUSALS[state])
   }
 
-  /** False once the shard may have another owner, so that what is read here may be out of date. */
+  /** Whether this member is sure to own the shard. If not, what is read here may be out of date. */
   get isStillOwned(): boolean {
     return this.#options.isStillOwned?.() !== false
   }

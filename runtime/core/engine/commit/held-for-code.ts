@@ -206,7 +206,7 @@ export class HeldForCode implements Extension, Inbox {
     )
   }
 
-  /** False outside of deploys, so that commands need not be examined. */
+  /** Whether commands must be examined at all, which is only during a deploy. */
   get isActive(): boolean {
     return (
       this.#size > 0 ||
@@ -404,7 +404,7 @@ export class HeldForCode implements Extension, Inbox {
     return held
   }
 
-  /** False if it was removed before. */
+  /** Removes a command from the index. Returns false if it was removed already. */
   #remove(held: Held): boolean {
     const root = rootOf(held.target)
     const queue = this.#queues.get(root)

@@ -164,7 +164,7 @@ export class OpenCommit {
     return this.size >= this.sizeMax || bytes >= commitBytesMax || messages >= commitMessagesMax
   }
 
-  /** Whether it would store far more pending commands than it has stepped. */
+  /** Whether the commit would store far more pending commands than it has stepped. */
   get isMostlyPending(): boolean {
     return this.pending.size > PENDING_RATIO * this.size
   }

@@ -112,7 +112,7 @@ class Request implements AttemptRequest {
     this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
     this.source = this.edition === 2 ? { ...source, policy: policyFor(source.policy, 2) } : source
     this.src = invocation.src
-    // In event time the deadline is not in the clock's time.
+    // In event time the overall deadline cannot be compared with the clock, so it does not apply.
     this.deadlineAt = time === 'event' ? Number.POSITIVE_INFINITY : invocation.deadlineAt
     this.trace = invocation.trace
   }
@@ -225,7 +225,7 @@ export class ActivityRunner {
     return this.#drained(kind) !== undefined
   }
 
-  /** As `wantsMore`, but resets the overflow. */
+  /** Like `wantsMore`, but resets the overflow. */
   takeOverflow(kind: PoolKind): boolean {
     const pool = this.#drained(kind)
     return pool !== undefined && this.#overflowed.delete(pool)
@@ -259,7 +259,7 @@ export class ActivityRunner {
     return invocationChanges(before.record.invocations, after.record.invocations)
   }
 
-  /** As `reconcile`, for an actor whose lost attempts are already counted. */
+  /** Like `reconcile`, for an actor whose lost attempts are already counted. */
   run(instance: ActorWork, now = this.#options.clock.now()): void {
     const { address, invocations, quarantine } = instance.record
     const attempts = this.#attempts.get(address)
@@ -563,7 +563,7 @@ export class ActivityRunner {
     return isAnySpared
   }
 
-  /** As `interrupt`, and starts nothing more, not even attempts committed as started. */
+  /** Like `interrupt`, and starts nothing more, not even attempts committed as started. */
   stop(reason: string, grace = NO_GRACE): boolean {
     this.close()
     this.#isStopped = true
@@ -578,7 +578,7 @@ export class ActivityRunner {
     for (const attempt of this.#unended()) if (!except.covers(attempt.request)) attempt.abandon()
   }
 
-  /** For a shard that has a new owner: operations that return the interrupted attempts to it. */
+  /** Creates the operations that give the interrupted attempts back to the shard's new owner. */
   returning(at: MemberSession): readonly Command[] {
     return [...this.#interrupted].map(target => memberGoneCommand(target, at, true))
   }

@@ -42,7 +42,7 @@ export interface AttemptDeps {
   readonly hooks?: ActivityHooks | undefined
   /** Sends an event to the current subscribers of the actor. */
   emit(attempt: Attempt, event: ActorEvent): void
-  /** Without an outcome, the process stopped during the attempt, and the same attempt must be repeated. */
+  /** Reports the attempt's end. It has no outcome if a shutdown interrupted it, and must then be repeated. */
   ended(attempt: Attempt, outcome: Outcome | undefined): void
   /** Stores the details of a heartbeat. */
   beat(attempt: Attempt, details: unknown): void

@@ -71,7 +71,10 @@ export class DeadLetterAges {
     return (period?.ended ?? Math.max(at, this.#since.at)) + this.#ageMs
   }
 
-  /** Whether it is a timer or result that its actor still waits for. Without its letter the actor could never continue. */
+  /**
+   * Whether the command is a timer or result that its actor still waits for. Without its letter the actor
+   * could never continue.
+   */
   isAwaited(command: Command): boolean {
     if (command.kind !== 'timer' && command.kind !== 'result') return false
     const stored = this.#journal.read(command.target)

@@ -65,7 +65,7 @@ export class DeadLetterLimiter implements Extension {
   readonly #deps: LimiterDeps
   readonly #host: Host
   readonly #ages: DeadLetterAges
-  /** Undefined unless the user has set a limit. */
+  /** The quota for all dead letters, which exists only if the user has set a limit. */
   readonly #all: Quota | undefined
   readonly #unreadable: Quota
   #lastCounted: string | undefined
@@ -168,7 +168,7 @@ export class DeadLetterLimiter implements Extension {
     for (const quota of [this.#unreadable, this.#all])
       for (const [id, limit] of quota?.excess() ?? []) {
         this.#untrack(id)
-        // It may have been deleted with its actor.
+        // The letter may have been deleted with its actor.
         const letter = journal.deadLetter(id)
         if (letter !== undefined && !this.#ages.isAwaited(letter.command)) this.#drop(letter, limit)
       }

@@ -279,7 +279,7 @@ export class LostAttempts implements Extension {
     return !this.#isCleanStop && this.#offered?.isCleanStop !== true
   }
 
-  /** The durable address up to which attempts may begin. */
+  /** The last address that this process's durable mark covers. Attempts may begin up to there. */
   get reached(): Address | undefined {
     return this.#durable
   }

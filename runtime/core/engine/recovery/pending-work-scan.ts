@@ -76,10 +76,13 @@ export class PendingWorkScan implements Extension {
     if (this.#stage !== 'recovered') this.#lostAttempts.markAll()
   }
 
-  /** As `leave`, when nothing is running: the next process repeats the same attempts, and none counts as lost. */
+  /**
+   * Like `leave`, when nothing is running: the next process repeats the same attempts, and none counts as
+   * lost.
+   */
   leaveCleanly(): void {
     const { time, journal } = this.#deps
-    // In event time waits start when a record is committed, so the next start must count losses to start them.
+    // In event time only a commit starts an actor's waits. Omitting the mark makes the next start commit.
     if (time !== 'event' && journal.pendingWork().next(1).length > 0) this.markOrderlyStop()
   }
 

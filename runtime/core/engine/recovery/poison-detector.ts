@@ -142,14 +142,15 @@ export class PoisonDetector implements Extension, Chooser {
     this.#progress.left -= pending.size
     clearPending(stepper)
     for (const { delivery } of taken) if (delivery !== undefined) open.consume(delivery)
-    // The event of a custom action is admitted with the next commit. A command that is held is not stepped, so it cannot crash.
+    // Two kinds of commands need no mark yet. The event of a custom action is forwarded, and admitted with
+    // the next commit. A held command is not stepped, so it cannot crash the process.
     const admitted = taken.filter(
       item => !stepper.forward(item) && !stepper.hold(item.command, item.delivery),
     )
     const commands = open.base.pending.map(command => this.#mark(command))
     for (const { command, delivery } of admitted) {
       if (delivery?.refusal !== undefined) continue
-      // Its step may happen in another process, which has no delivery.
+      // Note in the command that nobody waits, since another process may step it without the delivery.
       const stored = delivery?.wantsNoReply === true ? { ...command, unheard: true as const } : command
       commands.push(this.#mark(stored, delivery && withoutOffset(delivery)))
     }

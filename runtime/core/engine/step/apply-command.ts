@@ -324,7 +324,7 @@ function applied(
 function recordedForm(command: Command, { record, failedAttempt }: Draft): Command {
   if (command.kind === 'start') return Object.assign({}, command, { version: record.version })
   if (command.kind !== 'result' || command.outcome.status !== 'error') return command
-  // A report from outside stays as it is: the record holds its hash.
+  // A result from outside is stored unchanged, since the record remembers its hash to detect duplicates.
   const isLast = command.outcome.retry && failedAttempt?.retry === false && command.sender !== undefined
   return isLast ? { ...command, outcome: { ...command.outcome, retry: false } } : command
 }

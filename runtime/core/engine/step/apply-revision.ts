@@ -88,7 +88,7 @@ export function reset(revision: Revision<OperationOf<'reset'>>): Revised {
   return revised
 }
 
-/** Undefined if the actor has that version already. */
+/** Moves the actor to the requested version. Returns undefined if it has that version already. */
 export function upgrade(revision: Revision<UpgradeOperation>): Revised | undefined {
   const binding = bindingFor(revision)
   const before = existing(revision)

@@ -33,7 +33,7 @@ function taskFor(record: ActorRecord, token: InvocationToken): Task | undefined 
   return token.incarnation === record.incarnation ? currentTask(record.invocations, token) : undefined
 }
 
-/** Undefined if the invocation is not of an activity. */
+/** Returns the policy that applies in this step, or undefined if the invocation is not an activity. */
 function policyIn(
   draft: Draft,
   { src }: Invocation,

@@ -19,9 +19,9 @@ export type CallOutcome = { readonly reply: unknown } | { readonly error: Perdur
 interface Callee {
   readonly address: Address
   readonly status: ActorStatus
-  /** Only in status `error`. */
+  /** The error that ended the workflow, if it failed. */
   readonly error?: unknown
-  /** Only in status `stopped`. */
+  /** Why the workflow was stopped, if it was. */
   readonly reasons?: StopReasons | undefined
 }
 

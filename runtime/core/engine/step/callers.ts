@@ -17,7 +17,9 @@ type Callee = Pick<ActorInstance, 'record' | 'binding' | 'state'>
 
 export type ActorCall = MessageCommand & Required<Pick<MessageCommand, 'ask'>>
 
-/** Whether it is a call from another actor. A retry of that actor sends it again, under the same id. */
+/**
+ * Whether the command is a call from another actor. A retry of that actor sends it again, under the same id.
+ */
 export function isActorCall(command: Command): command is ActorCall {
   return command.kind === 'message' && command.isCall === true && command.ask !== undefined
 }
@@ -44,7 +46,7 @@ export function settleCallers(draft: Draft): void {
   else if (waiting.length < callers.length) record.callers = waiting
 }
 
-/** Undefined if the state does not have the call, or no longer has its reply. */
+/** Finds a call in the workflow's state. A call whose reply has expired counts as missing. */
 export function keptCall({ binding, state }: Callee, id: string): CallState | undefined {
   const call = binding.logic.findCall?.(state, id)
   return call?.status === 'expired' ? undefined : call

@@ -244,7 +244,7 @@ export function coversEffects(entry: JournalEntry): boolean {
   return entry.digest !== undefined || !hasLegacyDigest(entry)
 }
 
-/** False for an entry whose digest does not distinguish effects from state. */
+/** Whether a replay had other effects. A legacy digest cannot tell, so it gives false. */
 export function effectsDiffer(was: JournalEntry, is: JournalEntry): boolean {
   return !hasLegacyDigest(was) && effectsIn(was) !== effectsIn(is)
 }

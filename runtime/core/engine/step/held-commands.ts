@@ -31,7 +31,7 @@ import { checkHeldSize } from './full-record.js'
 import { commandHash } from './recent-commands.js'
 import type { Applied, StepDeps, StepResult } from './step-result.js'
 
-/** Undefined for a command that the engine or an actor has sent. */
+/** What a client expects in reply. Commands from the engine or from actors have no such sender. */
 type Sender = Pick<Delivery, 'wantsNoReply' | 'holdIfFailed'> | undefined
 
 /** Adds the command to the actor's record. @throws TooLargeError when the record would exceed its limit. */

@@ -76,7 +76,10 @@ export function versionBegunBy({ command, upgrade }: JournalEntry): string | und
   return 'version' in command.order ? command.order.version : undefined
 }
 
-/** Not Infinity: V8 would change the layout of all limits for it, and discard all optimized code that reads one. */
+/**
+ * A large integer stands for no limit. Infinity would make V8 change the layout of all `Limits` objects, and
+ * discard all optimized code that reads one.
+ */
 const UNLIMITED = 2 ** 31 - 1
 
 const unlimitedBy = new WeakMap<Limits, Limits>()

@@ -137,7 +137,7 @@ export function findId(
   return olderId?.(record.address, commandId)
 }
 
-/** For code outside of steps: the committed command that an actor remembers under an id. */
+/** Looks up the committed command that an actor remembers under an id. It serves code outside of steps. */
 export function rememberedCommand(
   { journal, clock }: { readonly journal: Journal; readonly clock: Clock },
   address: Address,

@@ -19,7 +19,7 @@ import { storable } from './parse-command.js'
 type Moment = Pick<ActorRecord, 'address' | 'position' | 'at'>
 
 export interface Reparser extends Conversion {
-  /** Undefined while no value has changed. */
+  /** The values that the schemas have changed so far, if any. */
   readonly changed: ReparsedValues | undefined
 }
 

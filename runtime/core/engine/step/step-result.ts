@@ -78,12 +78,12 @@ export interface Applied {
   readonly released: readonly Command[]
   readonly movedIds: readonly MovedId[]
   readonly deadLetter?: DeadLetter
-  /** For a failed step: the error with its stack. */
+  /** The error, with its stack, if the step failed. */
   readonly thrown?: TracedErrorValue
-  /** For a step that ended the actor in an error: that error with its stack. */
+  /** The error, with its stack, if the step ended the actor in one. */
   readonly endedIn?: TracedErrorValue | undefined
   readonly failedAttempt?: FailedAttempt | undefined
-  /** For a step that ended a workflow: how many events it had not received. */
+  /** How many events a workflow had not received, if the step ended it. */
   readonly unreceivedCount?: number
 }
 

@@ -107,7 +107,7 @@ function mayHave(version: Versioned, until: string): boolean {
   return until.startsWith('#') ? names.tags.has(until.slice(1)) : names.paths.has(until)
 }
 
-/** Undefined if the names are not known. */
+/** Returns the state paths and tags of a version, or undefined if they are not known statically. */
 function namesOf({ kind, logic }: Versioned): Pick<StateNames, 'paths' | 'tags'> | undefined {
   return stateNames(logic) ?? (kind === 'store' ? NO_STATES : undefined)
 }

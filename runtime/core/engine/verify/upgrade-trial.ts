@@ -31,7 +31,7 @@ export interface UpgradeTrial {
 
 interface RepeatedActivity {
   readonly activity: string
-  /** False if later results and events decide whether the activity runs again. */
+  /** Whether the activity is sure to run again, whatever results and events follow. */
   readonly isCertain: boolean
   actors: number
   /** The first actor that would repeat the activity. */
