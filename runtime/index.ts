@@ -26,6 +26,7 @@ export type {
   NoEvent,
   Start,
   Step,
+  StepOptions,
   StepRequest,
   StoreActorLogic,
   Task,
@@ -43,7 +44,9 @@ export {
   defineWorkflow,
   each,
   ref,
+  sleep,
   starts,
+  step,
   workflow,
 } from '../machines/index.js'
 export { createWorker, type Worker, type WorkerOptions } from './addons/worker/create-worker.js'

@@ -70,6 +70,8 @@ export interface StartCommand extends ParsedEnvelope {
   readonly link?: InvocationToken
   /** The invocation in `link` gets its result as soon as this actor has started, instead of at its end. */
   readonly isDetached?: true
+  /** With `link`: what the idempotency keys of the new actor derive from. */
+  readonly keySeed?: string
 }
 
 /** An event for the actor. */
@@ -146,6 +148,8 @@ export type Operation =
       readonly version: string
       readonly token: InvocationToken
       readonly syncSnapshot: boolean
+      /** What the idempotency keys of the child derive from. */
+      readonly keySeed?: string
       /** Orders the child's timers before those that its parent sets later in the same step (sort-key.ts). */
       readonly place?: TimerSortKey
     }

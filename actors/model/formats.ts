@@ -189,6 +189,10 @@ export const FORMAT_OF = {
 
   /** `JournalEntry.edition`, and everything that only a step of edition 2 writes. */
   editions: 7,
+  /** `Invocation.inline`, and its `keyPrefix`. */
+  inlineSteps: 7,
+  /** `ActorRecord.keys`, and `keySeed` of a start, of an invocation and of the operation `spawn`. */
+  keySeeds: 7,
 } as const
 
 export const FIRST_FORMAT = 1

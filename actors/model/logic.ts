@@ -169,8 +169,19 @@ export interface ActorLogic<State = unknown> {
   snapshot(state: State): ActorSnapshot
   /** What `src` in an effect refers to; undefined when there is nothing of that name. */
   source(src: string): Source | undefined
+  /**
+   * The function of an inline step that the state waits for, with the options that the present code gives it. It may replay the run.
+   * @throws if the code does not match the recorded steps
+   */
+  inlineStep?(
+    state: State,
+    self: Address,
+    call: { readonly id: string; readonly src: string },
+  ): ActivitySource
   /** The names that `source` knows, against which the names that users give are checked. */
   readonly sourceNames?: readonly string[] | undefined
+  /** Whether those checks must accept other names too, since they may be those of inline steps. */
+  readonly hasUndeclaredSteps?: boolean | undefined
   /**
    * Returns the state as plain data for digests, so equal states must give equal data. If `formats` allows
    * it, a running hash may replace a large part.
@@ -420,6 +431,7 @@ export type Effect =
       readonly src: string
       readonly input: unknown
       readonly epoch?: number
+      readonly inline?: InlineCall
     }
   /** Start the child `id`. */
   | {
@@ -483,3 +495,13 @@ export type PolicyField = keyof typeof POLICY_FIELDS
 export type PolicyValues = Partial<Pick<ActivityPolicy & Pick<AskSource, 'timeoutMs'>, PolicyField>>
 /** Policy values by the name of their source. */
 export type Policies = Readonly<Record<string, PolicyValues>>
+
+/** What a workflow tells the engine about a call of `step`, which has no source in its definition. */
+export interface InlineCall {
+  readonly policy: Omit<ActivityPolicy, 'nonRetryableClasses'>
+  /** A hash of the run's input and of the events that it has received. */
+  readonly received: number
+}
+
+/** The stored options of an inline step: the values that differ from `EDITION_2_POLICY`. */
+export type InlinePolicy = PolicyValues & { readonly once?: true }

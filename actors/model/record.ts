@@ -15,7 +15,7 @@ import { type Difference, VersionedMap } from '../util/versioned-map.js'
 import type { Address, InstanceId } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { ActorEvent, Command, InvocationToken, MemberSession } from './command.js'
-import type { ActorStatus, TaskFailure } from './logic.js'
+import type { ActorStatus, InlinePolicy, TaskFailure } from './logic.js'
 import type { TimerSortKey } from './sort-key.js'
 
 /**
@@ -80,6 +80,11 @@ export interface ActorRecord {
   readonly resumePoint?: Uint8Array
   /** The oldest failure of a background task that the code of this active workflow has not seen. */
   readonly failedTask?: TaskFailure
+  /** What its idempotency keys derive from, in place of positions (runtime/core/engine/step/key-seeds.ts). */
+  readonly keys?: {
+    readonly seed: string
+    readonly counts: readonly (readonly [src: string, calls: number])[]
+  }
 }
 
 /** A record with plain bytes and arrays, for code that reads all of it or puts parts of it into a command. */
@@ -203,6 +208,12 @@ export interface Invocation {
    * key contains the index of its task.
    */
   readonly keyHashes?: string
+  /** The first two numbers of those keys. Without it, they are the actor's incarnation and the epoch. */
+  readonly keyPrefix?: string
+  /** What the keys of the actors that it starts derive from. */
+  readonly keySeed?: string
+  /** Set for an inline step, whose `src` is only its name. */
+  readonly inline?: InlinePolicy
 }
 
 /**

@@ -40,6 +40,7 @@ export const commandFields = {
     'sentHash',
     'isDetached',
     ...last,
+    'keySeed',
   ),
   message: fields<Extract<Command, { kind: 'message' }>>()(
     ...head,
@@ -178,6 +179,9 @@ export const invocationFields = fields<Invocation>()(
   'trace',
   'isStopping',
   'keyHashes',
+  'keyPrefix',
+  'inline',
+  'keySeed',
 )
 /** `actor` comes late so that it can be omitted: it is usually the command's target. */
 export const tokenFields = fields<InvocationToken>()(
@@ -218,6 +222,7 @@ export const recordFields = fields<ActorRecord>()(
   'resumePoint',
   'callers',
   'failedTask',
+  'keys',
 )
 
 export const TARGET_AT = head.indexOf('target')

@@ -335,6 +335,7 @@ function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
       record.undelivered ??
       record.resumePoint ??
       record.callers ??
+      record.keys ??
       record.failedTask) === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
@@ -361,7 +362,12 @@ function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
 function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): boolean {
   to.list(invocations.length)
   for (const invocation of invocations) {
-    const isUsual = (invocation.trace ?? invocation.isStopping ?? invocation.keyHashes) === undefined
+    const isUsual =
+      (invocation.trace ??
+        invocation.isStopping ??
+        invocation.keyHashes ??
+        invocation.inline ??
+        invocation.keySeed) === undefined
     const length = isUsual ? TASKS_AT + 1 : lengthOf(invocationFields, invocation)
     to.list(length)
     const isWritten =

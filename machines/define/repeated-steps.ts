@@ -5,8 +5,8 @@
 
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { OldActor, RepeatedSteps } from '../../actors/model/definition.js'
-import type { StepContext, Stimulus } from '../../actors/model/logic.js'
-import { nameOf } from '../workflow/pending-waits.js'
+import type { ActorLogic, StepContext, Stimulus } from '../../actors/model/logic.js'
+import { isCallName, nameOf } from '../workflow/pending-waits.js'
 import type { Outcome } from '../workflow/recorded-steps.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowData, WorkflowState } from '../workflow/workflow-data.js'
@@ -25,7 +25,7 @@ export function repeatedSteps(
   const { recorded, data: before } = readWorkflowState(old.record.state)
   const outcomes = recorded.read().flatMap(row => row.outcomes)
   const succeeded = outcomes.filter(outcome => 'output' in outcome).map(({ id }) => nameOf(id))
-  const open = new Set(succeeded.filter(name => old.behavior.logic.source(name) && logic.source(name)))
+  const open = new Set(succeeded.filter(name => mayCallAgain(name, old.behavior.logic, logic)))
   const unused = new UnusedOutcomes(outcomes)
   const [repeats, mayRepeat]: [string[], string[]] = [[], []]
   let [state, found] = [restarted, repeats]
@@ -164,4 +164,14 @@ class UnusedOutcomes {
     const id = waits.find(wait => timed(nameOf(wait)) && this.#byName.get(nameOf(wait))?.pop() !== undefined)
     return id === undefined ? [] : [{ type: 'timer', id, event: { type: id } }]
   }
+}
+
+/** Whether a recorded name is that of an inline step, or of an actor that the next version may call. */
+export function mayCallAgain(
+  name: string,
+  old: Pick<ActorLogic, 'source'>,
+  next: Pick<ActorLogic, 'source' | 'hasUndeclaredSteps'>,
+): boolean {
+  if (old.source(name) === undefined) return isCallName(name)
+  return next.source(name) !== undefined || next.hasUndeclaredSteps === true
 }

@@ -234,7 +234,15 @@ function workflowDefinition(options: UncheckedOptions, edition: Edition): AnyDef
   checkOptions(type, options, 'workflow')
   checkWorkflow(options)
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
-  const logic: ActorLogic = new WorkflowActorLogic({ run, sources, context, accepts, replies, changedInput })
+  const logic: ActorLogic = new WorkflowActorLogic({
+    hasUndeclaredSteps: edition === 2,
+    run,
+    sources,
+    context,
+    accepts,
+    replies,
+    changedInput,
+  })
   rememberMachine(logic, diagramOf(type, [...sources.keys()]), { kind: 'workflow' })
   const parser = workflowParser(options)
   const structure = {

@@ -56,6 +56,8 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     source: src => logic.source(src),
     copiesValues: undefined,
     sourceNames: logic.sourceNames,
+    hasUndeclaredSteps: logic.hasUndeclaredSteps,
+    inlineStep: logic.inlineStep?.bind(logic),
     items: logic.items,
     reader: logic.reader,
     calls: logic.calls,

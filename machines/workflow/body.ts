@@ -76,7 +76,9 @@ export class Body {
     this.mailbox = mailbox
     this.waits = new parts.Waits(actors, mailbox, recorder)
     const maker = new parts.StepMaker(recorder)
-    const steps = run(toolsOf(this, maker, key), normalize(input))
+    const copy = normalize(input)
+    this.waits.noteReceived(copy)
+    const steps = run(toolsOf(this, maker, key), copy)
     if (typeof steps?.next !== 'function')
       throw new WorkflowMistake(
         `run: expected a generator function (*run), found a function that returns ${typeof steps}`,

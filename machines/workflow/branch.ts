@@ -4,7 +4,7 @@
  */
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { Effect } from '../../actors/model/logic.js'
+import type { ActivitySource, Effect } from '../../actors/model/logic.js'
 import { Join, type Kept } from './join.js'
 import type { Claim } from './mailbox.js'
 import type { PendingStop } from './pending-stop.js'
@@ -167,6 +167,8 @@ export class Wait {
   timer: WaitTimer | undefined = undefined
   /** For a call. */
   kind: ActorKind | undefined = undefined
+  /** For an inline step. */
+  inline: ActivitySource | undefined = undefined
   /** The effect that starts a call, while that is queued. */
   start: Effect | undefined = undefined
   /** Whether a stop of the branch asks the called actor to end, and waits for that. */

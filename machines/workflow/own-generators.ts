@@ -74,3 +74,8 @@ function unwatch(generator: Generator): void {
   Reflect.deleteProperty(generator, 'next')
   watcher?.unmark(generator)
 }
+
+/** The watcher of the body that runs now, if one does. */
+export function runningWatcher(): GeneratorWatcher | undefined {
+  return watcher
+}

@@ -95,6 +95,11 @@ export function nameOf(id: string): string {
   return id.includes('.') ? id.replace(/\.\d+$/, '') : id
 }
 
+/** False for waits, and for the outcomes that belong to no step (recorded-steps.ts). */
+export function isCallName(name: string): boolean {
+  return name !== '' && name !== 'sleep' && name !== 'receive' && !name.startsWith('\0')
+}
+
 /** Not less than the encoded size of an id. */
 export function idBytes(id: string): number {
   return 3 * id.length + 5

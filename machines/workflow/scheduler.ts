@@ -276,7 +276,7 @@ export class Scheduler {
   #begin(branch: Branch, request: Request): void {
     switch (request?.kind) {
       case 'call':
-        return this.#waits.call(branch, request.name, request.input)
+        return this.#waits.call(branch, request)
       case 'sleep':
         return this.#waits.sleep(branch, request.until)
       case 'receive':

@@ -3,13 +3,15 @@
  * A step without `yield*` would silently do nothing, so every step is recorded until it is started. One that is started a
  * second time would silently end with `undefined`, so every step is marked when it starts.
  */
+
 import { inspect, types } from 'node:util'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import type { ActivitySource } from '../../actors/model/logic.js'
 import { A_DURATION, type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
-import type { GeneratorWatcher } from './own-generators.js'
+import { type GeneratorWatcher, runningWatcher } from './own-generators.js'
 import type { Recorder } from './recorder.js'
 import type { JoinOptions, ReceiveOptions, Step, StepRequest } from './types.js'
 
@@ -21,9 +23,16 @@ export interface ReceiveRequest {
   readonly until: number | Date | undefined
 }
 
+/** A call of one of the workflow's actors, or of an inline step. */
+export interface CallRequest {
+  readonly kind: 'call'
+  readonly name: string
+  readonly input: unknown
+  readonly inline?: ActivitySource
+}
+
 export type Request =
-  /** A call of one of the workflow's actors. */
-  | { readonly kind: 'call'; readonly name: string; readonly input: unknown }
+  | CallRequest
   | { readonly kind: 'sleep'; readonly until: number | Date }
   | ReceiveRequest
   | {
@@ -285,6 +294,15 @@ export class StepMaker implements GeneratorWatcher {
     forgotten.add(mistake)
     throw mistake
   }
+}
+
+/** Gives a function that workflows import the maker of the body that calls it. */
+export function runningMaker(tool: string): StepMaker {
+  const maker = runningWatcher()
+  if (maker instanceof StepMaker) return maker
+  throw new WorkflowMistake(
+    `${tool} was called outside of a workflow's generator: write yield* ${tool}(…) in *run or in a generator that it calls, and not in the function of a step`,
+  )
 }
 
 function* requesting(request: Request, made: Made, untaken: UntakenSteps): Generator<StepRequest, never> {

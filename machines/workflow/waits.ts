@@ -2,20 +2,22 @@
  * The steps of a body that are ended from outside: calls, `sleep` and `receive`. Beginning and stopping them causes effects, and
  * their outcomes are recorded and resume their branches.
  */
+
 import { copyKnown } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { isCancellable, type Source } from '../../actors/model/logic.js'
+import { type Effect, isCancellable, type Source } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { type ActorKind, type Branch, Wait, type WaitTimer } from './branch.js'
 import { accepts, askingConditions } from './conditions.js'
+import { inputHash } from './input-hash.js'
 import type { Claim, Mailbox } from './mailbox.js'
 import { PendingWaits, stepId } from './pending-waits.js'
 import type { Outcome } from './recorded-steps.js'
 import type { Recorder } from './recorder.js'
 import { type CallKind, CHILD, INVOCATION, StepQueue } from './step-queue.js'
-import { type ReceiveRequest, storable } from './steps.js'
+import { type CallRequest, type ReceiveRequest, storable } from './steps.js'
 import type { Settled } from './unwinding.js'
 
 /** What has ended a wait by itself; the other ways to end it are then cancelled. */
@@ -37,6 +39,7 @@ export class Waits {
   /** The pending `receive`s with `timeoutMs: 0`. */
   #polls: Set<Wait> | undefined
   #timersBegun = 0
+  #receivedHash = 0
   #endingCount = 0
   /** Whether any `receive` of this body has had a condition. */
   #hasConditions = false
@@ -74,21 +77,43 @@ export class Waits {
     return this.#hasConditions ? askingConditions(this.recorder, ask) : ask()
   }
 
-  call(branch: Branch, name: string, given: unknown): void {
+  call(branch: Branch, { name, input: given, inline }: CallRequest): void {
     const use = this.#use(name)
     const id = stepId(name, use)
     const input = storable(`the input of '${id}'`, given)
-    this.noteInput(name, use, input)
-    const kind = required(this.#actors.get(name), 'a call names an actor of its workflow')
+    if (inline === undefined || !this.#isUncompared(name, use, input)) this.noteInput(name, use, input)
+    const kind = inline
+      ? kindOf(inline)
+      : required(this.#actors.get(name), 'a call names an actor of its workflow')
     const wait = new Wait(id, branch)
     wait.kind = kind
+    wait.inline = inline
     wait.start =
       callKindOf(kind) === CHILD
         ? { type: 'spawn', id, src: name, input, syncSnapshot: false }
-        : { type: 'invoke', id, src: name, input }
+        : this.#invocation(wait, name, input)
     wait.endsLate = endsLate(kind, given)
     branch.waits = wait
     if (this.queue.addCall(wait, callKindOf(kind))) this.#start(wait)
+  }
+
+  #invocation({ id, inline }: Wait, src: string, input: unknown): Effect {
+    if (inline === undefined) return { type: 'invoke', id, src, input }
+    const { nonRetryableClasses: _, ...policy } = inline.policy
+    return { type: 'invoke', id, src, input, inline: { policy, received: this.#receivedHash } }
+  }
+
+  /** A replay compares the input of an inline step only if both the code and the history give one. */
+  #isUncompared(name: string, use: number, input: unknown): boolean {
+    const { recordedInputs } = this.recorder
+    return (
+      recordedInputs !== undefined && (input === undefined || !recordedInputs.differs(name, use, undefined))
+    )
+  }
+
+  /** Adds the run's input or an event to what the keys of its later inline steps cover. */
+  noteReceived(value: unknown): void {
+    this.#receivedHash = inputHash([this.#receivedHash, value])
   }
 
   sleep(branch: Branch, until: number | Date): void {
@@ -179,6 +204,7 @@ export class Waits {
     if (types !== undefined && value !== undefined) {
       const event = outcome.output as ActorEvent
       this.compareEvent(wait, event)
+      this.noteReceived(event)
       branch.claims = [{ id, event, copy: value as ActorEvent }]
       this.received = (this.received ?? new WeakMap()).set(value as object, outcome.call)
     }

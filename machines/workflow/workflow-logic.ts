@@ -15,6 +15,7 @@ import {
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Capacity, FORMAT_OF, type FormatGate, mayUse } from '../../actors/model/formats.js'
 import type {
+  ActivitySource,
   ActorLogic,
   ActorSnapshot,
   ActorStatus,
@@ -36,6 +37,7 @@ import type { StoredCall } from './calls.js'
 import { canRunBy, newBody, rulesFor } from './legacy.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
+import { nameOf } from './pending-waits.js'
 import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
 import {
   CONTEXT_WARNING,
@@ -72,6 +74,7 @@ import {
 
 export interface WorkflowDefinition extends Omit<BodyDefinition, 'actors'> {
   readonly sources: ReadonlyMap<string, Source>
+  readonly hasUndeclaredSteps?: boolean
   readonly accepts?: Readonly<Record<string, ((event: ActorEvent, context: unknown) => unknown) | undefined>>
 }
 
@@ -104,6 +107,8 @@ class State implements WorkflowState {
   readonly data: WorkflowData
   /** The body, or else the mailbox, in memory. It changes in place, so a step passes it on to the next state. */
   #cached: Body | Mailbox | undefined
+  /** Its body, also after a step has taken that. Attempts begin while later steps are not committed yet, and must not need a replay each. */
+  #lastBody: Body | undefined
 
   constructor(recorded: RecordedSteps, data: WorkflowData) {
     this.recorded = recorded
@@ -111,7 +116,13 @@ class State implements WorkflowState {
   }
 
   static keep(state: WorkflowState, cached: Body | Mailbox | undefined): void {
-    if (#cached in state) state.#cached = cached
+    if (!(#cached in state)) return
+    state.#cached = cached
+    if (cached instanceof Body) state.#lastBody = cached
+  }
+
+  static peek(state: WorkflowState, of: BodyDefinition): Body | undefined {
+    return #lastBody in state && state.#lastBody?.definition === of ? state.#lastBody : undefined
   }
 
   /** A body that another definition has made is not used. */
@@ -130,9 +141,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly copiesValues = true
   readonly reader = workflowReader
   readonly sourceNames: readonly string[]
+  readonly hasUndeclaredSteps: boolean | undefined
   readonly calls: ActorLogic<WorkflowState>['calls']
 
   constructor(definition: WorkflowDefinition) {
+    this.hasUndeclaredSteps = definition.hasUndeclaredSteps
     this.sourceNames = [...definition.sources.keys()]
     this.calls = definition.changedInput === 'warn' ? undefined : recordedCalls
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
@@ -348,6 +361,18 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   source(src: string): Source | undefined {
     return this.definition.sources.get(src)
+  }
+
+  inlineStep(state: WorkflowState, self: string, { id }: { readonly id: string }): ActivitySource {
+    const known = State.peek(state, this.definition)?.waits.pending.get(id)?.inline
+    if (known !== undefined) return known
+    const body = restoredBody(this.definition, state, self)
+    State.keep(state, body)
+    const wait = body.waits.pending.get(id)
+    // Changed code may have made an activity of the step.
+    const source = wait && (wait.inline ?? this.source(nameOf(id)))
+    if (source?.kind !== 'activity') throw changedStep(id, body)
+    return source
   }
 
   canonical({ recorded, data }: WorkflowState, formats?: FormatGate): unknown {

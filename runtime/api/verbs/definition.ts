@@ -1,7 +1,8 @@
 /** The verb `definition` on one journal: from the code if it is registered, and otherwise from the stored outline. */
 
+import { joined } from '../../../actors/codec/split-bytes.js'
 import type { Input } from '../../../actors/contract/contract.js'
-import type { DefinitionView } from '../../../actors/contract/definition.js'
+import type { ChartState, DefinitionView } from '../../../actors/contract/definition.js'
 import {
   InvalidEventError,
   NoActorsOfTypeError,
@@ -12,8 +13,9 @@ import {
 import { idOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import { describeLogic, describeOutline } from '../../../machines/index.js'
+import { describeLogic, describeOutline, isCallName, readerOf } from '../../../machines/index.js'
 import { type Bindings, expectedOneOf, readHistory } from '../../core/engine/index.js'
 
 interface DefinitionDeps {
@@ -33,7 +35,14 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
   const own = registered.find(definition => definition.version === version)
   if (own !== undefined && (record === undefined || bindings!.hasCode(record))) {
     const selectors = srcs.length === 0 ? Object.keys(own.selectors) : []
-    return { type, version, hasCode: true, ...describeLogic(childOf(own, srcs)), selectors, versions }
+    return {
+      type,
+      version,
+      hasCode: true,
+      ...withInlineSteps(describeLogic(childOf(own, srcs)), record),
+      selectors,
+      versions,
+    }
   }
   const history = readHistory(journal, { type, version })
   if (history.length === 0 && record === undefined) {
@@ -45,6 +54,29 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
   }
   const stored = history.findLast(outline => record === undefined || outline.generation === record.generation)
   return { type, version, hasCode: false, ...describeOutline(stored?.outline, srcs), selectors: [], versions }
+}
+
+const CHARTED_STEPS_MAX = 50
+
+/** A definition does not declare its inline steps, so the chart of an actor gets the latest of those that it has taken or waits for. */
+function withInlineSteps<View extends Pick<DefinitionView, 'kind' | 'chart'>>(
+  view: View,
+  record: ActorRecord | undefined,
+): View {
+  const { kind, chart } = view
+  if (kind !== 'workflow' || chart === undefined || record === undefined) return view
+  const state = joined(record.state)
+  const names = new Set(readerOf(state)?.stepNames(state).filter(isCallName))
+  for (const { key } of chart.children) names.delete(key)
+  const steps = [...names]
+    .slice(-CHARTED_STEPS_MAX)
+    .map(
+      (key): ChartState => ({ path: key, key, type: 'atomic', children: [], invokes: [], transitions: [] }),
+    )
+  return {
+    ...view,
+    chart: { ...chart, initial: steps[0]?.path ?? chart.initial, children: [...steps, ...chart.children] },
+  }
 }
 
 function recordOf(address: string, type: string, journal: Journal) {

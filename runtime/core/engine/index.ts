@@ -55,6 +55,7 @@ export {
   behaviorsOf,
   checkServedNames,
   expectedOneOf,
+  hasUndeclaredSteps,
   queuesOf,
   warnOfIgnoredOptions,
 } from './step/activity-names.js'
@@ -121,7 +122,7 @@ export {
 } from './step/attempt-commands.js'
 export { heartbeatDueMs, isHeartbeat, overdue } from './step/attempt-operations.js'
 export { type ActorWork, policyOf } from './step/lost-attempts.js'
-export { taskSource } from './step/policies.js'
+export { sourceOf, taskSource } from './step/policies.js'
 
 // Making steps and commits outside the loop, for resets, erasures and restores.
 

@@ -32,6 +32,8 @@ export interface CommitReport {
 const UNKNOWN = '(unknown)'
 /** Names of errors that get a label of their own. User code can make any number of names. */
 const CAUSES_MAX = 50
+/** Names of inline steps that get a label of their own, for each type. */
+const STEP_NAMES_MAX = 100
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 const LONG_SECONDS = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600]
 
@@ -39,6 +41,7 @@ export class EngineMetrics {
   readonly #registry = new Registry()
   readonly #types: ReadonlySet<string>
   readonly #causes = new Set<string>()
+  readonly #stepNames = new Map<string, Set<string>>()
   readonly #counters = countersIn(this.#registry)
   readonly #histograms = histogramsIn(this.#registry)
   readonly #gauges = gaugesIn(this.#registry)
@@ -86,8 +89,19 @@ export class EngineMetrics {
     }
   }
 
-  attemptEnded({ token, src }: AttemptRequest, outcome: Outcome | 'cancelled', ms: number): void {
+  #stepLabel(type: string, name: string): string {
+    const names = this.#stepNames.get(type) ?? new Set<string>()
+    if (names.size < STEP_NAMES_MAX) this.#stepNames.set(type, names.add(name))
+    return names.has(name) ? name : '(other)'
+  }
+
+  attemptEnded(
+    { token, src: name, isInline }: AttemptRequest,
+    outcome: Outcome | 'cancelled',
+    ms: number,
+  ): void {
     const type = this.#label(typeOf(token.actor))
+    const src = isInline ? this.#stepLabel(type, name) : name
     this.#counters.attempts.inc({ type, src, outcome: nameOf(outcome) })
     this.#histograms.attemptNumber.observe({ type, src }, token.attempt)
     this.#histograms.attempt.observe({ type, src }, ms / 1000)

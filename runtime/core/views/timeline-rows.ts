@@ -16,7 +16,7 @@ import type { ActorRecord, Invocation, Task } from '../../../actors/model/record
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { invokingStates, readerOf } from '../../../machines/index.js'
-import { linkedAddress, rulesOf, taskSource, type Writable } from '../engine/index.js'
+import { linkedAddress, rulesOf, sourceOf, taskSource, type Writable } from '../engine/index.js'
 import { stateLeaves } from './views.js'
 
 /** An actor after an entry. */
@@ -189,12 +189,16 @@ export class TimelineRows {
     else this.#end(row, row.status)
   }
 
-  #task({ record, logic }: KnownActor, { id, src, epoch, tasks, startedAt }: Invocation, index: number): Row {
+  #task(
+    { record, logic }: KnownActor,
+    { id, src, epoch, tasks, startedAt, inline }: Invocation,
+    index: number,
+  ): Row {
     const task = itemsOf(tasks)[index]!
     const seen = this.#rowsByTask.get(task)
     if (seen !== undefined && this.#open.get(seen.key) === seen) return seen
     const { state, attempt, dueAt, error } = task
-    const source = logic?.source(src)
+    const source = sourceOf(logic, { src, inline })
     const actor = linkedAddress(task)
     const kind =
       TASK_KINDS[taskSource(source)?.kind ?? (actor ? 'start' : state === 'asked' ? 'ask' : 'activity')]

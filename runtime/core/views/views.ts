@@ -27,6 +27,7 @@ import {
   lastEntryLost,
   linkedAddress,
   queuesOf,
+  sourceOf,
   taskSource,
 } from '../engine/index.js'
 import type { CommittedState } from '../handle/service.js'
@@ -165,8 +166,11 @@ export function waitingView(record: ActorRecord, binding?: Binding): WaitingView
   }
 }
 
-function pendingIn({ id, src, startedAt, tasks }: Invocation, binding: Binding | undefined): PendingView[] {
-  const source = taskSource(binding?.logic.source(src))
+function pendingIn(
+  { id, src, startedAt, tasks, inline }: Invocation,
+  binding: Binding | undefined,
+): PendingView[] {
+  const source = taskSource(sourceOf(binding?.logic, { src, inline }))
   const attempts =
     source?.kind === 'activity' ? policyFor(source.policy, binding?.edition).attempts : undefined
   return itemsOf(tasks).flatMap((task, index) => {

@@ -5,8 +5,9 @@ import { refuseOption } from '../../../actors/contract/queues.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ActivityCall, ActivitySource, ActorLogic, Source } from '../../../actors/model/logic.js'
+import { nearMiss } from '../../../actors/util/similar-names.js'
 import { wrapLogic } from '../../../machines/statechart/machine-of.js'
-import { activitiesOf, behaviorsOf, expectedOneOf } from '../../core/engine/index.js'
+import { activitiesOf, behaviorsOf, expectedOneOf, hasUndeclaredSteps } from '../../core/engine/index.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<
@@ -21,9 +22,16 @@ export function activityNames(definitions: readonly Definition[]): ReadonlySet<s
 }
 
 /** A replacement that replaces nothing would let the real activity run. @throws SetupError `InvalidDefinition` */
-export function assertReplaceable(activities: ActivityReplacements, names: ReadonlySet<string>): void {
+export function assertReplaceable(
+  activities: ActivityReplacements,
+  definitions: readonly Definition[],
+): void {
+  const names = activityNames(definitions)
+  const unreplaced = [...names].filter(name => !(name in activities))
+  const mayBeStep = (name: string) =>
+    hasUndeclaredSteps(behaviorsOf(definitions)) && nearMiss(name, unreplaced) === undefined
   for (const [name, run] of Object.entries(activities)) {
-    if (!names.has(name))
+    if (!names.has(name) && !mayBeStep(name))
       throw new SetupError(
         'InvalidDefinition',
         `activities.${name} replaces nothing, since no definition has an activity of that name: ${expectedOneOf(name, names)}`,
@@ -63,7 +71,11 @@ function replacedIn(original: Behavior, replace: Replace): Behavior {
 }
 
 function logicWith(logic: ActorLogic, replace: Replace): ActorLogic {
-  return wrapLogic(logic, { source: src => sourceWith(logic.source(src), src, replace) })
+  return wrapLogic(logic, {
+    source: src => sourceWith(logic.source(src), src, replace),
+    inlineStep:
+      logic.inlineStep && ((state, self, call) => replace(logic.inlineStep!(state, self, call), call.src)),
+  })
 }
 
 function sourceWith(source: Source | undefined, name: string, replace: Replace): Source | undefined {

@@ -24,10 +24,12 @@ import type { Runtime } from '../../api/client/types.js'
 import { sequentialIds, thisProcess } from '../../compose.js'
 import {
   type AttemptRequest,
+  behaviorsOf,
   expectedOneOf,
   graceMsOf,
   HOOK_NAMES,
   type Hooks,
+  hasUndeclaredSteps,
   hooksOf,
   type StopOptions,
   warnOfIgnoredOptions,
@@ -66,8 +68,8 @@ export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
   readonly activityWaitMs?: Duration
   readonly limits?: LimitOptions
   /**
-   * Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is
-   * refused.
+   * Replacement functions by the name of an activity or a step. Retries and deadlines still apply. An unknown name is
+   * refused. If it may be that of a step, `stop` warns of it instead.
    */
   readonly activities?: ActivityReplacements
   /** As for `createRuntime`, but a test may leave out those that it does not use. */
@@ -121,7 +123,7 @@ export function assertTestOptions(options: TestRuntimeOptions): void {
   if (typeof (options.skipTime ?? false) !== 'boolean')
     refuseOption('skipTime', 'true or false', options.skipTime)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
-  assertReplaceable(options.activities ?? {}, activityNames(options.actors))
+  assertReplaceable(options.activities ?? {}, options.actors)
 }
 
 /** Additional options for the engine's own tests. */
@@ -154,7 +156,10 @@ export class VirtualTimeRuntime implements TestRuntime {
   /** Alarms that `advance` has fired. */
   #fired = 0
   readonly activityWaitMs: number
-  readonly #activityNames: ReadonlySet<string>
+  /** Those of inline steps are added when they run. */
+  readonly #activityNames: Set<string>
+  readonly #replacedNames: readonly string[]
+  readonly #hasUndeclaredSteps: boolean
   readonly #instruments: Instruments | undefined
   readonly #schemas: SchemaClock
   readonly #logger: HostLogger
@@ -185,7 +190,9 @@ export class VirtualTimeRuntime implements TestRuntime {
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
     this.#logger = logger
-    this.#activityNames = activityNames(options.actors)
+    this.#activityNames = new Set(activityNames(options.actors))
+    this.#replacedNames = instruments === undefined ? Object.keys(options.activities ?? {}) : []
+    this.#hasUndeclaredSteps = hasUndeclaredSteps(behaviorsOf(options.actors))
     const replaced = (source: ActivitySource, name: string) => {
       const own = withReplacement(source, options.activities?.[name])
       return instruments?.activity(this.#noting(own)) ?? own
@@ -278,6 +285,15 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.engine.shard.host.runner.abort('the test ends')
     await this.engine.stop()
     this.#schemas.close()
+    for (const activity of this.#replacedNames.filter(name => !this.#activityNames.has(name))) {
+      const message = `activities.${activity} has replaced nothing, since no step of that name has run`
+      warnOnce(
+        message,
+        `${message}: ${expectedOneOf(activity, this.#activityNames)}`,
+        { activity },
+        this.#logger,
+      )
+    }
     rmSync(this.directory, { recursive: true, force: true })
   }
 
@@ -307,6 +323,11 @@ export class VirtualTimeRuntime implements TestRuntime {
   /** An empty list for a misspelled name would pass a test that the activity never ran. */
   #reportUnknown(activity: string): void {
     const meant = nearMiss(activity, this.#activityNames)
+    if (this.#hasUndeclaredSteps) {
+      const unused = `calls: no step '${activity}' has run: did you mean '${meant}'?`
+      if (meant !== undefined) warnOnce(unused, unused, { activity }, this.#logger)
+      return
+    }
     if (meant !== undefined)
       throw new InvalidEventError(
         'calls',
@@ -326,6 +347,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     // Activities of built-in actors are not recorded.
     if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
     const input = decode(encode(task.input))
+    this.#activityNames.add(src)
     this.#calls.push({ src, input, idempotencyKey, attempt: token.attempt })
   }
 

@@ -10,7 +10,13 @@ import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { readableState, readerOf, stateNames } from '../../../../machines/index.js'
-import { type Bindings, linkedAddress, type ShardHost, taskSource } from '../../../core/engine/index.js'
+import {
+  type Bindings,
+  linkedAddress,
+  type ShardHost,
+  sourceOf,
+  taskSource,
+} from '../../../core/engine/index.js'
 import { stateLeaves } from '../../../core/views/views.js'
 
 export interface WaitDeps {
@@ -159,7 +165,7 @@ function taskWait({ record, invocation, index, task }: TaskOf, { bindings, host 
     case 'linked':
       return { kind: 'actor', ...defined({ target: linkedAddress(task) }) }
     case 'asked': {
-      const source = taskSource(binding?.logic.source(invocation.src))
+      const source = taskSource(sourceOf(binding?.logic, invocation))
       const { key } = Object(input)
       const isKnown = source?.kind === 'ask' && isKey(key)
       return { kind: 'actor', isAsk: true, ...(isKnown && { target: addressOf(source.actorType, key) }) }

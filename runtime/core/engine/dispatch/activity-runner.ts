@@ -8,6 +8,7 @@
  * has ended is not started again while its outcome is being committed, though the record still contains it.
  */
 
+import { toTracedError } from '../../../../actors/codec/codec.js'
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command, InvocationToken, MemberSession, Outcome } from '../../../../actors/model/command.js'
@@ -48,7 +49,7 @@ import {
   TOO_LATE,
 } from '../step/attempt-commands.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
-import { taskSource } from '../step/policies.js'
+import { sourceOf, taskSource } from '../step/policies.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
 import type { Followers } from './followers.js'
 import { NO_GRACE } from './grace.js'
@@ -93,7 +94,8 @@ class Request implements AttemptRequest {
   readonly token: InvocationToken
   readonly task: Task
   readonly idempotencyKey: string
-  readonly source: ActivitySource
+  source: ActivitySource
+  readonly isInline: boolean
   readonly src: string
   readonly deadlineAt: number
   readonly trace: string | undefined
@@ -112,6 +114,7 @@ class Request implements AttemptRequest {
     this.idempotencyKey = idempotencyKeyOf(actor, invocation, token.task)
     this.source = this.edition === 2 ? { ...source, policy: policyFor(source.policy, 2) } : source
     this.src = invocation.src
+    this.isInline = invocation.inline !== undefined
     // In event time the overall deadline cannot be compared with the clock, so it does not apply.
     this.deadlineAt = time === 'event' ? Number.POSITIVE_INFINITY : invocation.deadlineAt
     this.trace = invocation.trace
@@ -131,6 +134,8 @@ export class ActivityRunner {
    * Records with long lists whose tasks were all dispatched, so that the next commit only needs its changes.
    */
   readonly #reconciled = new WeakSet<ActorRecord>()
+  /** Actors whose replay has failed, so that it is not repeated for each of their steps. */
+  readonly #unreplayable = new WeakSet<ActorWork>()
   readonly #pools: SlotPools
   /**
    * Pools whose full queue has turned an attempt away. A scan of the records must find that attempt again.
@@ -365,6 +370,8 @@ export class ActivityRunner {
   ): void {
     const { src, trace } = invocation
     const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
+    // A step that runs at most once is not recorded as started while its function cannot be found.
+    if (type === 'attempt' && invocation.inline && this.#inlineStep(token, src) === undefined) return
     if (type !== undefined) this.#submitOperation({ type, token }, trace)
     else if (!isSuspect(task) || !this.#suspects.delays({ token, src, task, trace }))
       this.#enqueue(instance, invocation, task, source, token, now)
@@ -382,7 +389,7 @@ export class ActivityRunner {
 
   /** The activity of an invocation; undefined when it invokes something else. */
   #activityOf(instance: ActorWork, invocation: Invocation): ActivitySource | undefined {
-    const of = taskSource(instance.binding.logic.source(invocation.src))
+    const of = taskSource(sourceOf(instance.binding.logic, invocation))
     return of?.kind === 'activity' ? of : undefined
   }
 
@@ -441,7 +448,7 @@ export class ActivityRunner {
   }
 
   /** The attempt as the record has it now. It may have been cancelled while it was queued. */
-  #findCurrent(token: InvocationToken): AttemptRequest | undefined {
+  #findCurrent(token: InvocationToken): Request | undefined {
     const committed = this.#host.read(token.actor)
     const instance = committed && this.#lostAttempts.counted(committed)
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
@@ -460,7 +467,7 @@ export class ActivityRunner {
     return this.#options.isStillOwned?.() !== false
   }
 
-  #startUnlessLate(request: AttemptRequest, now: number): void {
+  #startUnlessLate(request: Request, now: number): void {
     if (!this.#mayBegin) return
     if (now < request.deadlineAt) this.#start(request, now)
     else {
@@ -469,7 +476,27 @@ export class ActivityRunner {
     }
   }
 
-  #start(request: AttemptRequest, now: number): void {
+  /** Gets the function of an inline step from its run. If the run does not replay, its actor is suspended, and no attempt is counted. */
+  #inlineStep({ actor, id }: InvocationToken, src: string): ActivitySource | undefined {
+    const instance = this.#host.read(actor)
+    if (instance === undefined || this.#unreplayable.has(instance)) return undefined
+    try {
+      return instance.binding.logic.inlineStep?.(instance.state, actor, { id, src })
+    } catch (error) {
+      this.#unreplayable.add(instance)
+      this.#options.logger.error({ actor, error: toTracedError(error) }, 'a workflow does not replay')
+      return undefined
+    }
+  }
+
+  #start(request: Request, now: number): void {
+    if (request.isInline) {
+      const step = this.#inlineStep(request.token, request.src)
+      if (step === undefined) return this.#suspects.ended(request.token)
+      // The present code sets the timeouts of an attempt, so that a deploy can raise them.
+      const policy = { ...policyFor(step.policy, request.edition), once: request.source.policy.once }
+      request.source = { ...step, policy }
+    }
     const { actor } = request.token
     const attempt = new Attempt(request, this.#attemptDeps, this.#options.observer?.attempt(request))
     const attempts = this.#attempts.get(actor) ?? new ByTask<Attempt>()

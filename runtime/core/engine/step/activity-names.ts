@@ -15,13 +15,10 @@ type Named = readonly [name: string, activity: ActivitySource, caller: ActorLogi
 
 /** All activities of these types, including those of older versions, of children, and under an `each`. */
 export function activitiesOf(types: readonly Behavior[]): Named[] {
-  const logics = new Set<ActorLogic>(types.flatMap(logicsOf))
   const found: Named[] = []
-  for (const logic of logics)
+  for (const logic of allLogicsOf(types))
     for (const name of logic.sourceNames ?? []) {
-      const source = logic.source(name)
-      if (source?.kind === 'child') logics.add(source.logic)
-      const task = taskSource(source)
+      const task = taskSource(logic.source(name))
       if (task?.kind === 'activity') found.push([name, task, logic])
     }
   return found
@@ -30,6 +27,21 @@ export function activitiesOf(types: readonly Behavior[]): Named[] {
 /** Skips values that are not definitions; `Bindings` reports them. */
 export function behaviorsOf(actors: readonly Definition[]): Behavior[] {
   return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behavior] ?? []) : []
+}
+
+/** Whether one of these types or of their children may have inline steps, whose names are not known in advance. */
+export function hasUndeclaredSteps(types: readonly Behavior[]): boolean {
+  return allLogicsOf(types).some(logic => logic.hasUndeclaredSteps)
+}
+
+function allLogicsOf(types: readonly Behavior[]): ActorLogic[] {
+  const logics = new Set<ActorLogic>(types.flatMap(logicsOf))
+  for (const logic of logics)
+    for (const name of logic.sourceNames ?? []) {
+      const source = logic.source(name)
+      if (source?.kind === 'child') logics.add(source.logic)
+    }
+  return [...logics]
 }
 
 function logicsOf({ logic, previous }: Behavior): ActorLogic[] {

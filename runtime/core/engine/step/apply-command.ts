@@ -36,6 +36,7 @@ import { digestOf, isSampled } from './entry.js'
 import { failed } from './failed-step.js'
 import { checkRecordSize } from './full-record.js'
 import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-commands.js'
+import { seedRoot } from './key-seeds.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
 import type { Applied, StepDeps, StepResult } from './step-result.js'
@@ -198,6 +199,7 @@ function perform(draft: Draft, command: Command): void {
           status: 'done',
           output: undefined,
         })
+      seedRoot(draft, command)
       return startLogic(draft, command.input)
     case 'message':
       return performMessage(draft, command)

@@ -22,11 +22,14 @@ import type { Child, Invocation, Task, Timer } from '../../../../actors/model/re
 import type { TimerSortKey } from '../../../../actors/model/sort-key.js'
 import { carried } from '../../../../actors/model/trace-context.js'
 import { appended } from '../../../../actors/util/appended.js'
+import { defined } from '../../../../actors/util/defined.js'
 import { required } from '../../../../actors/util/invariant.js'
 import { itemIn, itemsOf, withItem, withoutItem } from '../../../../actors/util/shared-list.js'
+import { WorkflowMistake } from '../../../../machines/index.js'
 import { type Draft, log, nextCommandId, send, sendOperation, sendResult, tokenOf } from './draft.js'
+import { nextKeyPrefix, nextKeySeed } from './key-seeds.js'
 import { ask, cancelLinked, isCancelled, passedReason, startLinked } from './linked-actors.js'
-import { taskSource } from './policies.js'
+import { sourceOf, taskSource } from './policies.js'
 import type { Writable } from './step-result.js'
 
 export function startLogic(draft: Draft, input: unknown): void {
@@ -177,8 +180,11 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   stop(draft, id)
   if (record.invocations.length >= actorInvocationsMax)
     throw new Error(`more than ${actorInvocationsMax} invocations at once`)
-  const source = binding.logic.source(src)
-  const of = draft.decisions.taskSource(binding, src, DEADLINE_FIELDS)
+  if (effect.inline !== undefined && !draft.mayUse(FORMAT_OF.inlineSteps))
+    throw new WorkflowMistake(`step '${src}' is unavailable until all members of the cluster are upgraded`)
+  const inline = effect.inline && draft.decisions.inlinePolicy(id, effect.inline)
+  const source = sourceOf(binding.logic, { src, inline })
+  const of = draft.decisions.taskSource(binding, { src, inline }, DEADLINE_FIELDS)
   if (of === undefined)
     throw new Error(`'${src}' cannot be invoked: it is no activity, ask, started actor or 'each'`)
   const epoch = nextEpoch(draft, effect.epoch)
@@ -194,11 +200,13 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
       : [{ input: stored, attempt: 1, state: startState(of, draft) }]
   const { position, at: startedAt } = record
   const deadlineAt = startedAt + overallTimeoutMs(of)
-  const untraced: Invocation = { id, src, epoch, position, startedAt, deadlineAt, tasks }
+  const untraced: Writable<Invocation> = { id, src, epoch, position, startedAt, deadlineAt, tasks }
+  if (inline !== undefined) untraced.inline = inline
   const invocation = addInvocation(
     draft,
     draft.trace === undefined ? untraced : { ...untraced, ...traced(draft) },
     of,
+    effect.inline?.received,
   )
   if (tasks.length === 0) return sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
   for (let index = 0; index < Math.min(startable, tasks.length); index++)
@@ -206,10 +214,19 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
 }
 
 /** Adds an invocation to the record and returns it. An activity gets the hashes of its idempotency keys. */
-export function addInvocation(draft: Draft, given: Invocation, source: TaskSource): Invocation {
+export function addInvocation(
+  draft: Draft,
+  given: Invocation,
+  source: TaskSource,
+  received?: number,
+): Invocation {
   const keyHashes = source.kind === 'activity' ? draft.decisions.keyHashes(given) : undefined
   if (keyHashes !== undefined) draft.addSize(keyHashes)
-  const invocation = keyHashes === undefined ? given : { keyHashes, ...given }
+  let invocation = keyHashes === undefined ? given : { keyHashes, ...given }
+  const keyPrefix = keyHashes && nextKeyPrefix(draft, given.src, given.epoch, received)
+  if (keyPrefix !== undefined) invocation = { keyPrefix, ...invocation }
+  const keySeed = source.kind === 'start' ? nextKeySeed(draft, given.src) : undefined
+  if (keySeed !== undefined) invocation = { keySeed, ...invocation }
   draft.record.invocations = withItem(draft.record.invocations, invocation)
   return invocation
 }
@@ -267,6 +284,7 @@ function spawn(
     version: record.version,
     token: tokenOf(draft, child),
     syncSnapshot,
+    ...defined({ keySeed: nextKeySeed(draft, src) }),
     ...(place === undefined ? {} : { place }),
   })
 }
@@ -310,7 +328,7 @@ function requestStop(draft: Draft, id: string): void {
   const invocation = itemIn(draft.record.invocations, id)
   if (invocation === undefined) return
   cancelLinked(draft, invocation)
-  const source = draft.binding.logic.source(invocation.src)
+  const source = sourceOf(draft.binding.logic, invocation)
   const isActivity = taskSource(source)?.kind === 'activity'
   if (!isActivity && source?.kind !== 'each') return
   // An `each` without items has already sent its result.
@@ -386,6 +404,8 @@ export function stopAll(draft: Draft, cleansUp = true): void {
     delete record.watchers
   }
   record.timers = NONE
+  // Only a retry needs the seed of an ended actor.
+  if (record.keys !== undefined && record.status === 'done') delete record.keys
   for (const invocation of itemsOf(record.invocations)) cancelLinked(draft, invocation)
   record.invocations = NONE
   for (const child of itemsOf(record.children)) stop(draft, child.id, cleansUp)

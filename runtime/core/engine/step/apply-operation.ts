@@ -24,6 +24,7 @@ import * as attempts from './attempt-operations.js'
 import { NotStarted, newChild } from './create-actor.js'
 import { type Draft, sendOperation } from './draft.js'
 import { isStillFull } from './full-record.js'
+import { seedActor } from './key-seeds.js'
 import type { Revised, Revision } from './restored-work.js'
 import type { StepDeps, StepResult } from './step-result.js'
 
@@ -168,8 +169,9 @@ export function duringQuarantine(
   return { kind: 'refused', error: new QuarantinedError(actor.record.address, reason) }
 }
 
-function spawn(draft: Draft, { place, input }: OperationOf<'spawn'>): void {
+function spawn(draft: Draft, { place, input, keySeed }: OperationOf<'spawn'>): void {
   draft.place = place
+  if (keySeed !== undefined) seedActor(draft, keySeed, input)
   startLogic(draft, input)
 }
 

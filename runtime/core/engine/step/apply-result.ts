@@ -25,7 +25,7 @@ import { beginTask, startState, stepLogic } from './apply-effects.js'
 import { hasKeyOf } from './attempt-commands.js'
 import { type Draft, invocationOf, replaceTask, taskOf } from './draft.js'
 import { withoutCrashCount } from './lost-attempts.js'
-import { taskSource } from './policies.js'
+import { sourceOf, taskSource } from './policies.js'
 
 const AWAITED: ReadonlySet<Task['state']> = new Set([
   'offered',
@@ -86,7 +86,7 @@ function settle(draft: Draft, { token, outcome }: ResultCommand): Stimulus | und
     return ended(child.id, outcome)
   }
   const invocation = invocationOf(draft, token)
-  const source = draft.binding.logic.source(invocation.src)
+  const source = sourceOf(draft.binding.logic, invocation)
   if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
     const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
     draft.failedAttempt = { activity: invocation.src, retry: isRetried }
@@ -116,7 +116,7 @@ function ended(id: string, outcome: Outcome): Stimulus {
 }
 
 function retry(draft: Draft, invocation: Invocation, index: number, failure: Failure): boolean {
-  const of = draft.decisions.taskSource(draft.binding, invocation.src, [
+  const of = draft.decisions.taskSource(draft.binding, invocation, [
     'attempts',
     'initialMs',
     'factor',

@@ -17,6 +17,7 @@ import { required } from '../../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
+import { sourceOf } from './policies.js'
 import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
 export function prepareResume(revision: Revision<OperationOf<'prepareResume'>>): Revised {
@@ -117,8 +118,10 @@ function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perfo
 }
 
 /** Marks the first queued tasks as ready, up to the invocation's concurrency. */
-function withFirstBegun({ binding }: Draft, { src, tasks }: PlainInvocation): readonly Task[] {
-  const source = binding.logic.source(src)
+function withFirstBegun({ binding }: Draft, invocation: PlainInvocation): readonly Task[] {
+  const source = sourceOf(binding.logic, invocation)
   let slots = source?.kind === 'each' ? source.concurrency : 1
-  return tasks.map(task => (task.state === 'queued' && slots-- > 0 ? { ...task, state: 'ready' } : task))
+  return invocation.tasks.map(task =>
+    task.state === 'queued' && slots-- > 0 ? { ...task, state: 'ready' } : task,
+  )
 }

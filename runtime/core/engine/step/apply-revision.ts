@@ -176,6 +176,7 @@ function restore(
     deps,
   )
   const { record } = draft
+  delete record.keys
   draft.mayUse(adjusted === undefined ? FORMAT_OF.revisions : FORMAT_OF.restoredCalls)
   for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // Restore the names of the invocations, which an upgrade since the restore point may have changed.

@@ -34,6 +34,7 @@ export interface AttemptRequest {
   readonly task: Task
   readonly idempotencyKey: string
   readonly source: ActivitySource
+  readonly isInline?: boolean
   readonly src: string
   readonly deadlineAt: number
   /** Trace context of the step that started its invocation. */
@@ -132,7 +133,8 @@ export function idempotencyKeyOf(
   index: number,
 ): string {
   const { key } = required(taskAt(invocation, index), 'an idempotency key is that of a task')
-  return key ?? `${address}:${incarnation}.${invocation.epoch}.${keyNumberOf(invocation, index)}`
+  const { keyPrefix = `${incarnation}.${invocation.epoch}` } = invocation
+  return key ?? `${address}:${keyPrefix}.${keyNumberOf(invocation, index)}`
 }
 
 /**

@@ -27,7 +27,7 @@ import {
   OUTCOME_UNKNOWN,
   withoutCrashCount,
 } from './lost-attempts.js'
-import { taskSource } from './policies.js'
+import { sourceOf, taskSource } from './policies.js'
 
 function taskFor(record: ActorRecord, token: InvocationToken): Task | undefined {
   return token.incarnation === record.incarnation ? currentTask(record.invocations, token) : undefined
@@ -36,10 +36,10 @@ function taskFor(record: ActorRecord, token: InvocationToken): Task | undefined 
 /** Returns the policy that applies in this step, or undefined if the invocation is not an activity. */
 function policyIn(
   draft: Draft,
-  { src }: Invocation,
+  invocation: Invocation,
   fields: readonly PolicyField[],
 ): ActivityPolicy | undefined {
-  const source = draft.decisions.taskSource(draft.binding, src, fields)
+  const source = draft.decisions.taskSource(draft.binding, invocation, fields)
   return source?.kind === 'activity' ? source.policy : undefined
 }
 
@@ -51,7 +51,7 @@ export function canBegin(record: ActorRecord, { token, begunWith }: OperationOf<
 
 export function begin(draft: Draft, { token, begunWith }: OperationOf<'attempt'>): void {
   const invocation = invocationOf(draft, token)
-  const source = taskSource(draft.binding.logic.source(invocation.src))
+  const source = taskSource(sourceOf(draft.binding.logic, invocation))
   if (source !== undefined && source.kind !== 'activity')
     return beginTask(draft, invocation, token.task, source)
   const { dueAt: _, ...task } = taskOf(invocation, token.task)

@@ -9,7 +9,7 @@ import { type Behavior, behavior, type Definition } from '../../../../actors/mod
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ChildSource, Policies } from '../../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
-import { frozenLogic, readerOf } from '../../../../machines/index.js'
+import { findingLostWrites, frozenLogic, readerOf } from '../../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 import { changedPolicies } from './policies.js'
 
@@ -244,7 +244,7 @@ export class Bindings {
     const { generation, originalPolicies } = this.stateOf(root.type, root.version) ?? {}
     return {
       behavior: root,
-      logic: this.#isFrozen ? frozenLogic(logic) : logic,
+      logic: this.#isFrozen ? frozenLogic(findingLostWrites(logic)) : logic,
       edition,
       cancelEvent,
       parser,

@@ -323,6 +323,7 @@ function nextRecord({ record, binding }: ActorInstance, position: number, at: nu
   if (record.undelivered !== undefined) next.undelivered = record.undelivered
   if (record.resumePoint !== undefined) next.resumePoint = record.resumePoint
   if (record.failedTask !== undefined) next.failedTask = record.failedTask
+  if (record.keys !== undefined) next.keys = record.keys
   return next
 }
 

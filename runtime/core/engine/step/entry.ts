@@ -19,6 +19,8 @@ import {
 } from '../../../../actors/model/formats.js'
 import type {
   Effect,
+  InlineCall,
+  InlinePolicy,
   Policies,
   PolicyField,
   PolicyValues,
@@ -31,10 +33,11 @@ import { inputHash } from '../../../../machines/index.js'
 import { type ActorInstance, type Binding, isDelayedEvent } from './actor-instance.js'
 import { HASH_CHARS, keyHashesOf } from './key-hashes.js'
 import { hasLegacyDigest, legacyDigest, legacyEffectsMax } from './legacy.js'
-import { nonDefaultValues, pickValues, taskSource, withValues } from './policies.js'
+import { type Invoked, nonDefaultValues, pickValues, sourceOf, taskSource, withValues } from './policies.js'
 import type { StepDeps, Writable } from './step-result.js'
 
 const NONE: readonly never[] = []
+const INLINE_FIELDS = Object.keys(EDITION_2_POLICY) as (keyof typeof EDITION_2_POLICY)[]
 
 /**
  * Gives a step everything that depends on more than its actor and its command: the cluster's format, the
@@ -95,10 +98,11 @@ export class Decisions implements FormatGate {
   }
 
   /** The source of an invocation's tasks, in which `fields` have the values that are in force for this step (policies.ts). */
-  taskSource(binding: Binding, src: string, fields: readonly PolicyField[]): TaskSource | undefined {
-    const source = taskSource(binding.logic.source(src))
+  taskSource(binding: Binding, invoked: Invoked, fields: readonly PolicyField[]): TaskSource | undefined {
+    const { src, inline } = invoked
+    const source = taskSource(sourceOf(binding.logic, invoked))
     const changed = binding.changedPolicies?.get(src)
-    if (source === undefined) return undefined
+    if (source === undefined || inline !== undefined) return source
     const { recorded } = this.#deps
     const isOfEdition2 = source.kind === 'activity' && this.edition() === 2
     if (recorded !== undefined) {
@@ -120,6 +124,27 @@ export class Decisions implements FormatGate {
     if (!this.mayUse(FORMAT_OF.changedPolicies)) return withValues(source, changed.original)
     this.#recordPolicy(src, pickValues(source, read))
     return source
+  }
+
+  /** The options to store with a call of an inline step. The entry holds them too, since the code may change them. */
+  inlinePolicy(id: string, { policy }: InlineCall): InlinePolicy {
+    const { recorded } = this.#deps
+    const edition = this.edition()
+    // The prefix keeps them apart from those of an activity with the same name.
+    const name = `\0${id}`
+    if (recorded !== undefined) return recorded.policies?.[name] ?? {}
+    const values = nonDefaultValues(policyFor(policy, edition), INLINE_FIELDS)
+    const stored = policy.once ? { ...values, once: true as const } : values
+    this.#recordPolicy(name, stored)
+    return stored ?? {}
+  }
+
+  /** Records the hash in a key's prefix, after the key hashes of its invocation. A replay gets the recorded one. */
+  prefixHash(computed: string): string {
+    const { length } = this.#keyHashes
+    const hash = this.#deps.recorded?.keyHashes?.slice(length, length + HASH_CHARS) || computed
+    this.#keyHashes += hash
+    return hash
   }
 
   #recordPolicy(src: string, values: PolicyValues | undefined): void {
@@ -189,8 +214,11 @@ export function digestOf(
 function effectsHash(effects: readonly Effect[]): string | undefined {
   if (effects.length === 0) return undefined
   const compared: unknown[] = []
+  // The options of an inline step may change, like those of an activity.
   for (const effect of effects)
-    if (effect.type !== 'log') compared.push(effect.type === 'act' ? effect.type : effect)
+    if (effect.type === 'invoke' && effect.inline !== undefined)
+      compared.push({ ...effect, inline: undefined })
+    else if (effect.type !== 'log') compared.push(effect.type === 'act' ? effect.type : effect)
   return compared.length === 0 ? undefined : markOf(effects) + inputHash(compared).toString(RADIX)
 }
 

@@ -27,13 +27,16 @@ export function keyHashesOf(storeId: string, { src, tasks }: Invocation): string
   return [...hashes].join('')
 }
 
-function shortHash(parts: readonly unknown[]): string {
+export function shortHash(parts: readonly unknown[]): string {
   return sha256Of(parts, 'base64url').slice(0, HASH_CHARS)
 }
 
 /** The last number of a task's key: its hash, or in an invocation without hashes its index. */
 export function keyNumberOf({ keyHashes }: Invocation, index: number): number {
   if (keyHashes === undefined) return index
-  const hash = keyHashes.slice(index * HASH_CHARS, (index + 1) * HASH_CHARS)
+  return numberOfHash(keyHashes.slice(index * HASH_CHARS, (index + 1) * HASH_CHARS))
+}
+
+export function numberOfHash(hash: string): number {
   return NUMBER_MIN + Buffer.from(hash, 'base64url').readUIntBE(0, HASH_BYTES)
 }

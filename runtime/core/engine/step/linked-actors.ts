@@ -75,6 +75,7 @@ export function startLinked(draft: Draft, begun: Invocation, index: number, sour
       input,
       link,
       ...(isDetached && { isDetached }),
+      ...(invocation.keySeed !== undefined && { keySeed: `${invocation.keySeed}.${index}` }),
     })
   } catch (error) {
     replaceTask(draft, invocation, index, { ...task, state: 'parked' })

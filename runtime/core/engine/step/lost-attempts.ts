@@ -11,7 +11,7 @@ import type { ActivityPolicy } from '../../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../../actors/model/record.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { ActorInstance } from './actor-instance.js'
-import { taskSource } from './policies.js'
+import { sourceOf, taskSource } from './policies.js'
 
 /** An actor with its invocations. Its state is not needed to run them. */
 export type ActorWork = Pick<ActorInstance, 'record' | 'binding'>
@@ -82,7 +82,7 @@ export function markInTrial(task: Task, begunWith: number | undefined): Task {
 
 /** The policy of an invocation's activity, before `policyFor`; undefined when it is not an activity. */
 export function policyOf({ binding }: ActorWork, invocation: Invocation): ActivityPolicy | undefined {
-  const source = taskSource(binding.logic.source(invocation.src))
+  const source = taskSource(sourceOf(binding.logic, invocation))
   return source?.kind === 'activity' ? source.policy : undefined
 }
 

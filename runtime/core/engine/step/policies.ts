@@ -18,6 +18,21 @@ import {
   type Source,
   type TaskSource,
 } from '../../../../actors/model/logic.js'
+import type { Invocation } from '../../../../actors/model/record.js'
+
+/** What an invocation runs. The source of an inline step has only its policy: `ActorLogic.inlineStep` gives its function. */
+export function sourceOf(logic: ActorLogic | undefined, { src, inline }: Invoked): Source | undefined {
+  if (inline === undefined) return logic?.source(src)
+  return Object.keys(inline).length === 0 ? INLINE : withValues(INLINE, inline)
+}
+
+export type Invoked = Pick<Invocation, 'src' | 'inline'>
+
+const INLINE: TaskSource = {
+  kind: 'activity',
+  policy: { ...EDITION_2_POLICY, once: false, queue: undefined },
+  run: () => Promise.reject(new Error('the function of an inline step must be taken from its run')),
+}
 
 /** The source of an invocation's tasks: the source itself, or that of each item for an `each`. */
 export function taskSource(source: Source | undefined): TaskSource | undefined {

@@ -15,7 +15,7 @@ import type { Relocated } from '../../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { addInvocation, applyEffects, beginTask, startState } from './apply-effects.js'
 import type { Draft } from './draft.js'
-import { taskSource } from './policies.js'
+import { sourceOf, taskSource } from './policies.js'
 import type { StepDeps } from './step-result.js'
 
 /** The arguments of `revise`, for an operation that replaces the state of an actor. */
@@ -68,11 +68,11 @@ export function restoredTimer(
 /** Restarts the tasks that were in progress. The invocation gets its full timeout again. */
 export function beginAgain(
   draft: Draft,
-  { id, src, epoch, tasks, startedAt, deadlineAt }: PlainInvocation,
+  { id, src, epoch, tasks, startedAt, deadlineAt, inline }: PlainInvocation,
 ): void {
   if (tasks.length === 0) return applyEffects(draft, [{ type: 'invoke', id, src, epoch, input: [] }])
   const source = required(
-    taskSource(draft.binding.logic.source(src)),
+    taskSource(sourceOf(draft.binding.logic, { src, inline })),
     `the definition has '${src}', which the state has invoked`,
   )
   const isBegun = ({ state }: Task): boolean => state !== 'done' && state !== 'failed' && state !== 'queued'
@@ -83,6 +83,7 @@ export function beginAgain(
     position: draft.record.position,
     startedAt: draft.record.at,
     deadlineAt: draft.record.at + (deadlineAt - startedAt),
+    ...(inline !== undefined && { inline }),
     tasks: tasks.map(task => (isBegun(task) ? { ...task, state: startState(source, draft) } : task)),
   }
   addInvocation(draft, invocation, source)

@@ -102,6 +102,8 @@ function inState(value: unknown): string {
 function mayHave(version: Versioned, until: string): boolean {
   // The events that a workflow waits for are not known statically.
   if (until === 'done' || (version.kind === 'workflow' && until.startsWith('#'))) return true
+  // Nor are the names of its inline steps.
+  if (version.logic.hasUndeclaredSteps === true) return true
   const names = namesOf(version)
   if (names === undefined) return true
   return until.startsWith('#') ? names.tags.has(until.slice(1)) : names.paths.has(until)

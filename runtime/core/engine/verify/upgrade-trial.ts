@@ -9,6 +9,7 @@ import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
 import { type ActorRecord, plainRecord } from '../../../../actors/model/record.js'
 import { isWorkInProgress } from '../../../../actors/model/revision.js'
 import { required } from '../../../../actors/util/invariant.js'
+import { mayCallAgain } from '../../../../machines/index.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import { startOf } from '../step/history.js'
@@ -110,7 +111,7 @@ async function outcomeOf(read: () => ActorRecord, deps: TrialDeps): Promise<Outc
       if (!isWorkInProgress(error)) throw error
       // `migrate` will see a later state, so any call up to there may be made again.
       const names = restarts ? before.binding.logic.reader?.stepNames(joined(record.state)) : undefined
-      const calls = names?.filter(name => newest.logic.source(name))
+      const calls = names?.filter(name => mayCallAgain(name, before.binding.logic, newest.logic))
       return { status: 'busy', problem: error.message, repeats: [], mayRepeat: [...new Set(calls)] }
     }
   } catch (error) {

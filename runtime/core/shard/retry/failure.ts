@@ -11,7 +11,7 @@ import { type ActorRecord, type Invocation, invocationIn } from '../../../../act
 import type { Waiter } from '../../../../actors/model/revision.js'
 import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
-import { type ActorInstance, taskSource } from '../../engine/index.js'
+import { type ActorInstance, sourceOf, taskSource } from '../../engine/index.js'
 import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 
 /**
@@ -162,5 +162,5 @@ function isSuccess(step: ReplayedStep, epoch: number): boolean {
   if (result.token.epoch > epoch) return true
   const invocation = invocationOf(step)
   if (invocation === undefined || invocation.tasks.length === 0) return false
-  return taskSource(step.before!.binding.logic.source(invocation.src))?.kind !== 'start'
+  return taskSource(sourceOf(step.before!.binding.logic, invocation))?.kind !== 'start'
 }

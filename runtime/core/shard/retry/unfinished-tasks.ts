@@ -11,6 +11,7 @@ import {
   type ActorInstance,
   callIdOf,
   idempotencyKeyOf,
+  sourceOf,
   startedAddress,
   taskSource,
   timeOfCall,
@@ -64,10 +65,10 @@ export async function resumedInvocation(
 ): Promise<ResumedInvocation> {
   const before = undone[0]!.before!
   const { record } = before
-  const { id, src, epoch } = invocation
+  const { id, epoch } = invocation
   const leave = (why: string) => new NotResumable(record.address, `'${id}' ${why}`)
   if (invocation.isStopping) throw leave('was being stopped')
-  const source = taskSource(before.binding.logic.source(src))!
+  const source = taskSource(sourceOf(before.binding.logic, invocation))!
   const failed = await failedCalls(invocation, record, history)
   const results = undone.map(resultIn).filter(result => result?.token.epoch === epoch)
   const last = resultIn(undone[0]!)
@@ -136,7 +137,7 @@ function whyNotCalledAgain(
 }
 
 function callOf({ record, binding }: ActorInstance, invocation: Invocation, index: number): Call {
-  const keyOf = isCall(taskSource(binding.logic.source(invocation.src))) ? callIdOf : idempotencyKeyOf
+  const keyOf = isCall(taskSource(sourceOf(binding.logic, invocation))) ? callIdOf : idempotencyKeyOf
   return { task: taskAt(invocation, index)!, key: keyOf(record, invocation, index) }
 }
 

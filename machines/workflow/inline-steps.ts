@@ -1,0 +1,100 @@
+/** The steps that are plain imports: `step`, an activity that is written where it is called, and `sleep`. */
+import { inspect, types } from 'node:util'
+import type { ActivityPolicy } from '../../actors/model/logic.js'
+import type { Duration } from '../../actors/options/duration.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import { isReservedType } from '../common/schemas.js'
+import type { ActivityArguments } from '../invoke/activity.js'
+import { type ActivityOptions, editionPolicy } from '../invoke/activity-policy.js'
+import { nameOf } from './pending-waits.js'
+import { runningMaker, WorkflowMistake } from './steps.js'
+import type { Step } from './types.js'
+
+/** The options of `step`: `input`, and those of `activity` without queues and limits. */
+export interface StepOptions<Input = undefined>
+  extends Pick<ActivityOptions, 'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop'> {
+  /** Stored with the call, passed to its function, and compared in a replay. Give it in loops, and for values that another branch may change. */
+  readonly input?: Input
+}
+
+const NAME_CHARS_MAX = 200
+const USE_ACTIVITY = 'queues and limits need an activity()'
+const STEP_OPTIONS = new OptionNames<StepOptions>(
+  'step',
+  { input: true, retry: true, attemptMs: true, overallMs: true, heartbeatMs: true, once: true, onStop: true },
+  {
+    others: 'refuse',
+    refused: {
+      queue: USE_ACTIVITY,
+      concurrency: USE_ACTIVITY,
+      perSecond: USE_ACTIVITY,
+      limitKey: USE_ACTIVITY,
+      limitGroup: USE_ACTIVITY,
+      priority: USE_ACTIVITY,
+    },
+  },
+)
+const DEFAULT_POLICY = editionPolicy()
+
+/**
+ * Runs a function as an activity of the calling workflow: it is retried, and its result is recorded. The function may read the
+ * workflow's variables. It must not change them, since a replay does not run it.
+ *
+ * @example
+ * const receipt = yield* step('charge', ({ idempotencyKey }) => payments.charge(cents, idempotencyKey))
+ */
+export function step<Output, Input = undefined>(
+  name: string,
+  run: (call: ActivityArguments<Input>) => PromiseLike<Output> | Output,
+  options?: StepOptions<Input>,
+): Step<Output> {
+  const maker = runningMaker('step')
+  assertName(name)
+  if (typeof run !== 'function' || types.isGeneratorFunction(run)) {
+    // Its rejection must not end the process.
+    if (types.isPromise(run)) run.catch(() => {})
+    throw new WorkflowMistake(
+      `step '${name}': expected a plain or async function, as in step('${name}', () => work()), found ${inspect(run, { depth: -1 })}`,
+    )
+  }
+  const policy = options === undefined ? DEFAULT_POLICY : policyOf(name, options)
+  return maker.make('step', {
+    kind: 'call',
+    name,
+    input: options?.input,
+    inline: { kind: 'activity', policy, run: call => Promise.resolve(run(call as ActivityArguments<Input>)) },
+  })
+}
+
+/**
+ * Makes the calling workflow wait for a duration or until a date, for years if necessary.
+ *
+ * @example
+ * yield* sleep('3d')
+ */
+export function sleep(until: Duration | Date): Step<void> {
+  return runningMaker('sleep').sleep(until)
+}
+
+function assertName(name: string): void {
+  if (typeof name !== 'string' || name === '' || name.length > NAME_CHARS_MAX || /\p{Cc}/u.test(name))
+    throw new WorkflowMistake(
+      `step: expected a name of 1 to ${NAME_CHARS_MAX} printable characters, found ${inspect(name, { maxStringLength: 40 })}`,
+    )
+  if (name === 'sleep' || name === 'receive' || name === 'done' || isReservedType(name))
+    throw new WorkflowMistake(`step: the name '${name}' is reserved: choose another`)
+  if (nameOf(name) !== name)
+    throw new WorkflowMistake(
+      `step: the name '${name}' ends like the id of a repeated step, with a dot and a number: pass values in the option 'input'`,
+    )
+}
+
+function policyOf(name: string, options: StepOptions<unknown>): ActivityPolicy {
+  try {
+    STEP_OPTIONS.assertForSetup(options)
+    const { input: _, ...others } = options
+    return Object.keys(others).length === 0 ? DEFAULT_POLICY : editionPolicy(others)
+  } catch (cause) {
+    throw new WorkflowMistake(`step '${name}': ${(cause as Error).message}`, { cause })
+  }
+}
