@@ -35,7 +35,7 @@ export type ProblemMember = Described<typeof ProblemMember>
 export const ProblemView = object(
   {
     id: string,
-    kind: oneOf('retrying', 'failed', 'deadLetter'),
+    kind: oneOf('retrying', 'failed', 'deadLetter', 'suspended'),
     type: string,
     /** Name of the error. */
     name: string,

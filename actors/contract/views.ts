@@ -59,13 +59,21 @@ const Failure = named(
   }),
 )
 
-export const QuarantineView = object({
-  reason: string,
-  /** Milliseconds since 1970. */
-  since: number,
-  /** Number of commands held until its release. */
-  held: integer,
-})
+export const QuarantineView = object(
+  {
+    reason: string,
+    /** Milliseconds since 1970. */
+    since: number,
+    /** Number of commands held until its release. */
+    held: integer,
+  },
+  {
+    /** The bug that has suspended the actor. Absent if an operator has quarantined it. */
+    error: errorValue,
+    /** A deploy does not resume the suspended actor: it needs a retry. */
+    needsOperator: boolean,
+  },
+)
 export type QuarantineView = Described<typeof QuarantineView>
 
 /** The last heartbeat of an activity. */

@@ -17,7 +17,16 @@ import {
 } from './schema.js'
 
 /** Those that need an operator. */
-const STUCK = ['noCode', 'quarantine', 'deadLetter', 'pause', 'noWorker', 'retry', 'cycle'] as const
+const STUCK = [
+  'noCode',
+  'suspended',
+  'quarantine',
+  'deadLetter',
+  'pause',
+  'noWorker',
+  'retry',
+  'cycle',
+] as const
 
 /** Of several reasons, the first in this order is shown. */
 const WAIT_KINDS = [

@@ -427,6 +427,28 @@ export class QuarantinedError extends PerdureError {
   }
 }
 
+/** A bug in the actor's code has suspended it. `details.suspended` holds the error as text. */
+export class SuspendedError extends PerdureError {
+  constructor(actorId: string, reason: string) {
+    super(
+      'Unavailable',
+      `${actorId} is suspended until its code is fixed (${reason}). This request was not kept`,
+      {
+        actorId,
+        details: { suspended: reason },
+      },
+    )
+  }
+}
+
+/** Also recognizes the error from another process. */
+export function isSuspendedError(error: unknown): boolean {
+  return error instanceof PerdureError && error.details?.suspended !== undefined
+}
+
+/** A step has exceeded a limit on the number of its effects, timers, invocations or children. It is stored as a plain `Error`. */
+export class CountLimitError extends Error {}
+
 /** The runtime cannot accept the request now: it is stopping, has lost its journal, or lacks the actor's version. */
 export class UnavailableError extends PerdureError {
   constructor(reason: string, actorId?: string, retryable = true) {

@@ -3,7 +3,7 @@
  * actor) arrives as one of them.
  */
 
-import type { ErrorValue } from '../errors/errors.js'
+import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
 import type { Address, InstanceId } from './address.js'
 import type { Caller } from './caller.js'
 import type { ListFilter } from './list.js'
@@ -139,6 +139,19 @@ export type Operation =
   | { readonly type: 'release' }
   /** Begin the next attempt of every task that waits after a failure. */
   | { readonly type: 'retry' }
+  /** Stops the actor because of a bug in its code. `retry` and `release` resume it (runtime/core/engine/step/suspension.ts). */
+  | {
+      readonly type: 'suspend'
+      readonly error: TracedErrorValue
+      /** The activity, child or event that the actor was dealing with. */
+      readonly source?: string
+      /** The command whose step has failed. */
+      readonly commandId?: string
+      /** A new owner of the shard does not resume the actor. */
+      readonly needsOperator?: true
+    }
+  /** Resumes a suspended actor without the command whose step has failed. */
+  | { readonly type: 'dropCommand' }
   /** From a parent: start as its child, under this invocation. */
   | {
       readonly type: 'spawn'

@@ -14,7 +14,7 @@ import { type ById, itemChanges, itemIn, itemsOf, SHARED_ITEMS_MIN, SharedList }
 import { type Difference, VersionedMap } from '../util/versioned-map.js'
 import type { Address, InstanceId } from './address.js'
 import type { Attributes } from './attributes.js'
-import type { ActorEvent, Command, InvocationToken, MemberSession } from './command.js'
+import type { ActorEvent, Command, InvocationToken, MemberSession, OperationOf } from './command.js'
 import type { ActorStatus, InlinePolicy, TaskFailure } from './logic.js'
 import type { TimerSortKey } from './sort-key.js'
 
@@ -142,6 +142,14 @@ export interface Quarantine {
   readonly since: number
   /** The commands without a waiting sender that arrived since, oldest first. A release steps them first. */
   readonly held: readonly Command[]
+  /** Set if a bug has stopped the actor, and not an operator. */
+  readonly suspension?: Suspension
+}
+
+/** The operation `suspend` without the stack of its error. `seq` and `position` are those of the entry that suspended the actor. */
+export interface Suspension extends Omit<OperationOf<'suspend'>, 'type'> {
+  readonly seq: number
+  readonly position: number
 }
 
 /** A child's link to its parent. The child reports its outcome under `token`. */

@@ -53,8 +53,15 @@ export function retriedTasks({ address, invocations, quarantine }: Work): Retrie
 /** For an actor that has not failed. */
 export function runningOccurrences(record: Work, past: Past): CausedOccurrence[] {
   const { address, failedTask } = record
-  const retrying = retryingOccurrences(record, past)
-  return failedTask === undefined ? retrying : [...retrying, taskOccurrence(address, failedTask, past)]
+  const own = [...suspendedOccurrences(record), ...retryingOccurrences(record, past)]
+  return failedTask === undefined ? own : [...own, taskOccurrence(address, failedTask, past)]
+}
+
+function suspendedOccurrences({ address, quarantine }: Work): CausedOccurrence[] {
+  if (quarantine?.suspension === undefined) return []
+  const { source, error, seq } = quarantine.suspension
+  const cause = causeOf('suspended', address, source, error)
+  return [{ cause, address, letter: '', firstAt: quarantine.since, lastAt: quarantine.since, seq }]
 }
 
 /** Only an error that came as a result has an entry. */
@@ -155,6 +162,7 @@ function failedInvocation({ command }: JournalEntry): string | undefined {
 
 /** The error of the step, or else of the attempt whose result it took. */
 export function errorOfEntry({ error, command }: JournalEntry): TracedErrorValue | undefined {
+  if (command.kind === 'operator' && command.order.type === 'suspend') return command.order.error
   if (error !== undefined || command.kind !== 'result' || command.outcome.status !== 'error') return error
   return { ...command.outcome.error, stack: command.outcome.stack }
 }

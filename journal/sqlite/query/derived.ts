@@ -90,7 +90,7 @@ export class Derived {
     isNew = false,
   ): CausedOccurrence[] {
     const { address, status, at, index } = actor
-    if (status !== 'error' && !index.hasWork && !index.hasFailedTask) return []
+    if (status !== 'error' && !index.hasWork && !index.hasFailedTask && !index.quarantined) return []
     const past: Past = {
       *recent() {
         for (const { segment, index } of entries().toReversed()) yield entryAt(segment.entries, index)

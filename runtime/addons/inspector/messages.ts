@@ -136,6 +136,8 @@ function operationEvent(operation: Operation): ActorEvent | undefined {
       return 'reason' in operation ? { type: '$cancel', reason: operation.reason } : undefined
     case 'stop':
       return { type: 'xstate.stop' }
+    case 'suspend':
+    case 'dropCommand':
     case 'quarantine':
     case 'release':
     case 'reset':

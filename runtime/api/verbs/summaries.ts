@@ -124,6 +124,8 @@ function detailsOf(
   }
   if (kind === 'failed') return { error: recorded() ?? journal.read(address)?.record.failedTask }
   const record = journal.read(address)?.record
+  if (kind === 'suspended')
+    return { error: (withStack && recorded()) || record?.quarantine?.suspension?.error }
   const task = record && retriedTasks(record).find(({ cause }) => isInProblem(cause, id))?.task
   if (task === undefined) return {}
   const { attempt, state, dueAt, error } = task

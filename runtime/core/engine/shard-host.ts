@@ -34,6 +34,7 @@ import { type DetectorOptions, PoisonDetector } from './recovery/poison-detector
 import { PoisonLetters } from './recovery/poison-letters.js'
 import { PoisonLock } from './recovery/poison-lock.js'
 import { ShardPause } from './recovery/shard-pause.js'
+import { SuspendedActors } from './recovery/suspended-actors.js'
 import type { ActorInstance } from './step/actor-instance.js'
 import { isOfAttempt, memberGoneCommand } from './step/attempt-commands.js'
 import { Sampler } from './verify/sampler.js'
@@ -104,6 +105,7 @@ export class ShardHost implements Host {
       poisonLetters,
       conditions,
       redrives,
+      new SuspendedActors(options, this, poisonDetector),
       auditLog,
       this.#workScan,
       this.queues,

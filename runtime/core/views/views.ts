@@ -43,8 +43,9 @@ export function actorView(id: string, committed: CommittedState): ActorView {
 /** The quarantine of a record, for a view; an empty object without one. */
 export function quarantineIn({ quarantine }: ActorRecord): { readonly quarantine?: QuarantineView } {
   if (quarantine === undefined) return {}
-  const { reason, since, held } = quarantine
-  return { quarantine: { reason, since, held: held.length } }
+  const { reason, since, held, suspension } = quarantine
+  const { error, needsOperator } = suspension ?? {}
+  return { quarantine: { reason, since, held: held.length, ...defined({ error, needsOperator }) } }
 }
 
 /** The latest heartbeats of a record's activities, for a view; an empty object without any. */

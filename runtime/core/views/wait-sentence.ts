@@ -36,6 +36,8 @@ function predicateOf(wait: Wait): string {
   switch (kind) {
     case 'noCode':
       return `waits for the code of ${names[0]}`
+    case 'suspended':
+      return `is suspended by a bug (${names[0]}) until ${names[1]}`
     case 'quarantine':
       return 'is quarantined until it is released'
     case 'deadLetter':

@@ -47,6 +47,14 @@ export function ownWaits(record: ActorRecord, deps: WaitDeps, linksMax: number):
   const { address, version, quarantine } = record
   if (deps.bindings?.hasCode(record) === false)
     return { waits: [{ kind: 'noCode', names: [`${typeOf(address)}@${version}`] }], otherwise: IDLE }
+  if (quarantine?.suspension !== undefined) {
+    const { error, needsOperator } = quarantine.suspension
+    const names = [
+      error.cause?.name ?? error.name,
+      needsOperator ? 'an operator retries it' : 'its code is fixed',
+    ]
+    return { waits: [{ kind: 'suspended', names }], otherwise: IDLE }
+  }
   if (quarantine !== undefined) return { waits: [{ kind: 'quarantine' }], otherwise: IDLE }
   const logic = deps.bindings?.of(record).logic
   const unlessPaused = (wait: Found): Found =>

@@ -4,6 +4,7 @@ import { commandAsEvent } from '../../../../actors/contract/command-as-event.js'
 import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command, ResultCommand } from '../../../../actors/model/command.js'
+import type { Suspension } from '../../../../actors/model/record.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { ActorErrorReport } from '../ports/hooks.js'
@@ -20,10 +21,11 @@ export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'>
 
 const NONE: readonly never[] = []
 
-export function startFailure(command: Command, error: ErrorValue): FailureReport {
+export function startFailure(command: Command, error: ErrorValue, hasLetter: boolean): FailureReport {
   const report = deadLetterFailure(command, error)
   return {
     ...report,
+    kind: hasLetter ? 'deadLetter' : 'refusal',
     message: 'an actor could not be started: its code failed',
     fields: { event: report.event },
   }
@@ -47,9 +49,28 @@ export function stepFailures(command: Command, stepResult: Applied): readonly Fa
     fields: { entry: seq, event, ...attemptIn(command) },
     ...(thrown === undefined
       ? { kind: 'actor', message: 'an actor ended with an error' }
-      : { kind: 'deadLetter', message: "an actor's code failed: its state is unchanged" }),
+      : {
+          kind: stepResult.deadLetter === undefined ? 'refusal' : 'deadLetter',
+          message: "an actor's code failed: its state is unchanged",
+        }),
   }
   return ofActivity === undefined ? [ofStep] : [ofActivity, ofStep]
+}
+
+/** @param command the operation that has suspended the actor */
+export function suspensionFailure(
+  command: Command,
+  { error, seq, source: event }: Suspension,
+): FailureReport {
+  return {
+    kind: 'suspended',
+    address: command.target,
+    seq,
+    event,
+    error: command.kind === 'operator' && command.order.type === 'suspend' ? command.order.error : error,
+    message: 'an actor is suspended until its code is fixed',
+    fields: { entry: seq, event },
+  }
 }
 
 export function deadLetterFailure(command: Command, error: ErrorValue): FailureReport {

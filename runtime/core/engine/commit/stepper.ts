@@ -20,7 +20,8 @@ import type { Applied, StepResult } from '../step/step-result.js'
 import { withoutCondition } from './conditions.js'
 import { isDeadLetterCommand } from './dead-letters.js'
 import type { ExtensionsWith, Steps } from './extension.js'
-import { isOfAction, stepFailures } from './failure-report.js'
+import { orSuspended } from './failed-commands.js'
+import { isOfAction, stepFailures, suspensionFailure } from './failure-report.js'
 import { withoutCaller } from './legacy.js'
 import type { OpenCommit } from './open-commit.js'
 import { addDeadLetter, orHeld, recordUnapplied, refuse, refusedBy } from './unapplied.js'
@@ -137,7 +138,9 @@ export class Stepper implements Steps {
     const isHandled = stepResult.kind === 'applied' && stepResult.entry.outcome === 'applied'
     // A command that is held in quarantine keeps its condition, which is checked again at the release.
     const toHold = stepResult.kind === 'refused' && given.onlyIf ? given : command
-    const result = isHandled ? stepResult : orHeld(open, stepResult, toHold, delivery)
+    const result = isHandled
+      ? stepResult
+      : (orSuspended(this, stepResult, command, delivery) ?? orHeld(open, stepResult, toHold, delivery))
     this.record(result, command, delivery, isCreated)
   }
 
@@ -159,7 +162,8 @@ export class Stepper implements Steps {
     if (!(stepResult instanceof NotStarted)) return stepResult
     const start = this.#startImplicitly(command, version) ?? stepResult
     // The dead letter holds the original message, not the start derived from it.
-    if (start.kind === 'startFailed') return { ...start, deadLetter: { ...start.deadLetter, command } }
+    if (start.kind === 'startFailed')
+      return { ...start, deadLetter: start.deadLetter && { ...start.deadLetter, command } }
     // This postponed message has already reopened its actor, and the held events have ended it again.
     if (start.kind === 'repeated' && command.attempts !== undefined) return this.#stepAfter([], command)
     if (start.kind !== 'applied') return start
@@ -214,6 +218,8 @@ export class Stepper implements Steps {
     if (stepResult.kind !== 'applied') return recordUnapplied(open, stepResult, command, delivery)
     if (command.kind === 'result' || (stepResult.thrown ?? stepResult.endedIn) !== undefined)
       open.failures.push(...stepFailures(command, stepResult))
+    const suspension = stepResult.instance.record.quarantine?.suspension
+    if (suspension?.seq === stepResult.entry.seq) open.failures.push(suspensionFailure(command, suspension))
     open.add(stepResult)
     const { entry } = stepResult
     if (entry.outcome !== 'held') this.tookEffect(entry.command, entry.seq)

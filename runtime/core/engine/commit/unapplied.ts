@@ -54,8 +54,8 @@ export function recordUnapplied(
       if (delivery !== undefined) open.reply(delivery, replyToDropped(command, open.tryActor(target)))
       return
     case 'startFailed':
-      open.failures.push(startFailure(command, stepResult.error))
-      open.deadLetters.push(stepResult.deadLetter)
+      open.failures.push(startFailure(command, stepResult.error, stepResult.deadLetter !== undefined))
+      if (stepResult.deadLetter !== undefined) open.deadLetters.push(stepResult.deadLetter)
       for (const send of stepResult.sends) open.send(send)
       return refuse(open, command, delivery, stepFailed(target, 1, stepResult.error), false)
     case 'refused': {

@@ -19,16 +19,17 @@ export type ActivityInterceptor = (
 export interface ActorErrorReport {
   /**
    * What failed: an `attempt` that will be retried, an `activity` in its last attempt, an `actor` that has ended, a command
-   * that became a `deadLetter`, a custom `action`, or a workflow's `task` that nothing waited for.
+   * that became a `deadLetter`, a custom `action`, or a workflow's `task` that nothing waited for. With `suspended`, a bug has
+   * suspended the actor. With `refusal`, its code has thrown on an event or a start, and the sender got the error.
    */
-  readonly kind: 'attempt' | 'activity' | 'actor' | 'deadLetter' | 'action' | 'task'
+  readonly kind: 'attempt' | 'activity' | 'actor' | 'deadLetter' | 'action' | 'task' | 'suspended' | 'refusal'
   readonly actor: ActorIdentity
   /** Has the name, message, stack, `code`, `details` and `cause` of what was thrown, but not its class. */
   readonly error: Error
   /** For `attempt` and `activity`: the activity's name and the number of the attempt. */
   readonly activity?: string
   readonly attempt?: number
-  /** For `actor` and `deadLetter`: the type of the event. */
+  /** For `actor`, `deadLetter` and `refusal`: the type of the event. For `suspended` it may also name an activity or child. */
   readonly event?: string
   /** For `action`: its name. */
   readonly action?: string

@@ -33,13 +33,14 @@ import { addCaller, isActorCall, keptCall, settleCallers } from './callers.js'
 import { mayReopen, NotStarted, startSubject } from './create-actor.js'
 import { Draft, seedOf, sendResult } from './draft.js'
 import { digestOf, isSampled } from './entry.js'
-import { failed } from './failed-step.js'
+import { failed, threw } from './failed-step.js'
 import { checkRecordSize } from './full-record.js'
 import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-commands.js'
 import { seedRoot } from './key-seeds.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
 import type { Applied, StepDeps, StepResult } from './step-result.js'
+import { endQuarantine } from './suspension.js'
 import { isTimerSet } from './timer-command.js'
 import { reportUnreceived } from './unreceived-events.js'
 import { restartUpgrader } from './upgrade-at-restart.js'
@@ -87,7 +88,7 @@ export function applyCommand(before: ActorInstance | undefined, sent: Command, d
     perform(draft, command)
     complete(before, draft, command)
   } catch (error) {
-    return failed(actor, sent, deps, toTracedError(error))
+    return threw(draft, sent, error)
   }
   const mustHandle = draft.binding.behavior.unhandled === 'refuse' && !deps.isReplay
   if (mustHandle && !draft.handled && sent.kind === 'message')
@@ -112,7 +113,7 @@ function subject(
 ): ActorInstance | StepResult {
   const actor = addressee(before, command, deps)
   if ('kind' in actor || actor.record.quarantine === undefined) return actor
-  return duringQuarantine(actor, command, actor.record.quarantine.reason)
+  return duringQuarantine(actor, command, actor.record.quarantine)
 }
 
 /** Returns the actor that the command applies to, which may be new, or else the command's final result. */
@@ -257,6 +258,8 @@ function performTimer(draft: Draft, number: number): void {
 
 /** Does the bookkeeping and checks the limits after the state may have changed. An error fails the step. */
 function complete(before: ActorInstance | undefined, draft: Draft, command: Command): void {
+  // A suspended actor's state is unchanged, and neither its code nor its size may prevent the suspension.
+  if (draft.record.quarantine?.suspension !== undefined && command.kind === 'operator') return
   if (draft.record.callers !== undefined) settleCallers(draft)
   const { deps, record, sends } = draft
   if (record.failedTask !== undefined && record.status !== 'active') draft.setFailedTask(undefined)
@@ -382,6 +385,7 @@ function applyRevision(
   try {
     const revised = rulesOf(command.order).revise?.({ before, command, deps, perform })
     if (revised === undefined) return { kind: 'existing' }
+    if (revised.draft.record.quarantine?.suspension !== undefined) endQuarantine(revised.draft)
     complete(before, revised.draft, command)
     return applied(before, revised.draft, revised.recorded, true)
   } catch (cause) {

@@ -5,7 +5,7 @@
 
 import { copyKnown, ownCopy, toErrorValue } from '../../../../actors/codec/codec.js'
 import { isQueued } from '../../../../actors/contract/queues.js'
-import { type ErrorValue, stopReasonsOf } from '../../../../actors/errors/errors.js'
+import { CountLimitError, type ErrorValue, stopReasonsOf } from '../../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
 import { type Address, childAddress, type InstanceId } from '../../../../actors/model/address.js'
 import type { ActorEvent, MessageCommand, Outcome } from '../../../../actors/model/command.js'
@@ -55,7 +55,7 @@ export function applyStep(draft: Draft, step: Step<unknown>): void {
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
   const { effectsMax } = draft.decisions
   if (effects.length > effectsMax && !fitByKind(draft, effects, effectsMax))
-    throw new Error(`one step has ${effects.length} effects, at most ${effectsMax} are allowed`)
+    throw new CountLimitError(`one step has ${effects.length} effects, at most ${effectsMax} are allowed`)
   const sortKey = sortKeyOfStep(draft, effects)
   for (let index = 0; index < effects.length; index++) {
     const effect = effects[index]!
@@ -179,7 +179,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   const { actorInvocationsMax } = draft.deps.limits
   stop(draft, id)
   if (record.invocations.length >= actorInvocationsMax)
-    throw new Error(`more than ${actorInvocationsMax} invocations at once`)
+    throw new CountLimitError(`more than ${actorInvocationsMax} invocations at once`)
   if (effect.inline !== undefined && !draft.mayUse(FORMAT_OF.inlineSteps))
     throw new WorkflowMistake(`step '${src}' is unavailable until all members of the cluster are upgraded`)
   const inline = effect.inline && draft.decisions.inlinePolicy(id, effect.inline)
@@ -245,7 +245,7 @@ function inputsOf({ deps }: Draft, id: string, input: unknown): readonly unknown
   const { eachItemsMax } = deps.limits
   if (!Array.isArray(input)) throw new Error(`'${id}' expects an array as its input, found ${typeof input}`)
   if (input.length > eachItemsMax)
-    throw new Error(`'${id}' was given ${input.length} items, at most ${eachItemsMax} are allowed`)
+    throw new CountLimitError(`'${id}' was given ${input.length} items, at most ${eachItemsMax} are allowed`)
   return input
 }
 
@@ -271,9 +271,9 @@ function spawn(
   const { actorChildrenMax, childDepthMax } = draft.deps.limits
   stop(draft, id)
   if (record.children.length >= actorChildrenMax)
-    throw new Error(`more than ${actorChildrenMax} children at once`)
+    throw new CountLimitError(`more than ${actorChildrenMax} children at once`)
   const srcs = [...(record.child?.srcs ?? []), src]
-  if (srcs.length > childDepthMax) throw new Error(`children nest deeper than ${childDepthMax}`)
+  if (srcs.length > childDepthMax) throw new CountLimitError(`children nest deeper than ${childDepthMax}`)
   const child = { id, src, epoch: nextEpoch(draft, effect.epoch) }
   record.children = withItem(record.children, child)
   if (effect.resumes) return resumeChild(draft, child)
@@ -363,7 +363,7 @@ function setTimer(
 ): void {
   const { actorTimersMax } = draft.deps.limits
   if (draft.record.timers.length >= actorTimersMax)
-    throw new Error(`more than ${actorTimersMax} timers at once`)
+    throw new CountLimitError(`more than ${actorTimersMax} timers at once`)
   if (!Number.isFinite(effect.delayMs))
     throw new Error(
       `the delay of timer '${effect.id}' is ${effect.delayMs}, expected a number of milliseconds`,

@@ -1,7 +1,7 @@
 /** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
 
 import { normalize } from '../../../../actors/codec/codec.js'
-import { NotStartedError, QuarantinedError } from '../../../../actors/errors/errors.js'
+import { NotStartedError, QuarantinedError, SuspendedError } from '../../../../actors/errors/errors.js'
 import { childAddress, parentOf } from '../../../../actors/model/address.js'
 import type {
   Command,
@@ -13,7 +13,7 @@ import type {
 } from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import { isCancellable } from '../../../../actors/model/logic.js'
-import { type ActorRecord, isRetrying } from '../../../../actors/model/record.js'
+import { type ActorRecord, isRetrying, type Quarantine } from '../../../../actors/model/record.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { runDeterministically } from '../../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -27,6 +27,7 @@ import { isStillFull } from './full-record.js'
 import { seedActor } from './key-seeds.js'
 import type { Revised, Revision } from './restored-work.js'
 import type { StepDeps, StepResult } from './step-result.js'
+import { canSuspend, commandsToRelease, dropCommand, endQuarantine, suspend } from './suspension.js'
 
 interface Rules<Of = Operation> {
   /**
@@ -47,6 +48,8 @@ interface Rules<Of = Operation> {
    * through. `dropped` suits an operation that would have no effect, or is issued again after the release.
    */
   readonly inQuarantine?: 'applied' | 'dropped'
+  /** The operation is applied to a suspended actor. Other operations follow `inQuarantine`. */
+  readonly inSuspension?: 'applied'
   /** Clients send this operation, so the actor remembers its id. It is refused if there is no actor. */
   readonly isExternal?: true
   /** The operation is written to the audit log even if its sender is anonymous. */
@@ -70,7 +73,8 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
   quarantine: {
     ...BY_OPERATOR,
     inQuarantine: 'dropped',
-    affects: record => !record.quarantine,
+    inSuspension: 'applied',
+    affects: record => !record.quarantine || isSuspended(record),
     apply: quarantine,
   },
   release: {
@@ -79,7 +83,14 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
     affects: record => !!record.quarantine,
     apply: release,
   },
-  retry: { isExternal: true, affects: isRetrying, apply: attempts.beginWaiting },
+  retry: {
+    isExternal: true,
+    inSuspension: 'applied',
+    affects: record => isSuspended(record) || isRetrying(record),
+    apply: draft => (isSuspended(draft.record) ? endQuarantine(draft) : attempts.beginWaiting(draft)),
+  },
+  suspend: { needsNoLetter: true, inSuspension: 'applied', affects: canSuspend, apply: suspend },
+  dropCommand: { ...BY_OPERATOR, inSuspension: 'applied', affects: isSuspended, apply: dropCommand },
 
   reset: { ...BY_OPERATOR, revise: reset },
   fork: { ...BY_OPERATOR, revise: fork },
@@ -159,14 +170,18 @@ export function operationSubject(
 export function duringQuarantine(
   actor: ActorInstance,
   command: Command,
-  reason: string,
+  { reason, suspension }: Quarantine,
 ): ActorInstance | StepResult {
   const operation = command.kind === 'operator' ? command.order : undefined
-  const rule = operation && rulesOf(operation).inQuarantine
+  const rules = operation && rulesOf(operation)
+  const rule = (suspension && rules?.inSuspension) ?? rules?.inQuarantine
+  // A delayed event only sets a timer, whose time must count from now.
+  if (suspension !== undefined && command.kind === 'message' && command.delayMs !== undefined) return actor
   const runsCleanUp = operation?.type === 'stop' && operation.cleansUp && isCancellable(actor.binding)
   if (rule === 'applied' && !runsCleanUp) return actor
   if (rule === 'dropped' || command.kind === 'timer') return { kind: 'dropped' }
-  return { kind: 'refused', error: new QuarantinedError(actor.record.address, reason) }
+  const Refusal = suspension === undefined ? QuarantinedError : SuspendedError
+  return { kind: 'refused', error: new Refusal(actor.record.address, reason) }
 }
 
 function spawn(draft: Draft, { place, input, keySeed }: OperationOf<'spawn'>): void {
@@ -188,8 +203,17 @@ function watch(draft: Draft, { token }: OperationOf<'watch'>): void {
   draft.record.watchers = [...watchers.filter(({ actor }) => actor !== token.actor), token]
 }
 
+function isSuspended({ quarantine }: ActorRecord): boolean {
+  return quarantine?.suspension !== undefined
+}
+
+/** A quarantine replaces a suspension, and takes over its commands. */
 function quarantine(draft: Draft, operation: OperationOf<'quarantine'>): void {
-  draft.record.quarantine = { reason: operation.reason, since: draft.record.at, held: [] }
+  draft.record.quarantine = {
+    reason: operation.reason,
+    since: draft.record.at,
+    held: commandsToRelease(draft.record),
+  }
   sendToChildren(draft, operation)
 }
 
@@ -205,11 +229,6 @@ function release(draft: Draft, operation: OperationOf<'release'>): void {
 function sendToChildren(draft: Draft, operation: Operation): void {
   const { address, children } = draft.record
   for (const { id } of itemsOf(children)) sendOperation(draft, childAddress(address, id), operation)
-}
-
-function endQuarantine(draft: Draft): void {
-  draft.released = draft.record.quarantine?.held ?? []
-  delete draft.record.quarantine
 }
 
 /** @param cleansUp whether its children may run their clean-up */

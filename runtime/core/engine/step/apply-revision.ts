@@ -113,7 +113,8 @@ function bindingFor({ command, deps }: Revision<RevisionOperation>): Binding {
 function existing({ before, command: { target } }: Revision): ActorInstance {
   if (before === undefined) throw new NotStartedError(target)
   const { quarantine } = before.record
-  if (quarantine !== undefined) throw new QuarantinedError(target, quarantine.reason)
+  if (quarantine !== undefined && quarantine.suspension === undefined)
+    throw new QuarantinedError(target, quarantine.reason)
   return before
 }
 

@@ -25,9 +25,11 @@ import {
   lostTask,
   markInTrial,
   OUTCOME_UNKNOWN,
+  SUSPENDING_CRASHES,
   withoutCrashCount,
 } from './lost-attempts.js'
 import { sourceOf, taskSource } from './policies.js'
+import { canSuspend, suspend } from './suspension.js'
 
 function taskFor(record: ActorRecord, token: InvocationToken): Task | undefined {
   return token.incarnation === record.incarnation ? currentTask(record.invocations, token) : undefined
@@ -237,6 +239,7 @@ function loseAttempts(
     const counted = after(task, policy)
     if (counted === task) continue
     now = replaceTask(draft, now, index, counted)
+    if (counted.state !== 'parked') suspendAfterCrashes(draft, invocation, counted)
     // A parked attempt is not run again, even if its error result is stepped in a later commit.
     if (counted.state !== 'parked') continue
     const error = policy.once ? OUTCOME_UNKNOWN : (counted.error ?? attemptsExhausted(counted))
@@ -246,6 +249,15 @@ function loseAttempts(
       retry: false,
     })
   }
+}
+
+/** Only an operator resumes such an actor. If each new owner tried it, a cluster would lose one member after another. */
+function suspendAfterCrashes(draft: Draft, { src }: Invocation, { deaths = 0 }: Task): void {
+  if (deaths < SUSPENDING_CRASHES || draft.decisions.edition() === 1) return
+  const message = `the process ended ${deaths} times in a row while '${src}' ran: fix the activity, and retry the actor`
+  const error = { name: 'Error', message }
+  const operation = { type: 'suspend', error, source: src, needsOperator: true } as const
+  if (canSuspend(draft.record, operation)) suspend(draft, operation)
 }
 
 function attemptsExhausted({ attempt }: Task): ErrorValue {

@@ -1,5 +1,6 @@
 /** Records a failed step, and notifies the actors that wait for it. */
 
+import { toTracedError } from '../../../../actors/codec/codec.js'
 import { withIrregularFields } from '../../../../actors/codec/error-value.js'
 import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
 import type { Command, InvocationToken, ResultCommand } from '../../../../actors/model/command.js'
@@ -14,6 +15,7 @@ import { Draft, sendResult, timeOf } from './draft.js'
 import { isUnfinishedCleanUp } from './full-record.js'
 import { remember } from './recent-commands.js'
 import type { StepDeps, StepResult } from './step-result.js'
+import { isBug } from './suspension.js'
 
 /**
  * The state stays as it was, the entry holds the error, and the command becomes a dead letter. A failed timer or
@@ -26,6 +28,7 @@ export function failed(
   deps: StepDeps,
   thrown: TracedErrorValue,
   at = timeOf(actor.record, command, deps),
+  mayBeSentAgain = deps.recorded?.edition === 2,
 ): StepResult {
   // Only the entry holds the stack.
   const { stack: _, ...error } = thrown
@@ -36,13 +39,24 @@ export function failed(
   actor.state = before.state
   const draft = new Draft(before, command, deps, at)
   park(draft, command)
-  remember(draft, command, error)
+  // Edition 2 keeps no dead letter of a refused event, so the event's id must stay free.
+  const isForgotten = mayBeSentAgain && command.kind === 'message' && draft.decisions.edition() === 2
+  if (!isForgotten) remember(draft, command, error)
   if (command.kind === 'message' && command.ask !== undefined)
     sendResult(draft, command.ask.replyTo, { status: 'error', error: asStepFailed(error), retry: false })
   if (command.kind === 'result') followWithError(draft, command, error)
   const entry = draft.entry(command, 'failed')
   entry.error = draft.mayUse(FORMAT_OF.errorStacks) ? thrown : error
   return { ...draft.finish(entry), deadLetter, thrown }
+}
+
+/** Like `failed`, for a step that has just thrown. @param draft as the step has left it */
+export function threw(draft: Draft, command: Command, thrown: unknown): StepResult {
+  const { before, deps, decisions, record } = draft
+  const error = toTracedError(thrown)
+  if (decisions.edition() === 1) return failed(before, command, deps, error)
+  const fault = { error, isBug: isBug(draft, command, thrown) }
+  return Object.assign(failed(before, command, deps, error, record.at, true), { fault })
 }
 
 /** Removes the stack of the activity's error, so that redriving the letter does not log it again. */

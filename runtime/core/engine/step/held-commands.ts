@@ -4,6 +4,7 @@
  *
  * - `quarantine`: a sender that waits for a reply gets an error at once. Commands without a waiting sender (stream commands, commands
  *   from actors, results of its own work) are held until the release. Timers and attempts are already in the record.
+ *   A suspension uses the same field, with the rules of commit/failed-commands.ts.
  * - `successor`: a parent may start a child at the address of one that is still running its clean-up. Until that has ended, its record
  *   holds the `spawn` operation and the messages for the new child.
  * - `undelivered`: an operator may retry or reset a failed actor, so it holds the commands whose senders learn only that they are
@@ -99,7 +100,7 @@ export function mayHold(record: ActorRecord): boolean {
   return record.status === 'error' || wasStoppedByWaiter(record)
 }
 
-function holdIfRoom(before: ActorInstance, command: Command, deps: StepDeps): Applied | undefined {
+export function holdIfRoom(before: ActorInstance, command: Command, deps: StepDeps): Applied | undefined {
   const { quarantine, undelivered = [] } = before.record
   // Results are sent only once, and their number is limited by the actor's invocations.
   if (command.kind !== 'result' && (quarantine?.held ?? undelivered).length >= deps.limits.heldCommandsMax)
@@ -118,10 +119,12 @@ function isEndRequest(command: Command): boolean {
   return request !== undefined && command.sender === undefined && request.reason !== ERASED
 }
 
-function repetitionOfHeld(record: ActorRecord, command: Command): StepResult | undefined {
-  const { address, seq, position, at, undelivered } = record
+export function repetitionOfHeld(record: ActorRecord, command: Command): StepResult | undefined {
+  const { address, seq, position, at, quarantine, undelivered } = record
   const { commandId } = command
-  const same = undelivered?.find(held => held.commandId === commandId && held.sender === command.sender)
+  const same = (quarantine?.held ?? undelivered)?.find(
+    held => held.commandId === commandId && held.sender === command.sender,
+  )
   if (same === undefined) return undefined
   const payload = commandHash(same)
   return payload === commandHash(command)
@@ -138,7 +141,8 @@ function noRoom({ address: actorId, undelivered = [] }: ActorRecord): StepResult
 
 /** Whether the command is for the child that follows this one at its address. */
 export function isForSuccessor(record: ActorRecord, command: Command): boolean {
-  if (record.child === undefined || record.status !== 'active') return false
+  if (record.child === undefined || record.status !== 'active' || command.target !== record.address)
+    return false
   if (command.kind === 'operator') return command.order.type === 'spawn'
   const instance = command.kind === 'message' ? command.instance : undefined
   return record.successor !== undefined && instance !== undefined && !isInstance(record, instance)

@@ -31,6 +31,9 @@ export const OUTCOME_UNKNOWN: ErrorValue = {
  */
 export const SUSPECT_CRASHES = 3
 
+/** In edition 2, an activity that has ended this many processes in a row suspends its actor. */
+export const SUSPENDING_CRASHES = 10
+
 /**
  * Whether the task is suspected of crashing its process. A suspect's attempt is started by a separate
  * operation, so that the record shows whether it was running at the next crash.

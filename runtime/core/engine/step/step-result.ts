@@ -65,6 +65,12 @@ export interface MovedId {
   readonly leftMs: number
 }
 
+/** Why a live step of edition 2 has failed (commit/failed-commands.ts). */
+interface Fault {
+  readonly error: TracedErrorValue
+  readonly isBug: boolean
+}
+
 export interface Applied {
   readonly kind: 'applied'
   readonly instance: ActorInstance
@@ -78,6 +84,7 @@ export interface Applied {
   readonly released: readonly Command[]
   readonly movedIds: readonly MovedId[]
   readonly deadLetter?: DeadLetter
+  readonly fault?: Fault
   /** The error, with its stack, if the step failed. */
   readonly thrown?: TracedErrorValue
   /** The error, with its stack, if the step ended the actor in one. */
@@ -95,7 +102,8 @@ export type StepResult =
   | {
       readonly kind: 'startFailed'
       readonly error: TracedErrorValue
-      readonly deadLetter: DeadLetter
+      readonly deadLetter: DeadLetter | undefined
+      readonly fault?: Fault
       /** The error result for the actor that started this one. */
       readonly sends: readonly Command[]
     }

@@ -35,7 +35,7 @@ interface Flags extends SourceFlags {
   readonly preview?: boolean
 }
 
-const KINDS = { retrying: 'retrying', failed: 'failed', deadLetter: 'dead letter' }
+const KINDS = { retrying: 'retrying', suspended: 'suspended', failed: 'failed', deadLetter: 'dead letter' }
 
 export function problemsCommand(): Command {
   const list = new Command('list')

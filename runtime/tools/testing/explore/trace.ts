@@ -19,6 +19,8 @@ const OPERATIONS: Readonly<Record<Exclude<Operation['type'], OfAttempt>, string>
   stop: 'was stopped by its parent',
   terminate: 'was terminated',
   overflow: 'exceeded `recordBytesMax`',
+  suspend: 'was suspended by a bug',
+  dropCommand: 'had the command dropped that suspended it',
   quarantine: 'was quarantined',
   release: 'was released from quarantine',
   retry: 'was asked to retry its activities now',

@@ -11,6 +11,15 @@ export const KINDS = {
     effect:
       'The next attempt of each starts now, without waiting for its backoff. It counts toward the limit of attempts.',
   },
+  suspended: {
+    title: 'Suspended actors',
+    badge: 'Suspended',
+    tone: 'danger',
+    unit: 'actor',
+    meaning: 'Stopped by a bug until it is fixed',
+    effect:
+      'Each tries the step that failed with the present code. If the step fails again, nothing changes.',
+  },
   failed: {
     title: 'Failed actors',
     badge: 'Failed',

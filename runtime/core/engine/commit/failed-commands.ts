@@ -1,0 +1,114 @@
+/**
+ * What becomes of a command in edition 2 if its step fails, or if its actor is suspended (step/suspension.ts).
+ *
+ * A child whose first step has a bug has no record. So its parent is suspended instead, and holds the commands for that child.
+ *
+ * Invariant: a client either gets a refusal or has its command kept, never both.
+ */
+
+import { commandAsEvent } from '../../../../actors/contract/command-as-event.js'
+import { SuspendedError, type TracedErrorValue } from '../../../../actors/errors/errors.js'
+import { parentOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { type ActorRecord, invocationIn } from '../../../../actors/model/record.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { itemIn } from '../../../../actors/util/shared-list.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import { awaits } from '../step/apply-result.js'
+import { timeOf } from '../step/draft.js'
+import { holdIfRoom, repetitionOfHeld } from '../step/held-commands.js'
+import type { StepResult } from '../step/step-result.js'
+import { spawnIn, suspendCommand } from '../step/suspension.js'
+import type { Steps } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+
+/** The result to record in place of `result`. Undefined if the rules of this module do not apply. It may add a suspension to the commit. */
+export function orSuspended(
+  steps: Steps,
+  result: StepResult,
+  command: Command,
+  delivery: Delivery | undefined,
+): StepResult | undefined {
+  const { open } = steps
+  if (result.kind !== 'applied' && result.kind !== 'startFailed') {
+    const isSuspended = result.kind === 'refused' && result.error instanceof SuspendedError
+    const holder = isSuspended ? open.tryActor(command.target) : parentHoldingStart(open, command)
+    return holder && heldOrRefused(steps, holder, command, delivery)
+  }
+  if (result.fault === undefined) return undefined
+  const { isBug, error } = result.fault
+  const holder = isBug ? suspendFor(steps, result, command, error) : undefined
+  if (holder !== undefined) return heldOrRefused(steps, holder, command, delivery)
+  const isRefusal = clientWaits(delivery) && (command.kind === 'message' || command.kind === 'start')
+  return isRefusal ? { ...result, deadLetter: undefined } : undefined
+}
+
+function clientWaits(delivery: Delivery | undefined): boolean {
+  return delivery !== undefined && delivery.wantsNoReply !== true
+}
+
+/** Returns the actor that is suspended now, if there is one. */
+function suspendFor(
+  steps: Steps,
+  failure: StepResult,
+  command: Command,
+  error: TracedErrorValue,
+): ActorInstance | undefined {
+  const spawn = spawnIn(command)
+  const address = spawn?.token.actor ?? command.target
+  const actor = steps.open.tryActor(address)
+  if (actor?.binding.edition !== 2 || (spawn !== undefined && !awaits(actor, spawn))) return undefined
+  const details = { source: sourceOf(actor.record, command), commandId: command.commandId }
+  recordBefore(steps, suspendCommand(actor.record, error, details), command, failure)
+  const suspended = steps.open.tryActor(address)
+  return suspended?.record.quarantine && suspended
+}
+
+/** Records an operation while `command` is being stepped. The observer follows one step at a time, so it sees that command twice. */
+function recordBefore(steps: Steps, operation: Command, command: Command, resultSoFar: StepResult): void {
+  steps.open.observer?.stepped(command, resultSoFar)
+  const observed = steps.observe(operation)
+  steps.record(steps.step(observed), observed)
+  steps.observe(command)
+}
+
+/** The name of the activity or child that the command is about, or else the type of its event. */
+function sourceOf({ invocations, children }: ActorRecord, command: Command): string {
+  const token = command.kind === 'result' ? command.token : spawnIn(command)?.token
+  const work = token && (invocationIn(invocations, token) ?? itemIn(children, token.id))
+  return work?.src ?? commandAsEvent(command).type
+}
+
+function parentHoldingStart(open: OpenCommit, command: Command): ActorInstance | undefined {
+  const isKept = command.kind === 'message' || (command.kind === 'operator' && command.order.type === 'stop')
+  const address = isKept ? parentOf(command.target) : undefined
+  const parent = address === undefined ? undefined : open.tryActor(address)
+  return parent?.record.quarantine?.held.some(({ target }) => target === command.target) ? parent : undefined
+}
+
+function heldOrRefused(
+  steps: Steps,
+  holder: ActorInstance,
+  command: Command,
+  delivery: Delivery | undefined,
+): StepResult {
+  // A timer stays in the record.
+  if (command.kind === 'timer') return { kind: 'dropped' }
+  const { record } = holder
+  const { reason, suspension } = record.quarantine!
+  const refusal: StepResult = { kind: 'refused', error: new SuspendedError(record.address, reason) }
+  // A client's reply has the state of the target, which a child lacks before its start.
+  const needsStep =
+    command.target !== record.address || (command.kind === 'message' && !delivery?.holdIfFailed)
+  if (clientWaits(delivery) && needsStep) return refusal
+  const repeated =
+    command.sender === undefined && command.kind !== 'result' && repetitionOfHeld(record, command)
+  if (repeated) return repeated
+  const deps = steps.open.stepDeps()
+  const held = holdIfRoom(holder, { ...command, at: command.at ?? timeOf(record, command, deps) }, deps)
+  if (held !== undefined) return held
+  // The command becomes a dead letter, which later commands and timers would pass.
+  if (!clientWaits(delivery) && suspension !== undefined)
+    recordBefore(steps, suspendCommand(record, suspension.error, { needsOperator: true }), command, refusal)
+  return refusal
+}

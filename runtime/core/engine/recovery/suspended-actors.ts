@@ -1,0 +1,137 @@
+/**
+ * Resumes suspended actors (step/suspension.ts). A new owner of a shard may have other code, so it tries each of them once: a few in each
+ * turn, and at once an actor that gets an event. An operator's retry or release is such a try too.
+ *
+ * Invariant: a try that fails writes nothing.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { type ErrorValue, SuspendedError } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import type { Chooser, Extension, Host, Steps } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+
+/** Actors that are tried in one turn. Each try may replay a workflow. */
+const TRIES_PER_TURN = 8
+
+export class SuspendedActors implements Extension {
+  readonly #journal: ShardOptions['journal']
+  readonly #host: Host
+  readonly #poisonDetector: Chooser | undefined
+  /** An actor that was suspended after this position has failed under the present code. */
+  readonly #ownedFrom: number
+  /** The last address that the scan has reached. Undefined once the scan is complete. */
+  #after: Address | undefined
+  /** Actors that the scan leaves out. */
+  readonly #tried: Set<Address>
+
+  constructor({ journal }: Pick<ShardOptions, 'journal'>, host: Host, poisonDetector: Chooser | undefined) {
+    this.#journal = journal
+    this.#host = host
+    this.#poisonDetector = poisonDetector
+    this.#ownedFrom = journal.position
+    this.#after = journal.position > 0 ? '' : undefined
+    // A stored try may be what has ended the previous process. Another one would escape the count of its crashes.
+    this.#tried = new Set(
+      journal
+        .pending()
+        .filter(isTry)
+        .map(({ target }) => target),
+    )
+  }
+
+  get canAdvance(): boolean {
+    return this.#after !== undefined && !this.#host.isPaused && this.#host.waiting.internal < TRIES_PER_TURN
+  }
+
+  advance(): void {
+    if (!this.canAdvance) return
+    const page = this.#journal.list({ quarantined: true, after: this.#after, limit: TRIES_PER_TURN })
+    this.#after = page.at(-1)?.address
+    for (const { address } of page) {
+      const record = this.#host.read(address)?.record
+      if (record !== undefined && this.#isToBeTried(record)) this.#host.submit(tryCommand(record))
+    }
+    if (this.#after === undefined) this.#tried.clear()
+  }
+
+  /** Spares a client the refusal of an actor that is fixed, and that the scan has not reached yet. */
+  beforeStep({ kind, target }: Command, open: OpenCommit): Command | undefined {
+    if (this.#after === undefined || kind !== 'message' || target <= this.#after) return undefined
+    // The detector must mark each command before its step.
+    if (this.#host.isPaused || this.#poisonDetector?.isActive) return undefined
+    const actor = open.tryActor(target)
+    if (actor === undefined || !this.#isToBeTried(actor.record)) return undefined
+    const command = tryCommand(actor.record)
+    if (remainingBug(actor, command, open) === undefined) return command
+    this.#tried.add(target)
+    return undefined
+  }
+
+  intercept(command: Command, delivery: Delivery | undefined, { open }: Steps): boolean {
+    const actor = isTry(command) ? open.tryActor(command.target) : undefined
+    if (actor === undefined) return false
+    const suspension = actor.record.quarantine?.suspension
+    // The actor may have changed since the scan has read it.
+    if (command.sender === command.target && (suspension === undefined || suspension.needsOperator))
+      return true
+    const bug = suspension && remainingBug(actor, command, open)
+    if (bug === undefined) return false
+    open.reply(delivery, {
+      ok: false,
+      error: new SuspendedError(command.target, `${bug.name}: ${bug.message}`),
+    })
+    return true
+  }
+
+  #isToBeTried({ address, quarantine }: ActorRecord): boolean {
+    const suspension = quarantine?.suspension
+    if (suspension === undefined || suspension.needsOperator) return false
+    return suspension.position <= this.#ownedFrom && !this.#tried.has(address)
+  }
+}
+
+function isTry(command: Command): boolean {
+  return command.kind === 'operator' && (command.order.type === 'retry' || command.order.type === 'release')
+}
+
+function tryCommand({ address, incarnation, seq }: ActorRecord): Command {
+  const commandId = `${address}.${incarnation}.${seq}.try`
+  return { kind: 'operator', commandId, sender: address, target: address, order: { type: 'retry' } }
+}
+
+/**
+ * Releases a copy of the actor, and steps it up to the command that has failed. If that command is not held, the actor only has to replay.
+ * Returns the error that would suspend the actor again.
+ */
+function remainingBug(
+  { record, binding }: ActorInstance,
+  release: Command,
+  open: OpenCommit,
+): ErrorValue | undefined {
+  const deps = open.stepDeps()
+  try {
+    const resumed = applyCommand(revive(record, binding), release, deps)
+    if (resumed.kind !== 'applied') return undefined
+    if (resumed.thrown !== undefined) return resumed.thrown
+    let actor = resumed.instance
+    const failedId = record.quarantine?.suspension?.commandId
+    const count = resumed.released.findIndex(({ commandId }) => commandId === failedId) + 1
+    for (const command of resumed.released.slice(0, count)) {
+      const isOwn = command.target === record.address
+      const result = applyCommand(isOwn ? actor : undefined, command, deps)
+      if ('fault' in result && result.fault?.isBug) return result.fault.error
+      if (isOwn && result.kind === 'applied') actor = result.instance
+    }
+    const problem = count === 0 ? binding.logic.replayProblem?.(actor.state, record.address) : undefined
+    return problem === undefined || problem.isWarning ? undefined : toErrorValue(problem)
+  } catch (error) {
+    return toErrorValue(error)
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * The steps of a suspension. In edition 2 a bug in an actor's own code stops the actor until the code is fixed. A suspension is stored as
+ * a quarantine, so no timer fires and no attempt begins. Unlike a quarantine it leaves the children running, and each held command has
+ * its time of arrival in `at`.
+ *
+ * The step that has failed leaves no entry. The history has the operation `suspend` instead, so it replays under the fixed code too.
+ * commit/failed-commands.ts suspends actors and holds their commands, and recovery/suspended-actors.ts resumes them.
+ */
+
+import {
+  CountLimitError,
+  type ErrorValue,
+  OverloadedError,
+  TooLargeError,
+  type TracedErrorValue,
+} from '../../../../actors/errors/errors.js'
+import type { Command, OperationOf, OperatorCommand } from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import { isReservedType } from '../../../../machines/index.js'
+import { isDelayedEvent } from './actor-instance.js'
+import { awaits } from './apply-result.js'
+import { type Draft, sendResult } from './draft.js'
+import { timerCommand } from './timer-command.js'
+
+type Suspend = OperationOf<'suspend'>
+
+const REASON_CHARS_MAX = 300
+
+/** Whether only a change of the actor's code can repair what its step has thrown. @param draft as the step has left it */
+export function isBug(draft: Draft, command: Command, thrown: unknown): boolean {
+  if ([OverloadedError, TooLargeError, CountLimitError].some(limit => thrown instanceof limit)) return false
+  const isWorkflow = draft.binding.logic.cancel !== undefined
+  switch (command.kind) {
+    case 'start':
+      return false
+    case 'message': {
+      // A selector runs after the logic. Its name and its argument come from the sender.
+      const isOfSelector = command.ask?.selector !== undefined && draft.state !== draft.before.state
+      return (
+        isWorkflow && !isOfSelector && !isReservedType(command.event.type) && command.delayMs === undefined
+      )
+    }
+    case 'timer':
+      return (
+        isWorkflow ||
+        !draft.before.record.timers.some(timer => timer.number === command.timer && isDelayedEvent(timer))
+      )
+    case 'result':
+      return true
+    case 'operator':
+      return ['spawn', 'cancel', 'stop', 'overflow'].includes(command.order.type)
+  }
+}
+
+export function suspendCommand(
+  { address, incarnation, seq }: ActorRecord,
+  error: TracedErrorValue,
+  details: Omit<Suspend, 'type' | 'error'> = {},
+): OperatorCommand {
+  return {
+    kind: 'operator',
+    commandId: `${address}.${incarnation}.${seq}.suspend`,
+    sender: address,
+    target: address,
+    order: { type: 'suspend', error, ...details },
+  }
+}
+
+/** An actor that is suspended already keeps its first error, but may come to need an operator. */
+export function canSuspend({ quarantine }: ActorRecord, { needsOperator }: Suspend): boolean {
+  if (quarantine?.suspension === undefined) return quarantine === undefined
+  return needsOperator === true && quarantine.suspension.needsOperator !== true
+}
+
+export function suspend(draft: Draft, { type: _, error: traced, ...details }: Suspend): void {
+  const { record } = draft
+  const { quarantine, seq, position, at: since } = record
+  // Only the entry holds the stack.
+  const { stack: __, ...error } = traced
+  const reason = `${error.name}: ${error.message}`.slice(0, REASON_CHARS_MAX).toWellFormed()
+  const suspension = { error, seq, position, ...details, ...quarantine?.suspension }
+  draft.mayUse(FORMAT_OF.editions)
+  draft.addSize([reason, suspension])
+  record.quarantine = { reason, since, held: [], ...quarantine, suspension }
+}
+
+/** Ends a quarantine or a suspension, and releases the commands that it has held. */
+export function endQuarantine(draft: Draft): void {
+  draft.released = [...draft.released, ...commandsToRelease(draft.record)]
+  delete draft.record.quarantine
+}
+
+/** The held commands in their order. After a suspension, each timer that is due comes before the commands that arrived after its time. */
+export function commandsToRelease(record: ActorRecord): readonly Command[] {
+  const { held = [], suspension } = record.quarantine ?? {}
+  const latestFirst = record.timers
+    .filter(({ dueAt }) => suspension !== undefined && dueAt <= record.at)
+    .sort((a, b) => b.dueAt - a.dueAt || b.number - a.number)
+  const commands: Command[] = []
+  const addTimersUntil = (time: number): void => {
+    while (latestFirst.length > 0 && latestFirst.at(-1)!.dueAt <= time)
+      commands.push(timerCommand(record, latestFirst.pop()!))
+  }
+  for (const command of held) {
+    addTimersUntil(command.at ?? record.at)
+    const spawn = spawnIn(command)
+    if (spawn === undefined || awaits({ record }, spawn)) commands.push(command)
+  }
+  addTimersUntil(record.at)
+  return commands
+}
+
+export function spawnIn(command: Command): OperationOf<'spawn'> | undefined {
+  return command.kind === 'operator' && command.order.type === 'spawn' ? command.order : undefined
+}
+
+/** Ends the suspension without the command that has caused it. Whatever waits for that command gets an error. */
+export function dropCommand(draft: Draft): void {
+  const { commandId, error } = draft.record.quarantine!.suspension!
+  const message = `an operator dropped the command on which ${draft.record.address} was suspended: ${error.message}`
+  endQuarantine(draft)
+  draft.released = draft.released.flatMap(command =>
+    command.commandId === commandId
+      ? drop(draft, command, { name: 'Error', code: 'StepFailed', message })
+      : command,
+  )
+}
+
+/** Returns the commands that take the place of the dropped command. */
+function drop(draft: Draft, command: Command, error: ErrorValue): readonly Command[] {
+  const failure = { status: 'error', error, retry: false } as const
+  if (command.kind === 'result' && command.outcome.status !== 'snapshot') {
+    // Code that has thrown on one error would throw on the next one too.
+    const ends = command.outcome.status === 'error' ? 'actor' : 'invocation'
+    return [{ ...command, outcome: { ...failure, ends } }]
+  }
+  if (command.kind === 'timer')
+    draft.record.timers = draft.record.timers.filter(({ number }) => number !== command.timer)
+  const waiting = command.kind === 'message' ? command.ask?.replyTo : spawnIn(command)?.token
+  if (waiting !== undefined) sendResult(draft, waiting, failure)
+  return []
+}
