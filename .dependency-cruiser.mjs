@@ -122,6 +122,12 @@ const otherRules = [
     to: { path: '^runtime/core/engine/(?!index[.]ts$)' },
   },
   {
+    name: 'http-knows-no-feature',
+    comment: 'Register what the handler must know of a feature in runtime/features/requests.ts.',
+    from: { path: under('runtime/api/http') },
+    to: { path: '^runtime/features/(?!requests[.]ts$)' },
+  },
+  {
     name: 'no-input-or-output',
     comment: 'actors/ and machines/ do no input or output. Take it as a port.',
     // The text around a call, and under Bun that of any function, can only be read from its file.

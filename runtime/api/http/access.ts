@@ -11,13 +11,12 @@ import { AccessError } from '../../../actors/errors/wire-error.js'
 import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { currentOrLast } from '../../core/views/last-described.js'
-import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
-import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
+import { BUILT_IN_TYPES } from '../../features/requests.js'
 import type { HttpRequest } from './exchange.js'
 import { assertGranted, type Grant, isGrantable, problemOfGrant } from './grants.js'
 import { type Permission, permissionsFor } from './permissions.js'
 
-const LISTED_BUILT_INS = [BATCH_TYPE, SCHEDULE_TYPE]
+const LISTED_BUILT_INS = [...BUILT_IN_TYPES].flatMap(([type, { isListed }]) => (isListed ? type : []))
 
 type Decision = string | Grant | false | null | undefined
 

@@ -29,8 +29,7 @@ import { callByName } from '../../core/views/forwarding-api.js'
 import { BLOBS } from '../../core/views/redacted-value.js'
 import { redactingApi } from '../../core/views/redaction.js'
 import { whyVerbs } from '../../core/views/why.js'
-import { BATCH_TYPE, useStoredNames } from '../../features/batches/batch-workflow.js'
-import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
+import { BUILT_IN_TYPES } from '../../features/requests.js'
 import { type AccessOptions, Guard } from './access.js'
 import { replyBlob, serveBlob } from './blobs.js'
 import { assertNotForged } from './cross-origin.js'
@@ -237,15 +236,15 @@ async function authorizedInput(
   try {
     const body = await (http.body === undefined ? unexpectedBodyOf : bodyOf)(request, limits)
     const input = readInput(name, { ...parts, headers, body })
-    if (parts.params.type === BATCH_TYPE) useStoredNames(input)
+    const builtIn = BUILT_IN_TYPES.get(parts.params.type ?? '')
+    builtIn?.useStoredNames?.(input)
     const allowed = guard && (await guard.verb(request, name, input))
     const [known, grant] = typeof allowed === 'object' ? [allowed.caller, allowed] : [allowed]
     const isOperation = role === 'operate' || (role === 'act' && parts.params.type?.startsWith('perdure:'))
     const isDecision = approvalsIn(Object(input.event)).length > 0
     const remote = known === undefined ? (isOperation || isDecision) && { via } : { name: known, via }
     const caller = isLocal === true ? callerIn(headers[CALLER_HEADER]) : remote
-    // Consumers acknowledge events all the time.
-    const isRoutine = parts.params.type === GROUP_TYPE && Object(input.event).type === 'SYNC'
+    const isRoutine = builtIn?.isRoutine?.(Object(input.event))
     if (caller && (role === 'act' || role === 'operate') && !isRoutine) input.caller = caller
     return { input, hasBody: body !== undefined, grant }
   } catch (error) {

@@ -12,9 +12,8 @@ import { checkedAddresses } from '../../../actors/contract/waits.js'
 import { type Address, addressOf, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import { defined } from '../../../actors/util/defined.js'
-import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
-import { GROUP_TYPE } from '../../features/consumer-groups/group-actor.js'
-import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
+import type { IndirectEffect } from '../../core/handle/built-in-type.js'
+import { BUILT_IN_TYPES } from '../../features/requests.js'
 
 /** What `authorize` is asked for. */
 export interface Permission {
@@ -92,13 +91,7 @@ async function* onQueue(asked: Permission, deps: PermissionDeps): AsyncGenerator
   for (const { type } of users) yield { ...asked, type }
 }
 
-/** What a command to a built-in actor will do. Without `types`: to actors of any type. */
-interface Effect extends Pick<Permission, 'verb' | 'role'> {
-  readonly types?: readonly unknown[]
-  readonly alsoVerbs?: readonly string[]
-}
-
-const ANYTHING: Effect = { verb: 'terminate', role: 'operate' }
+const ANYTHING: IndirectEffect = { verb: 'terminate', role: 'operate' }
 const STOPPING: ReadonlySet<VerbName> = new Set([
   'cancel',
   'terminate',
@@ -115,62 +108,26 @@ async function* onActor(
 ): AsyncGenerator<Permission> {
   const { role } = verbOf(name)
   const own = { verb: name, role, ...idOf(rootOf(address)) }
-  if (!isBuiltIn(own.type) || STOPPING.has(name)) return yield own
+  const builtIn = BUILT_IN_TYPES.get(own.type)
+  if (builtIn === undefined || STOPPING.has(name)) return yield own
   if (role === 'view') {
     yield own
-    for (const type of await subjectsOf(rootOf(address), deps.api))
+    for (const type of await builtIn.subjectsOf(rootOf(address), deps.api))
       yield { verb: name, role, ...defined({ type }) }
     return
   }
   const isCommand = role === 'act' && parentOf(address) === undefined
-  const { types, alsoVerbs = [], ...effect } = isCommand ? await effectOf(address, input, deps.api) : ANYTHING
+  const command = {
+    address,
+    input: Object(input.input ?? Object(input.start).input),
+    event: input.event === undefined ? undefined : Object(input.event),
+  }
+  const known = isCommand ? await builtIn.effectOf(command, deps.api) : undefined
+  const { types, alsoVerbs = [], ...effect } = known ?? ANYTHING
   yield { ...own, role: effect.role }
   // A batch on schedules, or a schedule of batches, can lead to any operation.
-  if (types?.every(type => typeof type === 'string' && !isBuiltIn(type)))
+  if (types?.every(type => typeof type === 'string' && !BUILT_IN_TYPES.has(type)))
     for (const type of new Set(types as string[]))
       for (const verb of [effect.verb, ...alsoVerbs]) yield { ...effect, verb, type }
   else yield* onAllTypes(ANYTHING, deps)
-}
-
-function isBuiltIn(type: string): boolean {
-  return type === BATCH_TYPE || type === SCHEDULE_TYPE || type === GROUP_TYPE
-}
-
-/** The type whose actors a built-in actor counts, if it exists. Undefined where its history does not say. */
-async function subjectsOf(address: Address, api: Api): Promise<(string | undefined)[]> {
-  const actor = await api.get({ address })
-  if (actor === undefined) return []
-  const { plan, source } = Object(actor.context)
-  if (idOf(address).type !== BATCH_TYPE) return [(plan ?? source)?.type]
-  const [first] = await api.history({ address, limit: 1 }).catch(() => [])
-  const { input, start } = Object(first?.command)
-  return [(input ?? start?.input)?.query?.type]
-}
-
-async function effectOf(address: Address, request: Fields, api: Api): Promise<Effect> {
-  const input = Object(request.input ?? Object(request.start).input)
-  const event = Object(request.event)
-  const { type } = idOf(address)
-  if (type === BATCH_TYPE) {
-    const [verb, ...others] = Object.keys(Object(input.order))
-    if (request.event !== undefined || verb === undefined || others.length > 0) return ANYTHING
-    const alsoVerbs =
-      verb === 'retry' && input.query?.problem !== undefined ? ['reset', 'retryDeadLetter'] : []
-    return {
-      verb,
-      alsoVerbs,
-      role: verb === 'send' ? 'act' : 'operate',
-      types: [input.query?.type, ...(await subjectsOf(address, api))],
-    }
-  }
-  const stored = Object((await api.get({ address }))?.context)
-  const typesIn = (...holders: unknown[]) =>
-    holders.filter(holder => holder !== undefined).map(holder => Object(holder).type)
-  if (type === SCHEDULE_TYPE) {
-    const role =
-      event.type === 'PAUSE' || event.type === 'RESUME' || event.type === 'REMOVE' ? 'operate' : 'act'
-    return { verb: 'start', role, types: typesIn(stored.plan, input.plan, event.plan) }
-  }
-  const role = event.type === 'REMOVE' || 'moved' in event ? 'operate' : 'work'
-  return { verb: 'eventLog', role, types: typesIn(stored.source, event.source) }
 }

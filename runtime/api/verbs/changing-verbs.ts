@@ -32,7 +32,7 @@ import type { Retries } from '../../core/shard/retry/retries.js'
 import type { Shard, ShardService } from '../../core/shard/shard-service.js'
 import { actorView } from '../../core/views/views.js'
 import { retryCommand } from '../../features/batches/retry-problem.js'
-import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../../features/queues/worker-verbs.js'
+import { stopRequestFor } from '../../features/queues/worker-verbs.js'
 
 export interface CommandDeps {
   readonly service: ShardService
@@ -246,17 +246,10 @@ export function operationVerbs(deps: CommandDeps, retries: Retries) {
   } satisfies Partial<Api>
 }
 
-/** What workers ask for and report. */
-export function workerVerbs(deps: CommandDeps) {
+/** What the holder of an attempt's token reports. */
+export function attemptVerbs(deps: CommandDeps) {
   const { service } = deps
-  const report: Api['report'] = async request =>
-    applyReports(request, { ...deps, bindings: service.bindings })
   return {
-    report,
-    async poll(request) {
-      const tasks = await deps.shard().host.queues.poll(admitPoll(request, service.limits))
-      return request.signal?.aborted === true ? releaseAll({ report }, tasks) : tasks
-    },
     async complete(request) {
       assertKnown(service, readAttemptToken(request.token).actor)
       return receipt(deps, await completed(service, request))

@@ -17,8 +17,8 @@ import { assertTakesAddress } from '../../core/views/parameters.js'
 import { publishedPage } from '../../core/views/published-page.js'
 import { actorView, letterView, typeView } from '../../core/views/views.js'
 import { whyVerbs } from '../../core/views/why.js'
-import { appliedIf } from '../../features/batches/apply-if.js'
-import { assertKnown, operationVerbs, root, sendingVerbs, workerVerbs } from './changing-verbs.js'
+import { featureVerbs } from '../../features/requests.js'
+import { assertKnown, attemptVerbs, operationVerbs, root, sendingVerbs } from './changing-verbs.js'
 import { journalVerbs } from './journal-verbs.js'
 import { withProblemsOfFormat } from './legacy-problems.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
@@ -69,14 +69,14 @@ export function liveApi(deps: LiveDeps): Api {
     ...readingVerbs(service),
     ...sendingVerbs(deps),
     ...operationVerbs(deps, retries),
-    ...workerVerbs(deps),
+    ...attemptVerbs(deps),
+    ...featureVerbs({ service, retries, shard: () => deps.shard(), root: address => root(service, address) }),
     ...pauseVerbs(deps),
     ...waitVerbs(deps, fromJournal),
     async timeline(request) {
       assertKnown(service, request.address)
       return fromJournal.timeline(request)
     },
-    applyIf: request => appliedIf(() => root(service, request.address), service, retries, request),
     async previewRetry({ address }) {
       assertKnown(service, address)
       return retries.preview(address)

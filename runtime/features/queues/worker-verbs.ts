@@ -24,6 +24,18 @@ interface ReportDeps {
   shard(): Shard
 }
 
+export function queueVerbs(service: ShardService, shard: () => Shard): Pick<Api, 'poll' | 'report'> {
+  const report: Api['report'] = async request =>
+    applyReports(request, { service, shard, bindings: service.bindings })
+  return {
+    report,
+    async poll(request) {
+      const tasks = await shard().host.queues.poll(admitPoll(request, service.limits))
+      return request.signal?.aborted === true ? releaseAll({ report }, tasks) : tasks
+    },
+  }
+}
+
 /** @throws PerdureError `InvalidEvent` */
 export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
   const {
@@ -107,7 +119,7 @@ export function refusedReport(thrown: unknown): ReportResult {
   return { error: toWireError(error) }
 }
 
-export function applyReports(input: Input<'report'>, deps: ReportDeps): Promise<ReportResult[]> {
+function applyReports(input: Input<'report'>, deps: ReportDeps): Promise<ReportResult[]> {
   const tokens = admitReports(input, deps.service.limits)
   return Promise.all(input.reports.map((report, at) => applyReport(report, tokens[at]!, deps)))
 }
