@@ -14,7 +14,7 @@ import { journalFiles, type LitestreamOptions, openJournal, type SqliteJournal }
 import type { AnyDefinition } from '../machines/index.js'
 import type { RunningInspector } from './addons/inspector/inspect-server.js'
 import { type Outbox, outboxStore } from './addons/outbox/store.js'
-import type { LocalClient } from './api/client/local-client.js'
+import type { BaseClient } from './api/client/base-client.js'
 import type { EventTimeRuntime, Runtime } from './api/client/types.js'
 import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
@@ -298,7 +298,7 @@ async function createReloadedRuntime(options: RuntimeOptions, ifHeld: 'take' | '
 async function createSharedRuntime(
   given: RuntimeOptions,
   ifHeld: 'take' | 'share',
-): Promise<Runtime & LocalClient> {
+): Promise<Runtime & BaseClient> {
   if (ifHeld !== 'take' && ifHeld !== 'share') refuseOption('ifHeld', "'fail', 'take' or 'share'", ifHeld)
   if (given.control === false || given.time !== undefined) {
     const other = given.control === false ? 'control: false' : "time: 'event'"
@@ -354,7 +354,7 @@ async function createSharedRuntime(
 }
 
 /** The owner of the directory may be another process. If it cannot be paused, the runtime is stopped. */
-async function pauseOwner(runtime: Runtime & LocalClient): Promise<void> {
+async function pauseOwner(runtime: Runtime & BaseClient): Promise<void> {
   try {
     await runtime.api.pause({ reason: STARTED_PAUSED, timeoutMs: 0 })
   } catch (error) {
@@ -490,7 +490,7 @@ async function relayFor(
 export function clusterBackup(
   cluster: ClusterOptions,
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
-): LocalClient['backupCluster'] {
+): BaseClient['backupCluster'] {
   return async (to, signal) => {
     const { backupFromClient } = await import('./hosts/backup/client-backup.js')
     return backupFromClient(to, { cluster, clock, limits, logger, holder: thisProcess(), signal })

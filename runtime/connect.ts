@@ -6,7 +6,7 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import type { LocalClient } from './api/client/local-client.js'
+import type { BaseClient } from './api/client/base-client.js'
 import type { Client } from './api/client/types.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'
 import { CONNECTION_NAMES } from './api/nats/connection-options.js'
@@ -68,7 +68,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   return client
 }
 
-async function openClient(options: ConnectOptions): Promise<Client & LocalClient> {
+async function openClient(options: ConnectOptions): Promise<Client & BaseClient> {
   const logger = options.logger ?? quietLogger()
   CONNECT_OPTIONS.assertForSetup(options, logger)
   const access = accessOf(options)

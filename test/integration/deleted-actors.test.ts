@@ -4,7 +4,7 @@ import { suite, type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { limitsWith } from '../../actors/limits/limits.js'
-import { LocalClient } from '../../runtime/api/client/local-client.js'
+import { BaseClient } from '../../runtime/api/client/base-client.js'
 import { RemoteService } from '../../runtime/api/remote/remote-service.js'
 import type { Transport } from '../../runtime/api/remote/transport.js'
 import { connect, createRuntime, defineActor, workflow } from '../../runtime/index.js'
@@ -88,7 +88,7 @@ test('an actor that is deleted while a client is disconnected fails only its own
       service.limits,
     ),
   })
-  const client = new LocalClient(remote, console)
+  const client = new BaseClient(remote, console)
   for (const key of ['gone', 'other']) await rt.actor(brief, key).start()
   const [gone, other] = [
     notFound(client.actor(brief, 'gone').output()),

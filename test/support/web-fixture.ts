@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test'
 import { pino } from 'pino'
 import { z } from 'zod'
 import { createClient, type Live, type WebClientOptions } from '../../runtime/addons/web/client.js'
-import type { LocalClient } from '../../runtime/api/client/local-client.js'
+import type { BaseClient } from '../../runtime/api/client/base-client.js'
 import { fetchHandler } from '../../runtime/api/http/fetch.js'
 import { type HandlerDeps, httpHandler } from '../../runtime/api/http/handler.js'
 import { connect, createRuntime, type RuntimeOptions, workflow } from '../../runtime/index.js'
@@ -96,7 +96,7 @@ export async function webFixture(
 
 /** A client of another handler on the same runtime, with some of its dependencies replaced. */
 export function clientOn(served: object, replace: (deps: HandlerDeps) => Partial<HandlerDeps>) {
-  const { api, handlerDeps } = served as LocalClient
+  const { api, handlerDeps } = served as BaseClient
   const handler = fetchHandler(httpHandler(api, { ...handlerDeps, ...replace(handlerDeps) }))
   return createClient<[typeof account]>({
     url: 'http://localhost',

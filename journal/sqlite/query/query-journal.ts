@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { journalFiles } from '../../files/directory.js'
-import { inProcess } from '../../threads/in-process.js'
+import { inChildProcess } from '../../threads/child-process.js'
 import { queryByThread } from '../../threads/reading-threads.js'
 import { inWorker } from '../../threads/start-thread.js'
 import type { SqlJob, SqlResult } from './sql-job.js'
@@ -39,7 +39,7 @@ export async function queryJournal<Row = Record<string, unknown>>(
 }
 
 async function run(job: SqlJob, signal: AbortSignal | undefined): Promise<SqlResult> {
-  const result = await inProcess<SqlResult>(
+  const result = await inChildProcess<SqlResult>(
     { role: 'copy', job: { ...job, hasOwnProcess: true } },
     'a query',
     signal,

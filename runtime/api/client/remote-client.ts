@@ -9,13 +9,13 @@ import { admitBuiltIn } from '../../features/built-in.js'
 import type { HandlerDeps } from '../http/handler.js'
 import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
 import type { Transport } from '../remote/transport.js'
-import { LocalClient } from './local-client.js'
+import { BaseClient } from './base-client.js'
 import type { Client } from './types.js'
 
 /** Closes the connection that a service uses. */
 type Disconnect = () => void | Promise<void>
 
-export class RemoteClient extends LocalClient implements Client {
+export class RemoteClient extends BaseClient implements Client {
   readonly #service: RemoteService
   readonly #disconnect: Disconnect | undefined
 

@@ -39,7 +39,7 @@ export interface DetachedDeps {
 }
 
 /** The side of the old process. */
-export class DetachedAttempts implements Successor {
+export class DetachedSession implements Successor {
   readonly at: MemberSession
   readonly blobs: BlobStore
   readonly #deps: DetachedDeps

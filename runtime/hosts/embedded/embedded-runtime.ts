@@ -15,7 +15,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { within } from '../../../actors/ports/timers.js'
 import { lastBackupAt, type Replication } from '../../../journal/index.js'
-import { LocalClient } from '../../api/client/local-client.js'
+import { BaseClient } from '../../api/client/base-client.js'
 import type { Runtime } from '../../api/client/types.js'
 import { type HandlerDeps, type Health, metricsOff } from '../../api/http/handler.js'
 import { type About, type LiveDeps, liveApi } from '../../api/verbs/live-api.js'
@@ -48,7 +48,7 @@ import { packageVersion } from '../../core/util/package-version.js'
 import { StorageHealth } from '../../core/util/storage-health.js'
 import type { OwnClient } from '../../features/batches/client.js'
 import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../../features/built-in.js'
-import { DetachedAttempts, type DetachedDeps, FormerOwners } from './detached-attempts.js'
+import { type DetachedDeps, DetachedSession, FormerOwners } from './detached-attempts.js'
 
 export interface EmbeddedOptions extends Pick<LiveDeps, 'relay'> {
   readonly actors: readonly Definition[]
@@ -91,7 +91,7 @@ export interface Endpoint {
 
 const NO_PAUSE = "a runtime with time: 'event' cannot be paused"
 
-export class EmbeddedRuntime extends LocalClient implements Runtime {
+export class EmbeddedRuntime extends BaseClient implements Runtime {
   readonly service: ShardService
   readonly bindings: Bindings
   /** Address of the inspector, if there is one. */
@@ -309,7 +309,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   }
 
   /** Stops for another owner of the directory, and leaves the attempts of users running. Resolves with them, if there are any. */
-  async handOver(deps: DetachedDeps): Promise<DetachedAttempts | undefined> {
+  async handOver(deps: DetachedDeps): Promise<DetachedSession | undefined> {
     const { host } = this.#shard
     const detached = this.#stopped === undefined ? this.#detach(deps) : undefined
     if (detached === undefined) return void (await this.stop())
@@ -321,11 +321,11 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     return detached
   }
 
-  #detach(deps: DetachedDeps): DetachedAttempts | undefined {
+  #detach(deps: DetachedDeps): DetachedSession | undefined {
     const { runner } = this.#shard.host
     try {
       return runner.stop('the runtime is stopping', USERS_GO_ON)
-        ? new DetachedAttempts(runner, deps)
+        ? new DetachedSession(runner, deps)
         : undefined
     } catch (error) {
       deps.logger.warn(

@@ -18,7 +18,7 @@ import type { ControlApi } from '../../api/control/control-api.js'
 import { isAway } from '../../api/remote/reconnecting.js'
 import type { Grace, RunOwner } from '../../core/engine/index.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
-import type { DetachedAttempts, DetachedDeps } from './detached-attempts.js'
+import type { DetachedDeps, DetachedSession } from './detached-attempts.js'
 
 /** How often a starting runtime, and one that stands by, try the locks. */
 const START_POLL_MS = 20
@@ -54,7 +54,7 @@ export interface OwnershipDeps<Owner> {
 
 interface Resigning extends Pick<Runtime, 'stop'> {
   /** Absent for a member of a cluster, whose attempts end with its session. */
-  handOver?(deps: DetachedDeps): Promise<DetachedAttempts | undefined>
+  handOver?(deps: DetachedDeps): Promise<DetachedSession | undefined>
   beginGracePeriod?(grace: Grace): Promise<unknown> | undefined
 }
 
@@ -69,7 +69,7 @@ export class Ownership<Owner extends Resigning> {
   /** Resolves when the last handover has released the directory. */
   #released: Promise<void> | undefined
   /** What earlier runtimes of this process have left running. */
-  readonly #detached = new Set<DetachedAttempts>()
+  readonly #detached = new Set<DetachedSession>()
   /** Whether it was replaced within this process, and waits for a call. */
   #isDormant = false
   #isStopped = false

@@ -8,7 +8,7 @@ import { verbOf } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import { within } from '../../../actors/ports/timers.js'
-import type { LocalClient } from '../../api/client/local-client.js'
+import type { BaseClient } from '../../api/client/base-client.js'
 import { assertCompatibleDefinitions, RemoteClient } from '../../api/client/remote-client.js'
 import type { Runtime } from '../../api/client/types.js'
 import { type ControlApi, controlApi } from '../../api/control/control-api.js'
@@ -22,7 +22,7 @@ import { Ownership, type OwnershipDeps } from './ownership.js'
 
 /** An embedded runtime, or a member of a cluster. */
 export type Owner = Runtime &
-  Pick<LocalClient, 'api' | 'handlerDeps'> &
+  Pick<BaseClient, 'api' | 'handlerDeps'> &
   Partial<Pick<EmbeddedRuntime, 'handOver' | 'beginGracePeriod'>>
 
 type OwnTransport = Transport & { close?(): Promise<void> }
@@ -34,7 +34,7 @@ export interface SharedDeps extends Omit<RemoteDeps, 'transport'>, Omit<Ownershi
 }
 
 /** @throws SetupError as `createRuntime` does */
-export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & LocalClient> {
+export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime & BaseClient> {
   const control = controlApi(deps)
   const ownership = new Ownership({ ...deps, control })
   try {

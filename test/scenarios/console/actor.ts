@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { LocalClient } from '../../../runtime/api/client/local-client.js'
+import type { BaseClient } from '../../../runtime/api/client/base-client.js'
 import { redactingApi } from '../../../runtime/core/views/redaction.js'
 import type { Fixture } from '../../support/console/fixture.js'
 import type { Tab } from '../../support/console/tab.js'
@@ -98,7 +98,7 @@ async function approveRefund(t: TestContext, fixture: Fixture): Promise<void> {
       ['TOOL_APPROVAL: approved', 'saw the photo'],
     ],
   )
-  const redacting = redactingApi((fixture.runtime as unknown as LocalClient).api, new Set(['reason']))
+  const redacting = redactingApi((fixture.runtime as unknown as BaseClient).api, new Set(['reason']))
   assert.equal((await redacting.audit({ type: 'refunds', key: 'a-3' }))[0]?.reason, '[redacted]')
 
   await agent.send({ type: 'MESSAGE', message: 'Secret' })

@@ -1,7 +1,7 @@
 /** Signing in, what a viewer may not do, and an operator's task in the view Audit. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { LocalClient } from '../../../runtime/api/client/local-client.js'
+import type { BaseClient } from '../../../runtime/api/client/base-client.js'
 import { consoleHandler } from '../../../runtime/api/http/console-handler.js'
 import { httpHandler } from '../../../runtime/api/http/handler.js'
 import { listeningOf } from '../../../runtime/tools/cli/input/tokens.js'
@@ -11,7 +11,7 @@ import { Tab } from '../../support/console/tab.js'
 const SECRETS = { ann: 'a'.repeat(16), vera: 'v'.repeat(16) }
 
 export async function auditTasks(t: TestContext, fixture: Fixture): Promise<void> {
-  const { api, handlerDeps } = fixture.runtime as unknown as LocalClient
+  const { api, handlerDeps } = fixture.runtime as unknown as BaseClient
   const { authorize } = listeningOf({}, `ann:operate:${SECRETS.ann} vera:view:${SECRETS.vera}`)
   const origin = await serve(
     t,

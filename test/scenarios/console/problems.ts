@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { LocalClient } from '../../../runtime/api/client/local-client.js'
+import type { BaseClient } from '../../../runtime/api/client/base-client.js'
 import { consoleHandler } from '../../../runtime/api/http/console-handler.js'
 import { httpHandler } from '../../../runtime/api/http/handler.js'
 import type { Permission } from '../../../runtime/index.js'
@@ -67,7 +67,7 @@ export async function problemTasks(t: TestContext, fixture: Fixture): Promise<vo
   })
 
   await t.test('the team of one type follows an incident from Problems to Find, and retries it', async t => {
-    const { api, handlerDeps } = runtime as unknown as LocalClient
+    const { api, handlerDeps } = runtime as unknown as BaseClient
     const types = ['order']
     const authorize = (_: unknown, { verb, type }: Permission) =>
       (types.includes(type ?? '') || ['describe', 'stats', 'caller'].includes(verb)) && 'team'

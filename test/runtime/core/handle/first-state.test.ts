@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Address } from '../../../../actors/model/address.js'
-import { LocalClient } from '../../../../runtime/api/client/local-client.js'
+import { BaseClient } from '../../../../runtime/api/client/base-client.js'
 import type { ActorService } from '../../../../runtime/core/handle/service.js'
 import { defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
@@ -58,7 +58,7 @@ suite('waiting for a state of a remote actor', () => {
     await near.ask({ type: 'ADD', n: 1 }, { id: 'asked' })
     for (let n = 0; n < 3; n++) await near.send({ type: 'ADD', n: 1 })
     const read = gate()
-    const far = new LocalClient(farFrom(rt, () => read.opened)).actor(counter, 'c')
+    const far = new BaseClient(farFrom(rt, () => read.opened)).actor(counter, 'c')
     let judged = 0
     const asked = far.ask(
       { type: 'ADD', n: 1 },
@@ -83,7 +83,7 @@ suite('waiting for a state of a remote actor', () => {
     await near.ask({ type: 'ADD', n: 1 }, { id: 'asked' })
     await near.send({ type: 'ADD', n: 1 })
     const read = gate()
-    const far = new LocalClient(farFrom(rt, () => read.opened)).actor(counter, 'c')
+    const far = new BaseClient(farFrom(rt, () => read.opened)).actor(counter, 'c')
     let judged = 0
     const until = (snapshot: { context: { n: number } }) => {
       judged++
@@ -101,7 +101,7 @@ suite('waiting for a state of a remote actor', () => {
     const near = rt.actor(counter, 'c')
     await near.send({ type: 'ADD', n: 1 })
     const read = gate()
-    const far = new LocalClient(farFrom(rt, () => read.opened)).actor(counter, 'c')
+    const far = new BaseClient(farFrom(rt, () => read.opened)).actor(counter, 'c')
     const waiting = far.waitFor(snapshot => snapshot.context.n >= 1)
     await near.send({ type: 'ADD', n: 1 })
     read.open()
@@ -113,7 +113,7 @@ suite('waiting for a state of a remote actor', () => {
     const near = rt.actor(counter, 'c')
     for (let n = 0; n < 5; n++) await near.send({ type: 'ADD', n: 1 })
     const tick = () => new Promise<void>(setImmediate)
-    const far = new LocalClient(farFrom(rt, tick)).actor(counter, 'c')
+    const far = new BaseClient(farFrom(rt, tick)).actor(counter, 'c')
     const adding = (async () => {
       for (let n = 0; n < 40; n++) {
         await near.send({ type: 'ADD', n: 1 })
@@ -135,7 +135,7 @@ suite('waiting for a state of a remote actor', () => {
 
   test('a wait rejects with the error of a failed read, and when the runtime stops', async () => {
     await using rt = await engineFixture([counter])
-    const far = new LocalClient(farFrom(rt, () => Promise.reject(new RangeError('nobody there')))).actor(
+    const far = new BaseClient(farFrom(rt, () => Promise.reject(new RangeError('nobody there')))).actor(
       counter,
       'c',
     )

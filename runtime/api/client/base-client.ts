@@ -1,4 +1,4 @@
-/** A client on an `ActorService`: gives handles, lists actors, runs operations and serves the HTTP API. */
+/** What runtimes and remote clients share. On an `ActorService` it gives handles, lists actors, runs operations and serves the HTTP API. */
 
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
@@ -50,7 +50,7 @@ import {
   pauseRuntime,
 } from './operations.js'
 
-export class LocalClient {
+export class BaseClient {
   readonly #service: ActorService
   readonly #logger: HostLogger | undefined
   #handler: HttpHandler | undefined

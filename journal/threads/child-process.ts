@@ -20,7 +20,7 @@ process.on('message', ({ source, isText, data }) => {
  * @returns undefined if no process can be started. An application that is a single executable would start itself.
  * @throws the signal's reason; Error if the process ends without a result
  */
-export async function inProcess<Done>(
+export async function inChildProcess<Done>(
   data: Omit<ThreadData, 'loading'>,
   what: string,
   signal?: AbortSignal,
@@ -44,7 +44,7 @@ export async function inProcess<Done>(
     )
     signal?.throwIfAborted()
     // It was still starting, and did not ignore these yet.
-    if (how === 'SIGTERM' || how === 'SIGINT') return await inProcess(data, what, signal)
+    if (how === 'SIGTERM' || how === 'SIGINT') return await inChildProcess(data, what, signal)
     if (result === undefined)
       throw new Error(`the process of ${what} ended with ${how}, perhaps for lack of memory`)
     return result
