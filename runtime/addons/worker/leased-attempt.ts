@@ -6,7 +6,7 @@
 import { takePayload } from '../../../actors/codec/codec.js'
 import type { LeasedTask, ReportResult, WorkerReport } from '../../../actors/contract/queues.js'
 import { reportedError } from '../../../actors/errors/wire-error.js'
-import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, InvocationToken, Outcome } from '../../../actors/model/command.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
@@ -23,6 +23,7 @@ import {
   type Observer,
 } from '../../core/engine/index.js'
 import { admitPayload } from '../../core/handle/admission.js'
+import { reconnectDelayMs } from '../../core/util/backoff.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import type { Reporter, ReportSender } from './reporter.js'
 
@@ -55,7 +56,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
   readonly #deps: LeaseDeps
   #unsent: WorkerReport[] = []
   #isSending = false
-  #pauseMs = RECONNECT_INITIAL_MS
+  #retries = 0
   #hasSlot = true
   #isClosed = false
   /** Of the next renewal, or after that of the expiry. */
@@ -155,7 +156,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
   #sendNext(): void {
     this.#isSending = this.#unsent.length > 0 && !this.#isClosed
     if (this.#isSending) return this.#deps.reporter.send(this.#unsent, this)
-    this.#pauseMs = RECONNECT_INITIAL_MS
+    this.#retries = 0
     if (this.attempt.isOver) this.close('the attempt has ended')
   }
 
@@ -165,8 +166,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
       .filter((report, at) => !this.#handleResult(report, results[at]!))
     if (again.length === 0) return this.#sendNext()
     this.#unsent = [...again, ...this.#unsent]
-    this.#deps.clock.after(this.#pauseMs, () => this.#sendNext())
-    this.#pauseMs = Math.min(2 * this.#pauseMs, RECONNECT_MS_MAX)
+    this.#deps.clock.after(reconnectDelayMs(this.#retries++), () => this.#sendNext())
   }
 
   /** False if the report must be sent again. */

@@ -8,10 +8,10 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { LeasedTask } from '../../../actors/contract/queues.js'
-import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import { within } from '../../../actors/ports/timers.js'
 import { ListenerList } from '../../../actors/util/listeners.js'
+import { reconnectDelayMs } from '../../core/util/backoff.js'
 import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
 import { Reporter } from './reporter.js'
 
@@ -112,7 +112,7 @@ export class QueueWorker {
             { queue, error: toErrorValue(error) },
             'the worker cannot poll its queue and keeps trying',
           )
-        await this.#pause(Math.min(RECONNECT_INITIAL_MS * 2 ** failures++, RECONNECT_MS_MAX))
+        await this.#pause(reconnectDelayMs(failures++))
       }
     }
     while (this.#attempts.size > 0) await this.#pause(limits.queueRefreshMs)

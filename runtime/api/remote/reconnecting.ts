@@ -7,10 +7,11 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { ListenerList, onAbort } from '../../../actors/util/listeners.js'
+import { reconnectDelayMs } from '../../core/util/backoff.js'
 
 const OUTAGE_WARNING_MS = 60_000
 
@@ -115,11 +116,11 @@ export class Reconnecting {
   outage(onAway: OnAway = giveUpIfOverdue): Outage {
     const { remoteAwayMsMax } = this.limits
     let since: number | undefined
-    let delayMs = RECONNECT_INITIAL_MS
+    let retries = 0
     return {
       answered: () => {
         since = undefined
-        delayMs = RECONNECT_INITIAL_MS
+        retries = 0
       },
       waitOut: async error => {
         if (this.#over !== undefined) throw this.#over
@@ -127,8 +128,7 @@ export class Reconnecting {
         const now = this.clock.elapsed()
         since ??= now
         onAway(error as PerdureError, now - since >= remoteAwayMsMax)
-        await this.#sleep(delayMs)
-        delayMs = Math.min(2 * delayMs, RECONNECT_MS_MAX)
+        await this.#sleep(reconnectDelayMs(retries++))
       },
     }
   }

@@ -5,11 +5,12 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
+import { RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import { within } from '../../../actors/ports/timers.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
 import type { CommittedState } from '../../core/handle/service.js'
 import { inEmptyContext } from '../../core/util/async-context.js'
+import { reconnectDelayMs } from '../../core/util/backoff.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
 import { available, isSameSource, leasesOf } from './group-actor.js'
@@ -132,8 +133,7 @@ export class GroupConsumer implements Consumer {
         if (this.#failures === 1 && this.#phase === 'running')
           logger?.warn(fields, 'a consumer cannot reach its group and keeps trying')
         // The first retry is immediate, so that a crash under a virtual clock needs no time to pass.
-        if (this.#failures > 0)
-          await this.#wait(Math.min(RECONNECT_MS_MAX, RECONNECT_INITIAL_MS * 2 ** this.#failures))
+        if (this.#failures > 0) await this.#wait(reconnectDelayMs(this.#failures))
         this.#failures++
       }
     }

@@ -14,7 +14,7 @@ import {
 import { stackOf } from '../../../../actors/codec/error-value.js'
 import { PerdureError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
 import { withStorableErrors } from '../../../../actors/errors/returned-errors.js'
-import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
 import { type Address, identityOf, isBuiltIn } from '../../../../actors/model/address.js'
 import { attemptToken } from '../../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
@@ -24,6 +24,7 @@ import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { NO_SERVICES } from '../../../../machines/index.js'
 import { inEmptyContext } from '../../util/async-context.js'
+import { reconnectDelayMs } from '../../util/backoff.js'
 import { BlobUpload, blobsIn, withLoadedBlobs } from '../../util/blobs.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ActivityHooks, ActivityInterceptor } from '../ports/hooks.js'
@@ -136,7 +137,7 @@ export class Attempt {
    * and must not make it run again.
    */
   async #retried<Result>(transfer: () => Promise<Result>): Promise<Result> {
-    for (let waitMs = RECONNECT_INITIAL_MS; ; waitMs = Math.min(2 * waitMs, RECONNECT_MS_MAX)) {
+    for (let retries = 0; ; retries++) {
       try {
         const transferring = transfer()
         this.transfer = transferring.catch(nothing)
@@ -148,12 +149,11 @@ export class Attempt {
           activity: this.request.src,
           error: toErrorValue(error),
         }
-        if (waitMs === RECONNECT_INITIAL_MS)
-          this.#deps.logger.warn(fields, 'a blob could not be read or stored: retrying')
+        if (retries === 0) this.#deps.logger.warn(fields, 'a blob could not be read or stored: retrying')
       } finally {
         this.transfer = undefined
       }
-      await new Promise<void>(resolve => this.#deps.clock.after(waitMs, resolve))
+      await new Promise<void>(resolve => this.#deps.clock.after(reconnectDelayMs(retries), resolve))
     }
   }
 
