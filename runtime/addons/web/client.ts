@@ -1,6 +1,7 @@
 /** `perdure/client`: handles over `fetch`. Nothing in this folder imports Node.js, XState or the code of an actor. */
 
 import { SetupError } from '../../../actors/errors/errors.js'
+import { Sequencer } from '../../../actors/util/sequencer.js'
 import type { AnyDefinition } from '../../../machines/index.js'
 import { Connection } from './connection.js'
 import { FetchHandle } from './handle.js'
@@ -28,6 +29,6 @@ export function createClient<Actors extends WebDefinitions = readonly AnyDefinit
       "createClient: expected as 'url' a path such as '/perdure', or an http or https URL, without a query or credentials",
     )
   const connection = new Connection(options)
-  const shared = { connection, watches: new Watches(connection), lastCommands: new Map() }
+  const shared = { connection, watches: new Watches(connection), sequencer: new Sequencer() }
   return { actor: (type, key) => new FetchHandle(type, key, shared) as never }
 }

@@ -19,6 +19,7 @@ import {
 import { addressOf } from '../../../actors/model/address.js'
 import type { Duration } from '../../../actors/options/duration.js'
 import { defined } from '../../../actors/util/defined.js'
+import type { Sequencer } from '../../../actors/util/sequencer.js'
 import { assertSameActor, ifReadable, type SeenState } from '../../core/handle/same-actor.js'
 import type { Wait } from '../../core/handle/types.js'
 import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
@@ -57,8 +58,8 @@ interface CommandOptions extends Wait {
 interface Shared {
   readonly connection: Connection
   readonly watches: Watches
-  /** For each actor with commands on their way: resolves when the next one may be sent. */
-  readonly lastCommands: Map<string, Promise<unknown>>
+  /** Orders the requests to each actor. */
+  readonly sequencer: Sequencer
 }
 
 /** It is remembered for as long as a caller's id. Grants recognize it by its form. */
@@ -239,11 +240,9 @@ export class FetchHandle {
   }
 
   #inOrder<Result>(work: () => Promise<Result>): Promise<Result> {
-    const { lastCommands } = this.shared
-    const result = Promise.resolve(lastCommands.get(this.id)).then(work)
-    const forget = () => lastCommands.get(this.id) === settled && lastCommands.delete(this.id)
-    const settled: Promise<unknown> = result.then(forget, forget)
-    lastCommands.set(this.id, settled)
+    const { turn, leave } = this.shared.sequencer.enter(this.id)
+    const result = Promise.resolve(turn).then(work)
+    result.then(leave, leave)
     return result
   }
 

@@ -1,11 +1,9 @@
-/**
- * Delays calls about an actor until earlier ones have got far enough, since they may travel on different connections: reads and commands
- * until a subscription is established, and commands until a read has its response.
- */
+/** Delays reads and commands until the earlier subscriptions to their actor are established, since they may travel on different connections. */
 
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { Sequencer } from '../../../actors/util/sequencer.js'
 import { nothing } from '../../core/handle/wait.js'
 
 interface Waiter {
@@ -14,7 +12,7 @@ interface Waiter {
 }
 
 export class Barrier {
-  readonly #open = new Map<Address, Set<Promise<void>>>()
+  readonly #actors = new Sequencer()
   readonly #waiters = new Map<Address, Set<Waiter>>()
   readonly #clock: Clock
 
@@ -24,24 +22,17 @@ export class Barrier {
 
   /** Delays later calls until `opening` has settled. */
   closeUntil(address: Address, opening: Promise<unknown>): void {
-    const openings = this.#open.get(address) ?? new Set()
-    this.#open.set(address, openings)
-    const done = () => {
-      openings.delete(over)
-      if (openings.size === 0 && this.#open.get(address) === openings) this.#open.delete(address)
-    }
-    const over: Promise<void> = opening.then(done, done)
-    openings.add(over)
+    this.#actors.hold(address, opening)
   }
 
   isClosed(address: Address): boolean {
-    return this.#open.has(address)
+    return this.#actors.has(address)
   }
 
   /** Resolves once everything that began before this call is established. @throws what `failOverdue` is given */
   async passed(address: Address): Promise<void> {
-    const openings = this.#open.get(address)
-    if (openings === undefined) return
+    if (!this.isClosed(address)) return
+    const { turn, leave } = this.#actors.enter(address)
     const waiters = this.#waiters.get(address) ?? new Set()
     this.#waiters.set(address, waiters)
     const waiter: Waiter = { since: this.#clock.elapsed(), reject: nothing }
@@ -49,9 +40,10 @@ export class Barrier {
     try {
       await new Promise((resolve, reject) => {
         waiter.reject = reject
-        void Promise.all(openings).then(resolve)
+        void turn?.then(resolve)
       })
     } finally {
+      leave()
       waiters.delete(waiter)
       if (waiters.size === 0) this.#waiters.delete(address)
     }
@@ -59,7 +51,7 @@ export class Barrier {
 
   /** Like `passed`, but waits for as long as it takes. */
   async established(address: Address): Promise<void> {
-    await Promise.all(this.#open.get(address) ?? [])
+    await this.#actors.passed(address)
   }
 
   /** Fails the calls that have waited that long, since the runtime is still away. */

@@ -17,13 +17,13 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
+import { Sequencer } from '../../../actors/util/sequencer.js'
 import type { Bindings } from '../../core/engine/index.js'
 import { committedIn, EncodedApplied } from '../../core/handle/encoded-state.js'
 import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../../core/handle/send-order.js'
 import type { ActorService, CommittedState, StateListener, Watch } from '../../core/handle/service.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { forwardingApi } from '../../core/views/forwarding-api.js'
-import { Barrier } from './barrier.js'
 import { listAddresses } from './list-addresses.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
@@ -78,7 +78,7 @@ export class RemoteService implements ActorService {
   readonly #blobGate: BlobGate
   readonly #subscriptions: Subscriptions
   /** Delays commands until earlier reads have their responses. */
-  readonly #reads: Barrier
+  readonly #reads = new Sequencer()
   readonly #limiter: PerActorLimiter
 
   constructor(deps: RemoteDeps) {
@@ -90,7 +90,6 @@ export class RemoteService implements ActorService {
     this.bindings = bindings
     this.sendOrder = new SendOrder(limits.inboxCommandsMax)
     this.#blobGate = new BlobGate(limits)
-    this.#reads = new Barrier(clock)
     this.#limiter = new PerActorLimiter(limits)
     this.#subscriptions = new Subscriptions({
       ...this.#deps,
@@ -160,7 +159,7 @@ export class RemoteService implements ActorService {
 
   #submitNow(command: Command, until: SubmitUntil | undefined): Promise<EncodedApplied> {
     const { target } = command
-    if (!this.#subscriptions.barrier.isClosed(target) && !this.#reads.isClosed(target))
+    if (!this.#subscriptions.barrier.isClosed(target) && !this.#reads.has(target))
       return this.#entered(command, until)
     const passed = this.#passed(target)
     const submitted = passed.then(() => this.#entered(command, until))
@@ -268,7 +267,7 @@ export class RemoteService implements ActorService {
 
   getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
     const read = this.#readState(address, atSeq)
-    this.#reads.closeUntil(address, read)
+    this.#reads.hold(address, read)
     return read
   }
 

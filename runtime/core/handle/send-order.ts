@@ -11,6 +11,7 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { Sequencer } from '../../../actors/util/sequencer.js'
 import { BlobUpload, blobsIn } from '../util/blobs.js'
 import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
 
@@ -104,8 +105,7 @@ export function afterReplies<Result>(
 const SCHEMA = { what: 'the wait for an asynchronous schema, before anything was sent,', isReply: true }
 
 export class SendOrder {
-  /** For each root, resolves once all its waiting commands were sent or have failed. */
-  readonly #last = new Map<Address, Promise<unknown>>()
+  readonly #roots = new Sequencer()
   readonly #waitingMax: number
   #waiting = 0
   /** The root whose command is being sent. A handle may send through a verb, which must not wait again. */
@@ -117,9 +117,9 @@ export class SendOrder {
 
   /** Whether a command to that actor has to go through `send`. */
   delays(address: Address): boolean {
-    if (this.#last.size === 0) return false
+    if (this.#roots.isEmpty) return false
     const root = rootOf(address)
-    return root !== this.#sending && this.#last.has(root)
+    return root !== this.#sending && this.#roots.has(root)
   }
 
   isSending(address: Address): boolean {
@@ -140,17 +140,15 @@ export class SendOrder {
   ): Promise<Result> {
     const { address } = deadline.to
     const root = rootOf(address)
-    const earlier = this.#last.get(root)
-    const ready = Promise.all([checking, earlier])
-    ready.catch(nothing)
-    if (earlier !== undefined && this.#waiting >= this.#waitingMax)
+    const isBehind = this.#roots.has(root)
+    if (isBehind && this.#waiting >= this.#waitingMax) {
+      Promise.resolve(checking).catch(nothing)
       throw new OverloadedError('the queue of commands behind a schema', this.#waiting, address)
-    let leave!: () => void
-    const last = Promise.all([earlier, new Promise<void>(resolve => (leave = resolve))]).then(() => {
-      if (this.#last.get(root) === last) this.#last.delete(root)
-    })
-    this.#last.set(root, last)
-    if (earlier !== undefined) this.#waiting++
+    }
+    const { turn, leave } = this.#roots.enter(root)
+    const ready = Promise.all([checking, turn])
+    ready.catch(nothing)
+    if (isBehind) this.#waiting++
     try {
       const [checked] = await deadline.wait<Awaited<typeof ready>>(SCHEMA, (resolve, reject) => {
         ready.then(resolve, reject)
@@ -162,7 +160,7 @@ export class SendOrder {
       return submit(checked as Checked)
     } finally {
       this.#sending = undefined
-      if (earlier !== undefined) this.#waiting--
+      if (isBehind) this.#waiting--
       leave()
     }
   }
@@ -170,8 +168,7 @@ export class SendOrder {
 
 /** Sends commands after their blobs are stored. Later commands for the same root actor wait behind them; others do not. */
 export class BlobGate {
-  /** For each root, resolves once its last waiting command was sent or has failed. */
-  readonly #last = new Map<Address, Promise<unknown>>()
+  readonly #roots = new Sequencer()
   readonly #limits: Limits
   #waiting = 0
 
@@ -181,12 +178,12 @@ export class BlobGate {
 
   /** Whether the command has to go through `send`. */
   delays(command: Command): boolean {
-    return this.passed(command.target) !== undefined || hasBlobs(command)
+    return (!this.#roots.isEmpty && this.#roots.has(rootOf(command.target))) || hasBlobs(command)
   }
 
   /** Resolves once the commands that wait for that actor were sent; undefined if none waits. */
   passed(address: Address): Promise<unknown> | undefined {
-    return this.#last.size === 0 ? undefined : this.#last.get(rootOf(address))
+    return this.#roots.passed(rootOf(address))
   }
 
   /** The blobs stay pinned until `submit` has settled. @throws OverloadedError, and as `BlobUpload.store` */
@@ -200,23 +197,23 @@ export class BlobGate {
     if (this.#waiting >= this.#limits.inboxCommandsMax)
       throw new OverloadedError('the queue of commands behind a Blob', this.#waiting, command.target)
     const upload = new BlobUpload(command.target, store, this.#limits)
-    const turn = async () => {
-      await upload.retain(hashesInPoint(command))
-      const stored = await upload.store(command)
-      await prepare?.(stored)
-      // Wrapped, so that the next command does not wait for the reply.
-      return { reply: submit(stored) }
-    }
-    const sent = this.#last.get(root)?.then(turn) ?? turn()
-    const done = () => {
-      this.#waiting--
-      if (this.#last.get(root) === last) this.#last.delete(root)
-    }
-    const last: Promise<unknown> = sent.then(done, done)
-    this.#last.set(root, last)
+    const { turn, leave } = this.#roots.enter(root)
     this.#waiting++
+    const storeAndSubmit = async (): Promise<Result> => {
+      try {
+        if (turn !== undefined) await turn
+        await upload.retain(hashesInPoint(command))
+        const stored = await upload.store(command)
+        await prepare?.(stored)
+        // Not awaited: the next command does not wait for the reply.
+        return submit(stored)
+      } finally {
+        this.#waiting--
+        leave()
+      }
+    }
     try {
-      return await (await sent).reply
+      return await storeAndSubmit()
     } finally {
       upload.release()
     }
