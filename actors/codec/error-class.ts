@@ -12,6 +12,8 @@ export const CLASS_INSTANCE = 'classInstance'
 /** On a restored instance: its `Origin`. */
 const RESTORED_FROM = Symbol.for('perdure.restoredFrom')
 
+const storedErrors = new WeakSet<Error>()
+
 interface Origin {
   readonly error: Error
   /** The properties of the instance before any code got it. */
@@ -23,6 +25,7 @@ interface Origin {
  * @param error nobody else may have its instance
  */
 export function withDefinedClass(error: Error): Error {
+  storedErrors.add(error)
   const instance: unknown = Reflect.get(error, CLASS_INSTANCE)
   if (typeof instance !== 'object' || instance === null || !isError(instance) || hasLegacyValues())
     return error
@@ -36,6 +39,11 @@ export function withDefinedClass(error: Error): Error {
   const origin: Origin = { error, restored: Object.getOwnPropertyDescriptors<object>(instance) }
   Reflect.defineProperty(instance, RESTORED_FROM, { value: origin, configurable: true })
   return instance
+}
+
+/** Whether the error was restored from its stored form, as is every error that an actor gets from outside. */
+export function isFromStorage(error: Error): boolean {
+  return storedErrors.has(error) || isRestored(error)
 }
 
 /** Whether `withDefinedClass` has returned this instance. */

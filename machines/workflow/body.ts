@@ -8,22 +8,13 @@ import { types } from 'node:util'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { Capacity } from '../../actors/model/formats.js'
 import type { Stimulus } from '../../actors/model/logic.js'
 import type { AnySchemas } from '../common/schema-types.js'
 import type { ActorKind } from './branch.js'
 import type { StoredCall } from './calls.js'
 import type { Mailbox } from './mailbox.js'
 import type { RecordedInputs } from './recorded-inputs.js'
-import {
-  BEGINNING,
-  CANCELLED,
-  FAILED_TASK,
-  type Outcome,
-  OVERFLOW,
-  type Recorded,
-  type Rules,
-} from './recorded-steps.js'
+import { BEGINNING, CANCELLED, FAILED_TASK, type Outcome, OVERFLOW, type Recorded } from './recorded-steps.js'
 import { type Adopter, Recorder } from './recorder.js'
 import { Scheduler } from './scheduler.js'
 import { COMPILED_GENERATOR, StepMaker, WorkflowMistake } from './steps.js'
@@ -88,9 +79,10 @@ export class Body {
   }
 
   /** Begins an entry, and in the first one the body. Like the methods that follow, it returns when all branches wait. */
-  open(at: number, rules: Rules, capacity: Capacity | undefined): void {
+  open(at: number, { rules, edition = 1, capacity }: Pick<Recorded, 'rules' | 'edition' | 'capacity'>): void {
     this.recorder.at = at
     this.recorder.rules = rules
+    this.recorder.edition = edition
     this.waits.queue.open(capacity)
     this.scheduler.open()
   }
@@ -137,10 +129,10 @@ export class Body {
   }
 
   /** Repeats an entry. Returns the id of the first outcome that no step waits for, if any. */
-  replay({ at, rules, capacity, outcomes }: Recorded, inputs: RecordedInputs): string | undefined {
+  replay(row: Recorded, inputs: RecordedInputs): string | undefined {
     this.recorder.recordedInputs = inputs
-    this.open(at, rules, capacity)
-    for (const outcome of outcomes) {
+    this.open(row.at, row)
+    for (const outcome of row.outcomes) {
       if (outcome.id === CANCELLED) this.#cancel(outputOf(outcome) as string | undefined)
       else if (outcome.id === OVERFLOW) this.scheduler.overflow(outputOf(outcome) as ErrorValue)
       else if (outcome.id === FAILED_TASK) this.scheduler.settleFailedTask(outputOf(outcome) as number)

@@ -9,7 +9,7 @@
 import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
 import { GrowingBytes } from '../../actors/codec/split-bytes.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
-import { type Capacity, FIRST_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
+import { type Capacity, type Edition, FIRST_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
 import { invariant } from '../../actors/util/invariant.js'
 import type { WindowContext } from '../common/deterministic-window.js'
 import type { InputRun } from './recorded-inputs.js'
@@ -25,6 +25,8 @@ export interface Recorded extends WindowContext {
   /** The code changes that the body asked for here and runs with. */
   readonly patches: readonly string[]
   readonly rules: Rules
+  /** Absent: 1. */
+  readonly edition?: Edition
   /** Only if the body had queued steps. */
   readonly capacity?: Capacity | undefined
   /** Of the calls that the body yielded here. */
@@ -49,12 +51,15 @@ export const OVERFLOW = '\0overflow'
 /** Records that a failed task has left a caller waiting, with its number (failed-tasks.ts). */
 export const FAILED_TASK = '\0task'
 
+/** Stored in place of the rules: `RULES` in edition 2. */
+const EDITION_2 = FORMAT_OF.editions
+
 type Row = [
   at: number,
   seed: number,
   outcomes: [id: string, output: unknown, error?: ErrorValue | null, call?: string][],
   patches?: readonly string[],
-  rules?: Rules,
+  rules?: Rules | typeof EDITION_2,
   capacity?: Capacity | null,
   inputs?: readonly InputRun[],
 ]
@@ -93,14 +98,15 @@ export class RecordedSteps {
     return inputIn(this.read())
   }
 
-  with({ at, seed, outcomes, patches, rules, capacity, inputs }: Recorded): RecordedSteps {
+  with({ at, seed, outcomes, patches, rules, edition, capacity, inputs }: Recorded): RecordedSteps {
     const rows: Row[2] = outcomes.map(outcome => {
       if ('error' in outcome) return [outcome.id, null, outcome.error]
       return outcome.call === undefined
         ? [outcome.id, outcome.output]
         : [outcome.id, outcome.output, null, outcome.call]
     })
-    const row: Row = rules === FIRST_FORMAT ? [at, seed, rows] : [at, seed, rows, patches, rules]
+    const row: Row =
+      rules === FIRST_FORMAT ? [at, seed, rows] : [at, seed, rows, patches, edition === 2 ? EDITION_2 : rules]
     if (rules === FIRST_FORMAT && patches.length > 0) row.push(patches)
     if (inputs !== undefined) row.push(capacity ?? null, inputs)
     else if (capacity !== undefined) row.push(capacity)
@@ -130,7 +136,8 @@ export class RecordedSteps {
         if (call !== undefined) return { id, output, call }
         return error ? { id, error } : { id, output }
       })
-      all.push({ at, seed, outcomes, patches, rules, capacity: capacity ?? undefined, inputs })
+      const ruling = rules === EDITION_2 ? ({ rules: RULES, edition: 2 } as const) : { rules }
+      all.push({ at, seed, outcomes, patches, ...ruling, capacity: capacity ?? undefined, inputs })
     }
     return all
   }

@@ -2,7 +2,7 @@
  * Collects what a body does in the present entry. During a replay it collects nothing, since all of that was done before, and
  * compares the inputs of steps with those that were recorded.
  */
-import type { FormatGate } from '../../actors/model/formats.js'
+import type { Edition, FormatGate } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { appended } from '../../actors/util/appended.js'
 import { stepId } from './pending-waits.js'
@@ -17,6 +17,7 @@ const NONE: readonly never[] = []
 export class Recorder {
   at = 0
   rules: Rules = RULES
+  edition: Edition = 1
   /** Set during a step or a replay. Outside the engine, every code change is adopted. */
   adopter: Adopter | undefined
   /** Set during a replay. */

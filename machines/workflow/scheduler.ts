@@ -24,6 +24,7 @@ import {
   Turns,
   Wait,
 } from './branch.js'
+import { BugCheck } from './bugs.js'
 import { logAbandoned, logInterrupted, logRejections, logReplaced } from './dropped-errors.js'
 import { FailedTasks } from './failed-tasks.js'
 import { Join, type JoinRequest } from './join.js'
@@ -86,6 +87,7 @@ export class Scheduler {
   /** Tasks that the code has stopped in its present turn. */
   readonly #tasksToStop: BackgroundTask[] = []
   #turnsTaken = 0
+  #bugs: BugCheck | undefined
   /** Set once the body was stopped from outside: how it ends, if not by an error of its clean-up. */
   #stoppedWith: Settled | undefined
   /** While it is set, a stop lets a `finally` block in progress finish. */
@@ -202,6 +204,10 @@ export class Scheduler {
       return this.#begin(branch, progress.request as Request)
     }
     this.#maker.assertAllTaken(progress.ok ? undefined : progress.error)
+    if (!progress.ok) {
+      this.#bugs ??= new BugCheck()
+      this.#bugs.check(progress.error, this.recorder.edition)
+    }
     this.end(branch, progress)
   }
 

@@ -13,7 +13,14 @@ import {
   type PerdureError,
 } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type Capacity, FORMAT_OF, type FormatGate, mayUse } from '../../actors/model/formats.js'
+import {
+  type Capacity,
+  type Edition,
+  editionOf,
+  FORMAT_OF,
+  type FormatGate,
+  mayUse,
+} from '../../actors/model/formats.js'
 import type {
   ActivitySource,
   ActorLogic,
@@ -93,6 +100,7 @@ const RESUMING: readonly Effect[] = [
 /** What one step has done, over all the runs that `continueAsNew` began in it. */
 interface Progress {
   readonly rules: Rules
+  readonly edition: Edition
   readonly capacity: Capacity | undefined
   effects: readonly Effect[]
   logs: readonly LogLine[]
@@ -249,7 +257,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const outer = openWindow(context)
     try {
       if (hasChangedContext(body, state) && progress.logs.length === 0) progress.logs = [CONTEXT_WARNING]
-      body.open(context.at, progress.rules, progress.capacity)
+      body.open(context.at, progress)
       body.take(input)
       step = finish(body, state.recorded, context, progress)
     } finally {
@@ -333,7 +341,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
         const start = { input, mailbox, key: keyOf(own.self), adopter: own.formats }
         const body = newBody(this.definition, start, progress.rules)
         body.recorder.outcome({ id: BEGINNING, output: input })
-        body.open(own.at, progress.rules, progress.capacity)
+        body.open(own.at, progress)
         const finished = finish(body, RecordedSteps.none(), own, progress)
         if (finished === undefined) input = nextInput(body)
         return finished
@@ -407,8 +415,8 @@ function finish(
   progress.effects = joined(progress.effects, recorder.effects)
   progress.logs = joined(progress.logs, recorder.logs)
   if (scheduler.next !== undefined) return undefined
-  const { outcomes, patches, inputs, rules } = recorder
-  const recorded = before.with({ at, seed, outcomes, patches, rules, capacity, inputs })
+  const { outcomes, patches, inputs, rules, edition } = recorder
+  const recorded = before.with({ at, seed, outcomes, patches, rules, edition, capacity, inputs })
   recorder.clear()
   const state = new State(recorded, dataOf(body))
   recorder.adopter = undefined
@@ -455,6 +463,7 @@ function firstProgress(context: StepContext): Progress {
   const rules = rulesFor(context)
   return {
     rules,
+    edition: editionOf(context),
     capacity: rules >= FORMAT_OF.queuedSteps ? context.formats?.capacity?.() : undefined,
     effects: NONE,
     logs: NONE,

@@ -1,6 +1,6 @@
 /** A workflow without an engine, whose code and format a test may change between steps. Its body is replayed for every step. */
 import { behavior } from '../../actors/model/definition.js'
-import { CURRENT_FORMAT } from '../../actors/model/formats.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -62,6 +62,7 @@ export class SteppedWorkflow {
     const seq = ++this.#seq
     const formats: StepContext['formats'] = {
       mayUse: format => format <= this.format,
+      edition: () => (this.format >= FORMAT_OF.editions && this.definition[behavior].edition) || 1,
       adoptsChange: () => true,
       capacity: () => [this.#invocationsMax, 1_000, 1_000, 1_000],
     }

@@ -1,0 +1,37 @@
+/**
+ * Tells bugs from the failures that a workflow handles. In edition 2, a bug fails the engine's step when it leaves its branch, so it
+ * stops no other branch and begins no compensation.
+ */
+import { types } from 'node:util'
+import { isFromStorage } from '../../actors/codec/error-class.js'
+import type { Edition } from '../../actors/model/formats.js'
+import { WorkflowMistake } from './steps.js'
+
+const BUG_CLASSES: ReadonlySet<unknown> = new Set([
+  'TypeError',
+  'ReferenceError',
+  'RangeError',
+  'SyntaxError',
+])
+
+/** One for each run. */
+export class BugCheck {
+  /** Errors that have left a branch in edition 1. They stay failures, since the recorded steps depend on them. */
+  readonly #failures = new WeakSet<Error>()
+
+  /** For an error that leaves a branch. @throws WorkflowMistake if it is a bug */
+  check(error: unknown, edition: Edition): void {
+    if (!types.isNativeError(error) || !hasBugClass(error) || isFromStorage(error)) return
+    if (edition === 1) this.#failures.add(error)
+    if (this.#failures.has(error)) return
+    const mistake = new WorkflowMistake(`${error.name}: ${error.message}`, { cause: error })
+    mistake.stack = `${mistake.name}: ${error.stack}`
+    throw mistake
+  }
+}
+
+/** Compares names, since under Jest the errors of Node.js come from another realm. */
+function hasBugClass(error: object): boolean {
+  const prototype = Object.getPrototypeOf(error)
+  return prototype !== null && (BUG_CLASSES.has(prototype.constructor?.name) || hasBugClass(prototype))
+}

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { activity, defineWorkflow, workflow } from '../../../runtime/index.js'
+import { runtimeFor } from '../../support/retry-fixture.js'
+import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+
+const work = activity(async () => {})
+const common = { type: 'w', version: '1', actors: { work } }
+const nothing = () => {}
+const broken = () => Object(undefined).zip.trim()
+
+/** Runs `code` after the step `work`, beside the step `work.2`. */
+function running(place: 'all' | 'allSettled' | 'task', code: () => unknown, define = defineWorkflow) {
+  return define({
+    ...common,
+    *run(steps) {
+      function* branch() {
+        yield* steps.work()
+        code()
+      }
+      if (place === 'all') yield* steps.all([branch(), steps.work()])
+      else if (place === 'allSettled') yield* steps.allSettled([branch(), steps.work()])
+      else {
+        const task = yield* steps.begin(branch)
+        yield* steps.work()
+        yield* task
+      }
+    },
+  })
+}
+
+test('a bug fails the step in which it leaves its branch, and fixed code continues with all branches', () => {
+  const bugs = {
+    TypeError: () => new URL('no address'),
+    ReferenceError: new Function('return unknownName') as () => unknown,
+    RangeError: () => 'x'.repeat(-1),
+    SyntaxError: () => JSON.parse('{'),
+  }
+  for (const place of ['all', 'allSettled', 'task'] as const)
+    for (const [name, bug] of Object.entries(bugs)) {
+      const run = new SteppedWorkflow(running(place, bug))
+      assert.throws(() => run.finish('work'), { message: new RegExp(`^${name}: `), stack: /bugs\.test/ })
+      run.definition = running(place, nothing)
+      assert.deepEqual(run.finish('work').effects, [])
+      run.finish('work.2')
+      assert.equal(run.snapshot.status, 'done')
+    }
+})
+
+test('a bug in code that a run has passed is found by the replay, although allSettled would hide it', () => {
+  const run = new SteppedWorkflow(running('allSettled', nothing))
+  run.finish('work')
+  assert.match(run.problemUnder(running('allSettled', broken))!.message, /^TypeError: /)
+})
+
+test('a TypeError that was recorded in edition 1 stays a failure, and a later one is a bug', () => {
+  const released = running('task', broken, workflow)
+  const present = running('task', broken)
+  for (const start of [() => new SteppedWorkflow(released), () => new SteppedWorkflow(present, 6)]) {
+    const [before, after] = [start(), start()]
+    before.finish('work')
+    for (const run of [before, after]) Object.assign(run, { definition: present, format: 7 })
+    before.finish('work.2')
+    assert.equal((before.snapshot.error as Error).name, 'TypeError')
+    assert.throws(() => after.finish('work'), /TypeError/)
+  }
+})
+
+test('an error from an activity or a child is no bug, whatever its class', async t => {
+  class Declined extends RangeError {}
+  const retry = { nonRetryable: [TypeError, Declined] }
+  const actors = {
+    thrown: activity(async () => broken(), { retry }),
+    listed: activity(() => Promise.reject(new Declined('no')), { retry }),
+    returned: activity(async () => new TypeError('no')),
+    child: running('all', broken, workflow),
+  }
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors,
+    *run(steps, name: keyof typeof actors) {
+      throw yield* steps[name](undefined)
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  for (const name of ['thrown', 'listed', 'returned', 'child'] as const) {
+    const run = runtime.actor(order, name)
+    await run.start(name)
+    await assert.rejects(run.output())
+    assert.equal((await run.getSnapshot())?.status, 'error', name)
+  }
+})
