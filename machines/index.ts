@@ -65,3 +65,4 @@ export type {
   WorkflowLogic,
   WorkflowSteps,
 } from './workflow/types.js'
+export { undo } from './workflow/undo.js'

@@ -47,6 +47,7 @@ export {
   sleep,
   starts,
   step,
+  undo,
   workflow,
 } from '../machines/index.js'
 export { createWorker, type Worker, type WorkerOptions } from './addons/worker/create-worker.js'

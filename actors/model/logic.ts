@@ -145,6 +145,8 @@ export interface ActorLogic<State = unknown> {
   replayProblem?(state: State, self: Address): ReplayProblem | undefined
   /** Detects calls whose input has changed. It is omitted if the logic allows such changes. */
   readonly calls?: RecordedCalls<State> | undefined
+  /** Only a workflow has compensations. */
+  readonly compensations?: RecordedCompensations<State> | undefined
   /** Returns an error if the event must be refused instead of stored. A replay does not call this. */
   refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
   /** A call that the state keeps, by its command id. Runs no user code. Only a logic with this method takes calls. */
@@ -239,6 +241,21 @@ export interface RecordedCalls<State> {
     present: State,
     counts: (id: string, isFinished: boolean) => boolean,
   ): string | undefined
+}
+
+/** What a workflow has added with `undo`. The methods that take its address replay its code, and throw if that fails. */
+export interface RecordedCompensations<State> {
+  count(state: State, self: Address): number
+  haveBegun(state: State): boolean
+  /** For a run that has ended after they began. */
+  reopened(state: State, self: Address): Reopened
+}
+
+/** A state in which the compensations that have not succeeded wait for their calls again. */
+export interface Reopened {
+  readonly state: Uint8Array
+  /** The ids of its pending calls and timers. */
+  readonly waits: readonly string[]
 }
 
 /** A state as users see it. Machines add `matches`, `hasTag` and `can`. */
@@ -399,8 +416,8 @@ export interface ActivityPolicy {
   readonly heartbeatMs: number
   /** Never repeat an attempt that may have begun: if its process dies, the result is the error `OutcomeUnknown`. */
   readonly once: boolean
-  /** A workflow that stops the step waits until its attempt has ended. */
-  readonly onStop?: 'wait'
+  /** A workflow that stops the step waits until its attempt has ended, or never does. Absent: only its compensations wait. */
+  readonly onStop?: 'wait' | 'continue'
   /** The work queue it belongs to, for external workers. */
   readonly queue: string | InputFunction | undefined
   /** Waiting attempts with a lower number begin first. The default is 0. */

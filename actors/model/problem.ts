@@ -17,6 +17,9 @@ export type ProblemKind = 'retrying' | 'suspended' | 'failed' | 'deadLetter'
 /** The `activity` of a `failed` group whose actors are still running, but have a failed background task. */
 export const BACKGROUND_TASK = '(task)'
 
+/** The name and code of the error in which a workflow ends if one of its compensations has failed. */
+export const COMPENSATION_FAILED = 'CompensationFailed'
+
 /** What the members of a group have in common. */
 export interface Cause {
   readonly id: string

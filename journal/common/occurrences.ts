@@ -2,13 +2,14 @@
 
 import { commandAsEvent } from '../../actors/contract/command-as-event.js'
 import type { ErrorValue, TracedErrorValue } from '../../actors/errors/errors.js'
-import type { Address } from '../../actors/model/address.js'
+import { type Address, parentOf } from '../../actors/model/address.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { TaskFailure } from '../../actors/model/logic.js'
 import {
   BACKGROUND_TASK,
   type Cause,
   type CausedOccurrence,
+  COMPENSATION_FAILED,
   causeOf,
   familyOf,
   isInProblem,
@@ -125,8 +126,16 @@ function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
 
 const NOT_RECORDED = { name: 'Error', message: 'the history does not record the error' }
 
-/** For a root with the status `error`. @param at of its last entry */
-export function failedOccurrence(address: Address, at: number, past: Past): CausedOccurrence {
+/**
+ * For an actor with the status `error`. The error of a child is its parent's to handle, but no parent can finish a child's compensation.
+ * @param at of its last entry
+ */
+export function failedOccurrences(address: Address, at: number, past: Past): CausedOccurrence[] {
+  const occurrence = failedOccurrence(address, at, past)
+  return parentOf(address) === undefined || occurrence.cause.name === COMPENSATION_FAILED ? [occurrence] : []
+}
+
+function failedOccurrence(address: Address, at: number, past: Past): CausedOccurrence {
   const recent = endingEntry(past.recent())
   const known = recent
     ? undefined

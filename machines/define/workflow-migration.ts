@@ -9,7 +9,7 @@ import { assertNotRunning, kindOf } from '../statechart/migration/resume-machine
 import type { Body } from '../workflow/body.js'
 import { InferredInputs } from '../workflow/legacy.js'
 import { nameOf } from '../workflow/pending-waits.js'
-import { BEGINNING, type Outcome, RecordedSteps } from '../workflow/recorded-steps.js'
+import { BEGINNING, type Outcome, type RecordedSteps } from '../workflow/recorded-steps.js'
 import { strictlyReplayedBody } from '../workflow/replay.js'
 import { readWorkflowState, writeWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-data.js'
@@ -43,11 +43,7 @@ function convertSteps(recorded: RecordedSteps, conversion: Conversion): Recorded
     if (nameOf(id) !== 'receive' || output === undefined) return outcome
     return { ...outcome, output: conversion.event(output as ActorEvent, 'that it has received') }
   }
-  const rows = recorded.read()
-  return rows.reduce((before, row, index) => {
-    const steps = before.with({ ...row, outcomes: row.outcomes.map(converted) })
-    return row.key === undefined || row.key === rows[index + 1]?.key ? steps : steps.forkedFrom(row.key)
-  }, RecordedSteps.none())
+  return recorded.flatMap(converted)
 }
 
 function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Array): void {

@@ -40,7 +40,7 @@ export interface ActivityOptions<Input = never> {
   readonly once?: boolean
   /**
    * What a workflow does when it stops this step, after aborting the signal: continue at once, or `'wait'` until the attempt
-   * has ended, so that a compensation cannot overtake it. Default: `'continue'`.
+   * has ended, so that a compensation cannot overtake it. By default it continues at once, and only the compensations of `undo` wait.
    */
   readonly onStop?: 'continue' | 'wait'
   /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
@@ -156,7 +156,7 @@ export function activityPolicy(
         : number('overallMs', options.overallMs, attempts === UNLIMITED ? UNLIMITED : defaults.overallMs, 1),
     heartbeatMs: number('heartbeatMs', options.heartbeatMs, 0, 0),
     once,
-    ...(onStop === 'wait' && { onStop }),
+    ...(options.onStop !== undefined && { onStop }),
     queue: optionalName('queue', options.queue),
     ...throttleOf(options),
     ...priorityOf(options),

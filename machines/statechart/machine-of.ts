@@ -61,6 +61,7 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     items: logic.items,
     reader: logic.reader,
     calls: logic.calls,
+    compensations: logic.compensations,
     cancel: logic.cancel?.bind(logic),
     overflow: logic.overflow?.bind(logic),
     isCancelled: logic.isCancelled?.bind(logic),

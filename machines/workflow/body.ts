@@ -14,7 +14,16 @@ import type { ActorKind } from './branch.js'
 import type { StoredCall } from './calls.js'
 import type { Mailbox } from './mailbox.js'
 import type { RecordedInputs } from './recorded-inputs.js'
-import { BEGINNING, CANCELLED, FAILED_TASK, type Outcome, OVERFLOW, type Recorded } from './recorded-steps.js'
+import {
+  BEGINNING,
+  CANCELLED,
+  COMPENSATING,
+  FAILED_TASK,
+  type Outcome,
+  OVERFLOW,
+  POSTPONED,
+  type Recorded,
+} from './recorded-steps.js'
 import { type Adopter, Recorder } from './recorder.js'
 import { Scheduler } from './scheduler.js'
 import { COMPILED_GENERATOR, StepMaker, WorkflowMistake } from './steps.js'
@@ -133,7 +142,12 @@ export class Body {
     this.recorder.recordedInputs = inputs
     this.open(row.at, row)
     for (const outcome of row.outcomes) {
-      if (outcome.id === CANCELLED) this.#cancel(outputOf(outcome) as string | undefined)
+      const { compensations } = this.scheduler
+      compensations?.note(outcome, this.waits.pending.get(outcome.id))
+      if (outcome.id === COMPENSATING) {
+        if (compensations === undefined) return 'undo'
+      } else if (outcome.id === POSTPONED) compensations?.postpone()
+      else if (outcome.id === CANCELLED) this.#cancel(outputOf(outcome) as string | undefined)
       else if (outcome.id === OVERFLOW) this.scheduler.overflow(outputOf(outcome) as ErrorValue)
       else if (outcome.id === FAILED_TASK) this.scheduler.settleFailedTask(outputOf(outcome) as number)
       else if (outcome.id !== BEGINNING && !this.waits.settle(outcome)) return outcome.id

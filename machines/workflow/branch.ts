@@ -61,6 +61,8 @@ export class Branch {
   hasHadTurn = false
   /** The task that it is, or is a part of. */
   task: BackgroundTask | undefined = undefined
+  /** The branch of the compensation that it is, or is a part of. */
+  compensation: Branch | undefined = undefined
   /** The event that its code has received last. */
   lastEvent: ActorEvent | undefined = undefined
   /** Whether it is the branch of a `shield`. */
@@ -146,10 +148,11 @@ export class Turns {
 
 /**
  * How a call runs: as an invocation of the workflow, as one or several root actors, or as a child with or without clean-up code.
- * An awaited attempt is an activity with `onStop: 'wait'`.
+ * An attempt is an activity without the option `onStop`, and an awaited attempt is one with `onStop: 'wait'`.
  */
 export type ActorKind =
   | 'invocation'
+  | 'attempt'
   | 'awaited attempt'
   | 'start'
   | 'each start'
@@ -173,6 +176,8 @@ export class Wait {
   start: Effect | undefined = undefined
   /** Whether a stop of the branch asks the called actor to end, and waits for that. */
   endsLate = false
+  /** Whether it stays pending after a stop until its attempt has ended. Its branch continues at once, but compensations wait. */
+  outlivesStop = false
   /** Whether the called actor was asked to end. */
   isEnding = false
   /** Whether its timer lasts until a date. */
@@ -215,6 +220,7 @@ export class BackgroundTask {
     this.begunFor = owner.lastEvent
     this.branch = begin(this)
     this.branch.task = this
+    this.branch.compensation = owner.compensation
     owner.tasks = (owner.tasks ?? new Set<BackgroundTask>()).add(this)
   }
 

@@ -50,6 +50,10 @@ export const CANCELLED = '\0cancelled'
 export const OVERFLOW = '\0overflow'
 /** Records that a failed task has left a caller waiting, with its number (failed-tasks.ts). */
 export const FAILED_TASK = '\0task'
+/** Records that the run has turned to its compensations, so that this is known without its code. */
+export const COMPENSATING = '\0compensating'
+/** Replaces the error of a compensation's call after a retry (recorded-compensations.ts). */
+export const POSTPONED = '\0postponed'
 
 /** Stored in place of the rules: `RULES` in edition 2. */
 const EDITION_2 = FORMAT_OF.editions
@@ -117,6 +121,19 @@ export class RecordedSteps {
   forkedFrom(key: string): RecordedSteps {
     const isCompared = this.read().some(row => row.rules === RULES && row.key === undefined)
     return isCompared ? new RecordedSteps(withRow(this.head, key)) : this
+  }
+
+  has(id: string): boolean {
+    return this.read().some(({ outcomes }) => outcomes.some(outcome => outcome.id === id))
+  }
+
+  /** The same rows with other outcomes. */
+  flatMap(replace: (outcome: Outcome) => Outcome | readonly Outcome[]): RecordedSteps {
+    const rows = this.read()
+    return rows.reduce((before, row, index) => {
+      const steps = before.with({ ...row, outcomes: row.outcomes.flatMap(replace) })
+      return row.key === undefined || row.key === rows[index + 1]?.key ? steps : steps.forkedFrom(row.key)
+    }, RecordedSteps.none())
   }
 
   read(): Recorded[] {

@@ -75,15 +75,25 @@ export function hasChangedContext({ recorder, context }: Body, { data }: Workflo
   }
 }
 
-/** For inspection. @throws WorkflowMistake, also for an input of which the definition only warns */
-export function strictlyReplayedBody(
+/** Unlike `restoredBody`, it does not compare the pending steps, so the run may have ended. @throws WorkflowMistake */
+export function replayedBody(
   definition: BodyDefinition,
   { recorded, data }: WorkflowState,
   self: Address,
   inputs?: RecordedInputs,
 ): Body {
   const rows = recorded.read()
-  const body = replay(definition, rows, data, keyOf(self), inputs ?? inputsOf(rows, undefined))
+  return replay(definition, rows, data, keyOf(self), inputs ?? inputsOf(rows, undefined))
+}
+
+/** For inspection. @throws WorkflowMistake, also for an input of which the definition only warns */
+export function strictlyReplayedBody(
+  definition: BodyDefinition,
+  state: WorkflowState,
+  self: Address,
+  inputs?: RecordedInputs,
+): Body {
+  const body = replayedBody(definition, state, self, inputs)
   if (body.recorder.changedStep !== undefined) throw changedInput(body.recorder.changedStep)
   return body
 }

@@ -25,6 +25,7 @@ import {
   Wait,
 } from './branch.js'
 import { BugCheck } from './bugs.js'
+import { Compensations } from './compensations.js'
 import { logAbandoned, logInterrupted, logRejections, logReplaced } from './dropped-errors.js'
 import { FailedTasks } from './failed-tasks.js'
 import { Join, type JoinRequest } from './join.js'
@@ -79,6 +80,8 @@ export class Scheduler {
   protected readonly recorder: Recorder
   /** From the first failure of a task. */
   failedTasks: FailedTasks | undefined
+  /** Set once a body that has used `undo` has failed, or has ended by a cancellation. */
+  compensations: Compensations | undefined
   readonly #maker: StepMaker
   readonly #waits: Waits
   readonly #turns = new Turns()
@@ -125,7 +128,11 @@ export class Scheduler {
   }
 
   get isCleaningUp(): boolean {
-    return isCleaningUp(this.#main)
+    return this.compensations !== undefined || isCleaningUp(this.#main)
+  }
+
+  get undoCount(): number {
+    return this.#maker.undos.length
   }
 
   /** Begins an entry, and in the first one the body. */
@@ -140,11 +147,18 @@ export class Scheduler {
     const outer = watchGenerators(this.#maker)
     try {
       this.#takeTurns()
+      if (this.compensations !== undefined) this.#compensate(this.compensations)
     } finally {
       watchGenerators(outer)
     }
     if (this.#waits.isEmpty && this.#result === undefined && this.#next === undefined)
       throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
+  }
+
+  /** A compensation waits for the attempts of stopped calls, so that it cannot overtake them. */
+  #compensate(compensations: Compensations): void {
+    while (!this.#waits.hasEnding && compensations.beginNext()) this.#takeTurns()
+    if (!this.#waits.hasEnding) this.#result ??= compensations.result
   }
 
   #takeTurns(): void {
@@ -282,7 +296,10 @@ export class Scheduler {
   #begin(branch: Branch, request: Request): void {
     switch (request?.kind) {
       case 'call':
-        return this.#waits.call(branch, request)
+        this.#waits.call(branch, request)
+        if (this.undoCount > 0 && branch.waits instanceof Wait)
+          branch.waits.outlivesStop = branch.waits.kind === 'attempt'
+        return
       case 'sleep':
         return this.#waits.sleep(branch, request.until)
       case 'receive':
@@ -343,6 +360,7 @@ export class Scheduler {
           ended,
         )
         part.task = branch.task
+        part.compensation = branch.compensation
         part.isShielded = request.kind === 'shield'
         return part
       },
@@ -439,6 +457,10 @@ export class Scheduler {
 
   /** The error of a task that no code has seen is thrown instead, since the restart would lose it. */
   #continueAsNew(caller: Branch, input: unknown): void {
+    if (this.compensations !== undefined)
+      throw new WorkflowMistake(
+        'continueAsNew was called in a compensation, but a run ends after its compensations',
+      )
     const failed = failedTaskIn(this.#main)
     if (failed !== undefined) return failed.await(caller, true)
     const isStopping =
@@ -456,6 +478,7 @@ export class Scheduler {
   }
 
   #restart(next: Restart, abandoned: readonly Branch[]): void {
+    if (this.undoCount > 0) this.#waits.clear()
     const own = next.caller.codeBranch ?? next.caller
     const others = abandoned.filter(branch => !branch.isPlain && branch !== own)
     // Looking into other branches can run code that would change the input.
@@ -514,10 +537,20 @@ export class Scheduler {
         if (!own.ok) logReplaced(this.recorder, result)
         this.#endMain(own.ok ? result : own, toUnwind)
       })
-    else if (result.ok && this.#stoppedWith?.ok === false) this.#result = this.#stoppedWith
-    else if (hasOwnEnd || this.#deferred === undefined) this.#result = result
-    else if (this.#stoppedWith !== undefined) this.#result = ENDED
+    else if (result.ok && this.#stoppedWith?.ok === false) this.#endRun(this.#stoppedWith)
+    else if (hasOwnEnd || this.#deferred === undefined) this.#endRun(result)
+    else if (this.#stoppedWith !== undefined) this.#endRun(ENDED)
     else this.#restart(this.#deferred, toUnwind)
+  }
+
+  #endRun(result: Settled): void {
+    const { undos } = this.#maker
+    if (undos.length > 0 && (!result.ok || result.value === STOPPED)) {
+      this.compensations = new Compensations(undos, result, this.#turns, this.recorder)
+      return
+    }
+    if (undos.length > 0) this.#waits.clear()
+    this.#result = result
   }
 
   /** Its generators are as `continueAsNew` has left them, and all else has ended. */

@@ -31,6 +31,8 @@ export interface CallRequest {
   readonly inline?: ActivitySource
 }
 
+export type Compensate = () => Step<unknown>
+
 export type Request =
   | CallRequest
   | { readonly kind: 'sleep'; readonly until: number | Date }
@@ -45,6 +47,8 @@ export type Request =
       readonly concurrency: number
     }
   | { readonly kind: 'continueAsNew'; readonly input: unknown }
+  /** Takes effect without a turn, so that no stop can come between a step and the `undo` after it. */
+  | { readonly kind: 'undo'; readonly compensate: Compensate }
   | { readonly kind: 'begin'; readonly step: Step<unknown> }
   /** Waits for the end of what `begin` has begun. `wantsResult`: it is an error if that was stopped. */
   | { readonly kind: 'await'; readonly task: object; readonly wantsResult: boolean }
@@ -143,6 +147,8 @@ class UntakenSteps {
 
 export class StepMaker implements GeneratorWatcher {
   stepsBegun = 0
+  /** What `undo` has added, oldest first. */
+  readonly undos: Compensate[] = []
   readonly #untaken = new UntakenSteps()
   protected readonly recorder: Recorder
 
@@ -310,7 +316,9 @@ function* requesting(request: Request, made: Made, untaken: UntakenSteps): Gener
   untaken.delete(step)
   step[STARTED] = made
   made.maker.stepsBegun++
-  return (yield request) as never
+  if (request.kind !== 'undo') return (yield request) as never
+  made.maker.undos.push(request.compensate)
+  return undefined as never
 }
 
 requesting.prototype[Symbol.iterator] = iteratorOfStep
@@ -363,7 +371,7 @@ function asStep(step: Step<unknown> | Awaitable): Step<unknown> {
 }
 
 /** @param work a step, or a function that returns one */
-function stepIn(tool: string, work: unknown): Step<unknown> {
+export function stepIn(tool: string, work: unknown): Step<unknown> {
   const step = asStep(typeof work === 'function' ? work() : work)
   if (typeof step?.next === 'function' && Symbol.iterator in step) return step
   // Its rejection must not end the process.

@@ -54,6 +54,10 @@ export class Waits {
     return this.pending.size === 0 && this.queue.isEmpty
   }
 
+  get hasEnding(): boolean {
+    return this.#endingCount > 0
+  }
+
   /** Ids of the pending calls whose actors were asked to end. */
   get ending(): readonly string[] {
     return this.#endingCount === 0 ? NONE : this.pending.all.filter(wait => wait.isEnding).map(({ id }) => id)
@@ -195,6 +199,7 @@ export class Waits {
     const { id, branch, types, isEnding } = wait
     this.recorder.outcome(outcome)
     if (isEnding) {
+      if (wait.outlivesStop) return
       if ('error' in outcome) branch.cleanUpFailure = this.failureOf(outcome.error)
       return branch.schedule('stop')
     }
@@ -214,7 +219,8 @@ export class Waits {
   /** Ends the wait of a branch that was stopped, or asks its actor to end. */
   interrupt(wait: Wait): void {
     if (wait.isEnding) return
-    if (!this.endsLate(wait)) {
+    if (wait.outlivesStop && !this.queue.has(wait)) wait.branch.schedule('stop')
+    else if (!this.endsLate(wait)) {
       this.#leave(wait, 'nothing')
       return wait.branch.schedule('stop')
     }
@@ -340,6 +346,7 @@ export class Waits {
 export function kindOf(source: Source): ActorKind {
   if (source.kind === 'child') return isCancellable(source) ? 'cancellable child' : 'child'
   const task = source.kind === 'each' ? source.of : source
+  if (task.kind === 'activity' && task.policy.onStop === undefined) return 'attempt'
   if (task.kind === 'activity') return task.policy.onStop === 'wait' ? 'awaited attempt' : 'invocation'
   if (task.kind === 'ask' || task.isDetached) return 'invocation'
   return source.kind === 'each' ? 'each start' : 'start'

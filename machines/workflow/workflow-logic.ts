@@ -45,6 +45,7 @@ import { canRunBy, newBody, rulesFor } from './legacy.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
 import { nameOf } from './pending-waits.js'
+import { recordedCompensations } from './recorded-compensations.js'
 import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
 import {
   CONTEXT_WARNING,
@@ -151,6 +152,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   readonly sourceNames: readonly string[]
   readonly hasUndeclaredSteps: boolean | undefined
   readonly calls: ActorLogic<WorkflowState>['calls']
+  readonly compensations: ActorLogic<WorkflowState>['compensations']
 
   constructor(definition: WorkflowDefinition) {
     this.hasUndeclaredSteps = definition.hasUndeclaredSteps
@@ -158,6 +160,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     this.calls = definition.changedInput === 'warn' ? undefined : recordedCalls
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
     this.definition = { ...definition, actors: new Map(kinds) }
+    this.compensations = recordedCompensations(this.definition)
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {
@@ -221,7 +224,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   isCancelled({ recorded }: WorkflowState): boolean {
-    return recorded.read().some(({ outcomes }) => outcomes.some(({ id }) => id === CANCELLED))
+    return recorded.has(CANCELLED)
   }
 
   isCleaningUp(state: WorkflowState, self: string): boolean {

@@ -65,7 +65,7 @@ import {
   type JournalMetadata,
   metadataAfter,
 } from '../../journal/common/commits.js'
-import { failedOccurrence, letterOccurrences, runningOccurrences } from '../../journal/common/occurrences.js'
+import { failedOccurrences, letterOccurrences, runningOccurrences } from '../../journal/common/occurrences.js'
 import {
   byAddress,
   byKind,
@@ -332,7 +332,7 @@ export class MemoryJournal implements Journal {
       }
       const all = { recent, known: () => [], older: () => [] }
       if (record.status !== 'error') return runningOccurrences(record, all)
-      return parentOf(record.address) === undefined ? failedOccurrence(record.address, record.at, all) : []
+      return failedOccurrences(record.address, record.at, all)
     })
     return [...ofActors, ...this.#letters.flatMap(letterOccurrences)]
   }

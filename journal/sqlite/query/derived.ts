@@ -3,11 +3,11 @@
  * those do not say, from its stored history. The writer and the readers derive the same.
  */
 
-import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { Address } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { type CausedOccurrence, isInProblem, type Occurrence } from '../../../actors/model/problem.js'
 import type { ActorTimes } from '../../../actors/ports/journal.js'
-import { failedOccurrence, type Past, runningOccurrences } from '../../common/occurrences.js'
+import { failedOccurrences, type Past, runningOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/heads.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
@@ -143,13 +143,12 @@ export class Derived {
 
 export type Head = Pick<MemTableActor, 'address' | 'status' | 'at'>
 
-/** The error of a child goes to its parent. */
 export function problemsOf(
   { address, status, at }: Head,
   bytes: Buffer | undefined,
   past: Past,
 ): CausedOccurrence[] {
-  if (status === 'error') return parentOf(address) === undefined ? [failedOccurrence(address, at, past)] : []
+  if (status === 'error') return failedOccurrences(address, at, past)
   const record = bytes && recordWithError(bytes)
   return record === undefined ? [] : runningOccurrences(record, past)
 }

@@ -23,6 +23,7 @@ import {
   type ReplayedStep,
   replacesState,
 } from '../replayed-steps.js'
+import { planCompensations } from './compensations.js'
 import {
   endsStoppedWork,
   failedItemsOf,
@@ -57,6 +58,10 @@ export async function planOf(
   if (record.status === 'active') throw leave('it has not ended yet')
   if (holdsTermination(record)) throw leave('it was terminated after its end')
   history.bindings.assertCode(record)
+  if (binding.logic.compensations?.haveBegun(state) === true) {
+    if (waiter === undefined) return planCompensations(ended, pointOf(record), now, history)
+    throw leave('its compensations have begun, so only a retry of its own can finish them')
+  }
   const steps = await lastSteps(record, history)
   const stop = steps.findIndex(({ entry }) => isUndoneStop(entry.command, waiter))
   const failure = record.status === 'error' ? failingStep(steps, ended) : -1

@@ -14,7 +14,7 @@ import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import { type ActorRecord, endOf } from '../../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../../actors/model/revision.js'
 import { defined } from '../../../../actors/util/defined.js'
-import { awaitSchemas } from '../../engine/index.js'
+import { type ActorInstance, awaitSchemas } from '../../engine/index.js'
 import type { ActorService } from '../../handle/service.js'
 import { type History, NotResumable } from '../replayed-steps.js'
 import { planOf } from './plan.js'
@@ -159,7 +159,7 @@ export class Retries {
         const history = this.#deps.history()
         const ended = history.instance(address)
         if (ended === undefined && waiter === undefined) throw new NotStartedError(address)
-        const why = ended === undefined ? 'it does not exist' : whyNotWaitedFor(ended.record, waiter)
+        const why = ended === undefined ? 'it does not exist' : whyNotWaitedFor(ended, waiter)
         if (why !== undefined) throw new NotResumable(address, why)
         const { record } = ended!
         const { point, children, started, calls, published } = await planOf(
@@ -190,7 +190,7 @@ function keepEarliest(calls: Tree['calls'], call: RepeatedCall): void {
 }
 
 function whyNotWaitedFor(
-  { status, child, link, failedTask }: ActorRecord,
+  { record: { status, child, link, failedTask }, binding, state }: ActorInstance,
   waiter: Waiter | undefined,
 ): string | undefined {
   const token = child?.token ?? link
@@ -201,6 +201,7 @@ function whyNotWaitedFor(
   if (failedTask !== undefined)
     return 'it is still running, and a background task that has failed cannot be resumed'
   if (status !== 'error') return 'it has not failed'
+  if (binding.logic.compensations?.haveBegun(state) === true) return undefined
   // Its starter may have compensated for the failure.
   return (
     token &&

@@ -18,6 +18,8 @@ export interface AttemptsDeps {
    * @param isAwaited whether the runtime still waits for the attempt
    */
   cancelDuring(actor: Address, isAwaited: () => boolean): Promise<void>
+  /** Whether the attempt with that token was stopped, and its workflow waits for its end. */
+  isStopping(token: string): boolean
 }
 
 export class Attempts {
@@ -67,7 +69,7 @@ export class Attempts {
 
   /** Like a request that is on its way when the cancellation comes, and arrives after everything that does not wait for it. */
   async #late(source: ActivitySource, call: ActivityCall, canceled: Address): Promise<unknown> {
-    const isAwaited = () => source.policy.onStop === 'wait' || !call.signal.aborted
+    const isAwaited = () => !call.signal.aborted || this.#deps.isStopping(call.token)
     this.isHolding = true
     try {
       await this.#deps.cancelDuring(canceled, isAwaited)

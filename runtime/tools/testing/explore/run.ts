@@ -3,9 +3,11 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { PerdureError } from '../../../../actors/errors/errors.js'
 import { type Address, isBuiltIn } from '../../../../actors/model/address.js'
+import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
 import type { Commit } from '../../../../actors/model/commit.js'
 import { hasTask } from '../../../../actors/model/record.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { isStopping } from '../../../core/engine/index.js'
 import { type TestRuntimeOptions, VirtualTimeRuntime } from '../test-runtime.js'
 import { realTime, SkippingClock } from '../virtual-clock.js'
 import { Attempts } from './attempts.js'
@@ -64,6 +66,11 @@ export class Run {
       cancelDuring: async (actor, isAwaited) => {
         await this.#cancel(actor)
         await this.#untilQuiet(() => (isAwaited() ? 1 : 0))
+      },
+      isStopping: text => {
+        const token = readAttemptToken(text, true)
+        const record = this.#runtime.engine.service.journal.read(token.actor)?.record
+        return record !== undefined && isStopping(record, token)
       },
     })
     this.#runtime = new VirtualTimeRuntime(

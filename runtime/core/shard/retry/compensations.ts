@@ -1,0 +1,124 @@
+/**
+ * Plans the retry of a workflow whose compensations have begun. It only finishes them: going forward would use a
+ * reservation or a payment that was given back.
+ */
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { childAddress } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Reopened } from '../../../../actors/model/logic.js'
+import {
+  type ActorRecord,
+  type Child,
+  type Invocation,
+  plainInvocations,
+} from '../../../../actors/model/record.js'
+import type { ResumePoint } from '../../../../actors/model/revision.js'
+import { itemIn } from '../../../../actors/util/shared-list.js'
+import type { ActorInstance } from '../../engine/index.js'
+import {
+  entriesBackward,
+  type History,
+  NotResumable,
+  type ReplayedStep,
+  stepsBetween,
+} from '../replayed-steps.js'
+import { invocationOf } from './failure.js'
+import { type ResumedInvocation, resumedInvocation } from './unfinished-tasks.js'
+
+const ONLY_FINISHES = 'its compensations have begun, so a retry can only finish them'
+
+/** Returns a `Plan`. @param end the point at which the actor is now. @throws NotResumable */
+export async function planCompensations(
+  ended: ActorInstance,
+  end: ResumePoint,
+  now: number,
+  history: History,
+) {
+  const { address } = ended.record
+  const { state, waits } = reopened(ended)
+  const steps = await lastResults(waits, ended.record, history)
+  const resumed: ResumedInvocation[] = []
+  const commands: Command[] = []
+  const children: Child[] = []
+  const timers: ResumePoint['timers'][number][] = []
+  let { seq } = end
+  for (const id of waits) {
+    const step = [...steps.values()].find(({ before }) => before !== undefined && isRunningIn(before, id))
+    if (step?.before === undefined)
+      throw new NotResumable(address, `${ONLY_FINISHES}, but '${id}' was being stopped or is not kept here`)
+    const { record } = step.before
+    const invocation = itemIn(record.invocations, id)
+    const child = itemIn(record.children, id)
+    const timer = record.timers.find(candidate => candidate.id === id)
+    const success = invocation && successOf(invocation, steps.get(id))
+    if (success !== undefined) commands.push(success)
+    if (invocation !== undefined)
+      resumed.push(
+        success
+          ? { invocation, started: [], calls: [] }
+          : await resumedInvocation(invocation, [step], now, history),
+      )
+    if (child !== undefined) children.push(child)
+    if (timer !== undefined) timers.push({ ...timer, leftMs: Math.max(0, timer.dueAt - step.entry.at) })
+    // The actors that it has stopped after this entry are resumed too.
+    if (child !== undefined || resumed.at(-1)?.started.length) seq = Math.min(seq, record.seq)
+  }
+  const invocations = plainInvocations(resumed.map(({ invocation }) => invocation))
+  const point: ResumePoint = { ...end, seq, status: 'active', state, timers, invocations, children, commands }
+  return {
+    point,
+    children: children.map(({ id }) => childAddress(address, id)),
+    started: resumed.flatMap(({ started }) => started),
+    calls: resumed.flatMap(({ calls }) => calls),
+    published: [],
+  }
+}
+
+function reopened({ record: { address }, binding, state }: ActorInstance): Reopened {
+  let why = 'none has a failed call to repeat'
+  try {
+    const result = binding.logic.compensations?.reopened(state, address)
+    if (result !== undefined && result.waits.length > 0) return result
+  } catch (error) {
+    why = toErrorValue(error).message
+  }
+  throw new NotResumable(address, `${ONLY_FINISHES}, but ${why}`)
+}
+
+/** The steps in which those calls got their last results, newest first. */
+async function lastResults(
+  ids: readonly string[],
+  record: ActorRecord,
+  history: History,
+): Promise<Map<string, ReplayedStep>> {
+  const missing = new Set(ids)
+  const steps = new Map<string, ReplayedStep>()
+  for (const entry of entriesBackward(record.address, record.seq, history.journal)) {
+    const { command, seq, position, outcome } = entry
+    if (missing.size === 0 || position <= record.incarnation) break
+    if (command.kind !== 'result' || outcome === 'held') continue
+    // Such an error only follows a result whose step has failed.
+    if (command.outcome.status === 'error' && command.outcome.ends !== undefined) continue
+    if (!missing.delete(command.token.id)) continue
+    for await (const step of stepsBetween(record, seq, seq, history)) steps.set(command.token.id, step)
+  }
+  return steps
+}
+
+function isRunningIn({ record, binding }: ActorInstance, id: string): boolean {
+  const work =
+    itemIn(record.invocations, id) ??
+    itemIn(record.children, id) ??
+    record.timers.find(timer => timer.id === id)
+  return work !== undefined && binding.logic.reader?.ending(record.state).includes(id) !== true
+}
+
+/** A call may have succeeded while it was being stopped, or its result did not fit into the record. It must not run again. */
+function successOf({ epoch, tasks }: Invocation, last: ReplayedStep | undefined): Command | undefined {
+  const then = last && invocationOf(last)
+  const command = last?.entry.command
+  const isSameAttempt = tasks.length === 1 && then?.epoch === epoch && then.tasks.length === 1
+  return isSameAttempt && command?.kind === 'result' && command.outcome.status === 'done'
+    ? command
+    : undefined
+}

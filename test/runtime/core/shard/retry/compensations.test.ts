@@ -1,0 +1,151 @@
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { activity, defineWorkflow, undo } from '../../../../../runtime/index.js'
+import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
+
+type Refund = 'steps' | 'parallel' | 'child'
+
+function shop(t: TestContext, down: readonly string[], attempts = 1) {
+  const outside = new Outside()
+  for (const input of down) outside.down.add(input)
+  const call = outside.activity({ retry: { attempts } })
+  const refunding = defineWorkflow({
+    type: 'refunding',
+    version: '1',
+    actors: { call },
+    *run({ call }) {
+      yield* call('void')
+      yield* call('refund')
+    },
+  })
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { call, refunding },
+    *run({ call, refunding, all, race, sleep }, refund: Refund) {
+      yield* undo(() => call('release'))
+      yield* undo(function* () {
+        if (refund === 'child') yield* refunding()
+        else if (refund === 'parallel')
+          yield* race({ both: all([call('refund'), call('void')]), late: sleep('1d') })
+        else for (const input of ['void', 'refund']) yield* call(input)
+        yield* call('mail')
+      })
+      yield* sleep('1h')
+      yield* call('ship')
+    },
+  })
+  const parent = defineWorkflow({
+    type: 'parent',
+    version: '1',
+    actors: { order },
+    *run({ order, allSettled }, handlesErrors: boolean) {
+      if (handlesErrors) yield* allSettled([order('steps')])
+      else yield* order('steps')
+    },
+  })
+  const runtime = runtimeFor(t, [order, parent])
+  const problems = async () => {
+    await runtime.advance('2h')
+    const { problems } = await getJson(runtime, '/problems')
+    return problems.map(({ kind, name }: Record<string, string>) => `${kind} ${name}`)
+  }
+  return { outside, runtime, order, parent, problems, run: runtime.actor(order, 'o') }
+}
+
+const COMPENSATED = ['mail', 'refund', 'release', 'void']
+
+for (const refund of ['steps', 'parallel', 'child'] as const)
+  test(`a canceled run with a failed compensation is a problem, and a retry repeats only the failed call: ${refund}`, async t => {
+    const { outside, runtime, order, problems, run } = shop(t, ['refund'])
+    await run.start(refund)
+    await run.cancel('the customer asked')
+    assert.deepEqual(await problems(), ['failed CompensationFailed'])
+    assert.deepEqual(outside.done, ['release', 'void'])
+    outside.repair()
+    assert.deepEqual(await retryAll(runtime, order), { applied: 1, left: 0, reason: undefined })
+    assert.deepEqual(await problems(), [])
+    assert.equal((await run.getSnapshot())?.status, 'stopped')
+    assert.deepEqual(
+      COMPENSATED.map(input => outside.keysOf(input).length),
+      [1, 2, 1, 1],
+    )
+    assert.equal(new Set(outside.keysOf('refund')).size, 1)
+  })
+
+test('retries finish several compensations, and never go forward', async t => {
+  const { outside, runtime, order, problems, run } = shop(t, ['ship', 'refund', 'release', 'mail'])
+  await run.start('steps')
+  for (const repaired of ['ship', 'refund', 'release', 'mail']) {
+    assert.deepEqual(await problems(), ['failed CompensationFailed'])
+    outside.down.delete(repaired)
+    await runtime.crash()
+    assert.equal((await retryAll(runtime, order)).reason, undefined)
+  }
+  assert.deepEqual(await problems(), ['failed Error'])
+  assert.match((await retryAll(runtime, order)).reason!, /a retry can only finish them/)
+  assert.deepEqual(outside.done, COMPENSATED)
+  for (const input of COMPENSATED) assert.equal(new Set(outside.keysOf(input)).size, 1)
+})
+
+test('a compensation that is retrying is a problem, and delays the older ones', async t => {
+  const { outside, problems, run } = shop(t, ['refund'], 1_000)
+  await run.start('steps')
+  await run.cancel('the customer asked')
+  assert.deepEqual(await problems(), ['retrying Error'])
+  assert.deepEqual(outside.done, ['void'])
+  outside.repair()
+  assert.deepEqual(await problems(), [])
+  assert.deepEqual(outside.done, COMPENSATED)
+})
+
+test('the failed compensation of a child is a problem although its parent handles the error', async t => {
+  const { outside, runtime, parent, problems } = shop(t, ['ship', 'refund'])
+  await runtime.actor(parent, 'p').start(true)
+  assert.deepEqual(await problems(), ['failed CompensationFailed'])
+  outside.repair()
+  assert.deepEqual(await retryAll(runtime, parent), { applied: 1, left: 0, reason: undefined })
+  assert.deepEqual(await problems(), [])
+  assert.deepEqual(outside.done, COMPENSATED)
+})
+
+test('the retry of a parent does not take a compensated child forward', async t => {
+  const { outside, runtime, parent, problems } = shop(t, ['ship'])
+  await runtime.actor(parent, 'p').start(false)
+  assert.deepEqual(await problems(), ['failed Error'])
+  outside.repair()
+  assert.match((await retryAll(runtime, parent)).reason!, /its compensations have begun/)
+  assert.deepEqual(outside.done, COMPENSATED)
+})
+
+test('terminate skips the compensations', async t => {
+  const { outside, problems, run } = shop(t, [])
+  await run.start('steps')
+  await run.terminate('a test order')
+  assert.deepEqual([await problems(), outside.done], [[], []])
+})
+
+test('a full record begins the compensations, and a retry finishes those that did not fit', async t => {
+  const [taken, returned]: [number[], number[]] = [[], []]
+  const noting = (list: number[]) =>
+    activity(async ({ input }: { input: number }) => String(list.push(input)).padEnd(30_000))
+  const hoard = defineWorkflow({
+    type: 'hoard',
+    version: '1',
+    actors: { take: noting(taken), give: noting(returned) },
+    *run({ take, give }) {
+      for (let item = 0; ; item++) {
+        yield* take(item)
+        yield* undo(() => give(item))
+      }
+    },
+  })
+  const runtime = runtimeFor(t, [hoard], { limits: { recordBytesMax: 1_000_000 } })
+  await runtime.actor(hoard, 'h').start()
+  await runtime.advance('1h')
+  assert.ok(returned.length > 0 && returned.length < taken.length - 1)
+  Object.assign(runtime.engine.service.limits, { recordBytesMax: 4_000_000 })
+  assert.equal((await retryAll(runtime, hoard)).reason, undefined)
+  await runtime.advance('1h')
+  assert.deepEqual(returned, taken.toReversed())
+})
