@@ -168,11 +168,11 @@ export const documentedLimits = {
 
   // Not set on the runtime
 
-  /** Attempts of an activity: set its `retry.attempts`. A runtime's value applies only to consumers of groups. */
+  /** Attempts of an activity: set its `retry.attempts`. Only the deprecated names have this default. A runtime's value applies only to consumers of groups. */
   retryAttempts: 10,
   /** Time for one attempt of an activity: set its `attemptMs`. A runtime's value applies only to consumers of groups. */
   attemptMs: 60_000,
-  /** Time for all attempts of an activity together: set its `overallMs`. With `attempts: Infinity` there is no default. */
+  /** Time for all attempts of an activity together: set its `overallMs`. Only the deprecated names have this default, and not with `attempts: Infinity`. */
   overallMs: 7 * 24 * 3600_000,
   /** Items of one `each` that are processed at a time: set its `concurrency`. */
   eachConcurrency: 16,
@@ -221,7 +221,7 @@ const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
   attemptMs: `${FOR_CONSUMERS}: set 'attemptMs' in the options of activity()`,
   overallMs: "is ignored: set 'overallMs' in the options of activity()",
   eachConcurrency: "is ignored: set 'concurrency' in the options of each()",
-  snapshotEvery: "is ignored: set 'snapshotEvery' in defineActor() or workflow()",
+  snapshotEvery: "is ignored: set 'snapshotEvery' in the definition",
   microstepsMax: "is ignored: set a machine's 'options.maxIterations', which can only lower it",
   payloadDepthMax: `${FIXED} at ${limits.payloadDepthMax} levels and cannot be set anywhere`,
 }

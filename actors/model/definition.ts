@@ -1,6 +1,5 @@
 /**
- * A definition as the engine sees it: a logic with a type, a version and policies. Made by `defineActor` and
- * `workflow`.
+ * A definition as the engine sees it: a logic with a type, a version and policies.
  */
 
 import type { WarningLogger } from '../options/option-names.js'
@@ -185,7 +184,7 @@ export interface AttributeFunction {
 /** Compiled plans, or XState's own interpreter with the reason why the machine was not compiled. */
 export type Executor = { readonly kind: 'compiled' } | { readonly kind: 'reference'; readonly reason: string }
 
-/** What `defineActor` returns, without its types. */
+/** A definition without its types. */
 export interface Definition {
   readonly type: string
   readonly version: string

@@ -43,6 +43,12 @@ export class OptionNames<Options> {
     this.#rules = rules
   }
 
+  /** The same options under another subject. */
+  named(subject: string): OptionNames<Options> {
+    const names = Object.fromEntries(this.names.map(name => [name, this.#known.get(name)]))
+    return new OptionNames<Options>(subject, names as Names<Options>, this.#rules)
+  }
+
   /** For a definition, a runtime, a client or a worker. @throws SetupError `InvalidDefinition` */
   assertForSetup(options: unknown, logger?: WarningLogger): void {
     const problem = this.problem(options, logger)

@@ -1,4 +1,4 @@
-/** `agent(settings)`: the definition of an actor that runs the loop of a `ToolLoopAgent`. */
+/** `defineAgent(settings)`: the definition of an actor that runs the loop of a `ToolLoopAgent`. */
 
 import {
   getStepTimeoutMs,
@@ -262,7 +262,7 @@ function modelOptions({
 const SOURCES = new Map<string, Source>([
   ['stopping', { kind: 'activity', run: async call => streamedParts(call), policy: activityPolicy() }],
   ['rewind', { kind: 'activity', run: async call => rewind(call), policy: activityPolicy() }],
-  ['messages', { kind: 'child', logic: pageDefinition[behavior].logic }],
+  ['messages', { kind: 'child', logic: pageDefinition[behavior].logic, edition: 1 }],
 ])
 
 type Logic = ActorLogic<WorkflowState>

@@ -123,7 +123,10 @@ export function checkedSettings(settings: Settings): Settings {
       problems.add(`timeout.${name}`, `expected a positive integer (milliseconds), found ${ms}`)
   for (const [name, actor] of Object.entries(actors)) {
     if (actor?.[behavior] === undefined)
-      problems.add(`actors.${name}`, 'expected a definition from agent(), workflow() or defineActor()')
+      problems.add(
+        `actors.${name}`,
+        'expected a definition from defineAgent, defineWorkflow or defineMachine',
+      )
     if (!Object.hasOwn(tools, name) || tools[name]?.execute !== undefined)
       problems.add(`actors.${name}`, `expected tools.${name} to be declared, without execute`)
   }

@@ -33,7 +33,7 @@ export const TOOL_ATTEMPTS = 5
 export function toolScope(options: { readonly toolCallId: string }): ToolScope {
   if ('writer' in options && 'actor' in options) return options as unknown as ToolScope
   throw new TypeError(
-    "toolScope: expected the second argument of execute, in a tool that Perdure's agent() calls",
+    'toolScope: expected the second argument of execute, in a tool that an agent from defineAgent calls',
   )
 }
 

@@ -1,5 +1,5 @@
 /**
- * Types of what `defineActor` returns. Clients infer the types of an actor from the logic in them.
+ * Types of definitions. Clients infer the types of an actor from the logic in them.
  */
 import type { AnyActorLogic, AnyStateMachine, SnapshotFrom, StateSchemaFrom } from 'xstate'
 import type { Definition } from '../../actors/model/definition.js'

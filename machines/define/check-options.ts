@@ -110,7 +110,7 @@ function checkPrevious(type: string, { previous, version }: Options, problems: P
     if (found === undefined)
       problems.add(
         'previous',
-        `expected a definition from defineActor or workflow, found ${formatted(older)}`,
+        `expected a definition from defineWorkflow, defineMachine, defineStore or defineAgent, found ${formatted(older)}`,
       )
     else if (found.type !== type)
       problems.add('previous', `expected versions of '${type}', found '${found.type}'`)

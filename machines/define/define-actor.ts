@@ -1,5 +1,5 @@
 /**
- * `defineActor`: a machine or a store with a name, a version and policies. Rejects what would fail later, connects the
+ * `defineMachine` and `defineStore`: a machine or a store with a name, a version and policies. Rejects what would fail later, connects the
  * schemas, and computes the fingerprint of the definition's structure.
  */
 
@@ -22,6 +22,7 @@ import type {
 } from 'xstate'
 import { encode, normalize } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
+import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
@@ -240,7 +241,7 @@ const STORE_OPTIONS = new OptionNames<AnyStoreConfig>(
       emitted: true,
     }),
   },
-  { ignored: { selectors: "give them to defineActor, beside 'store'" } },
+  { ignored: { selectors: "give them to defineStore, beside 'store'" } },
 )
 
 /**
@@ -274,6 +275,7 @@ export function defineMachine<
   Type | (string & {})
 >
 export function defineMachine(given: object): unknown {
+  assertOptionsOf('machine', given)
   return actorDefinition(given, 2)
 }
 
@@ -356,15 +358,34 @@ export function defineStore<
   Type | (string & {})
 >
 export function defineStore(given: object): unknown {
+  assertOptionsOf('store', given)
   return actorDefinition(given, 2)
 }
 
 /** @deprecated Use `defineMachine` or `defineStore`. They take the same options, and have safer defaults. */
-export const defineActor: typeof defineMachine & typeof defineStore = (given: object) =>
-  actorDefinition(given, 1) as never
+export const defineActor: typeof defineMachine & typeof defineStore = (given: object) => {
+  ACTOR_OPTIONS.assertForSetup(given)
+  return actorDefinition(given, 1) as never
+}
+
+const DEFINED_BY = { machine: 'defineMachine', store: 'defineStore' } as const
+
+function assertOptionsOf(kind: keyof typeof DEFINED_BY, given: UncheckedOptions | undefined): void {
+  const called = DEFINED_BY[kind]
+  const other = kind === 'machine' ? 'store' : 'machine'
+  if (isMachine(given))
+    throw new SetupError(
+      'InvalidDefinition',
+      `${called} expects options, found a machine: write defineMachine({ machine })`,
+    )
+  ACTOR_OPTIONS.named(called).assertForSetup(given)
+  if (given?.[other] !== undefined)
+    throw new SetupError('InvalidDefinition', `${called} takes no ${other}: use ${DEFINED_BY[other]}`)
+  if (given?.[kind] === undefined)
+    throw new SetupError('InvalidDefinition', `${called} needs the option '${kind}'`)
+}
 
 function actorDefinition(given: object, edition: Edition): AnyDefinition {
-  ACTOR_OPTIONS.assertForSetup(given)
   const definition = given as UncheckedOptions
   const { machine, store } = definition
   const type = definition.type ?? machine?.config?.id ?? ''
@@ -381,7 +402,7 @@ function actorDefinition(given: object, edition: Edition): AnyDefinition {
     'store',
     type,
     definition,
-    storeActorLogic(logic, parser),
+    storeActorLogic(logic, parser, edition),
     { logic, edition, parser, storeEvents, readsInput: takesArgument(structure.context) },
     structure,
   )
@@ -401,15 +422,17 @@ function machineDefinition(
     readsInput: takesArgument(machine.config.context),
   }
   const schemas = parserOf(definition)
-  if (schemas === undefined) return createDefinition('machine', type, definition, machine, parts, machine)
-  const parser = { ...schemas, isOfMachine: true }
-  // The definition's `machine` has the senders' types, so it must bring the schemas along when it is invoked.
-  const parsing = tagged(
+  // Released programs may rely on getting the same machine back.
+  if (schemas === undefined && edition === 1)
+    return createDefinition('machine', type, definition, machine, parts, machine)
+  const parser = schemas && { ...schemas, isOfMachine: true }
+  // The definition's `machine` brings the schemas and the edition along when it is invoked.
+  const asChild = tagged(
     Object.create(machine),
     { kind: 'child', logic: parts.logic, parser, edition },
     machine,
   )
-  return createDefinition('machine', type, definition, parsing, { ...parts, parser }, machine)
+  return createDefinition('machine', type, definition, asChild, { ...parts, parser }, machine)
 }
 
 /** A schema under a misspelled event type would leave the events of the real type unparsed. */
@@ -589,7 +612,7 @@ function checkStore(type: string, store: unknown): void {
   if (parts.createStore !== undefined)
     problems.add(
       '',
-      'createStoreLogic hides its config: pass the config itself to defineActor, { context, on }',
+      'createStoreLogic hides its config: pass the config itself to defineStore, { context, on }',
     )
   else if (typeof parts.transition === 'function') checkStoreInstance(parts, problems)
   else if (typeof parts.on !== 'object' || parts.on === null)

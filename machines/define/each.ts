@@ -82,7 +82,12 @@ function childIn(given: AnyActorLogic | AnyDefinition): AnyActorLogic | undefine
   if (isMachine(given)) return given
   const defined = (given as Partial<AnyDefinition> | undefined)?.[behavior]
   if (defined === undefined) return undefined
-  if (defined.kind !== 'store') return (given as AnyDefinition).machine
+  const { machine } = given as AnyDefinition
+  const { kind, logic, edition } = defined
+  if (kind !== 'store')
+    return sourceTag(machine)
+      ? machine
+      : tagged(Object.create(machine), { kind: 'child', logic, edition }, machine)
   throw new SetupError(
     'InvalidDefinition',
     `each: the store '${defined.type}' never ends, so it has no result`,

@@ -1,4 +1,4 @@
-/** Sequential code as an actor: `workflow({ type, actors, *run(steps, input) { … } })`. */
+/** Sequential code as an actor: `defineWorkflow({ type, actors, *run(steps, input) { … } })`. */
 
 import { inspect, types } from 'node:util'
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
@@ -229,7 +229,7 @@ export const workflow: typeof defineWorkflow = options =>
   workflowDefinition(options as UncheckedOptions, 1) as never
 
 function workflowDefinition(options: UncheckedOptions, edition: Edition): AnyDefinition {
-  WORKFLOW_OPTIONS.assertForSetup(options)
+  WORKFLOW_OPTIONS.named(edition === 2 ? 'defineWorkflow' : 'workflow').assertForSetup(options)
   const { type, actors = {}, addedActors = [], context = {}, accepts, replies, changedInput, run } = options
   checkOptions(type, options, 'workflow')
   checkWorkflow(options)

@@ -1,5 +1,5 @@
 /**
- * Marks logic made by `activity`, `asks`, `each` and `defineActor` with its source: a property on the XState logic, which
+ * Marks logic made by `activity`, `asks`, `each` and definitions with its source: a property on the XState logic, which
  * `provide`, `setup` and plain `createActor` keep and ignore.
  */
 import type { AnyActorLogic } from 'xstate'

@@ -12,6 +12,7 @@ import type {
   StoreContext,
 } from '@xstate/store'
 import type { AnyActorLogic, AnyActorScope, EventObject, Snapshot, ActorLogic as XStateLogic } from 'xstate'
+import type { Edition } from '../../actors/model/formats.js'
 import type { ActorLogic, Parser, StepContext } from '../../actors/model/logic.js'
 import type { AnySchemas, SchemaEvent, SchemaType } from '../common/schema-types.js'
 import { storeChildStructure } from '../invoke/source-structure.js'
@@ -86,7 +87,7 @@ export interface StoreConfig<
 const standalone: StepContext = { self: 'store/alone', parent: undefined, seq: 1, at: 0, seed: 0 }
 
 /** The XState form of a store's logic. */
-export function storeActorLogic(logic: ActorLogic, parser?: Parser): AnyActorLogic {
+export function storeActorLogic(logic: ActorLogic, parser?: Parser, edition?: Edition): AnyActorLogic {
   const xstateLogic = {
     getInitialSnapshot: (_scope: unknown, input: unknown) =>
       logic.snapshot(logic.initial(input, standalone).state),
@@ -103,7 +104,7 @@ export function storeActorLogic(logic: ActorLogic, parser?: Parser): AnyActorLog
   }
   return tagged(
     xstateLogic as unknown as AnyActorLogic,
-    { kind: 'child', logic, parser },
+    { kind: 'child', logic, parser, edition },
     storeChildStructure(logic),
   )
 }

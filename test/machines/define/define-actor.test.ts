@@ -219,7 +219,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
   [
     'previous that is no definition',
     { machine, version: '2', previous: [{}] },
-    /previous: expected a definition from defineActor/,
+    /previous: expected a definition from defineWorkflow, defineMachine/,
   ],
   ['create that is no function', { machine, create: {} }, /create: expected a function of the key/],
   [

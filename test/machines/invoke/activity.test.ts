@@ -65,6 +65,7 @@ test('an activity carries its policy, completed from the defaults', () => {
     heartbeatMs: 0,
     once: false,
     queue: undefined,
+    edition2: { attempts: Number.POSITIVE_INFINITY, maxMs: 300_000, overallMs: Number.POSITIVE_INFINITY },
   })
   const options = {
     retry: { attempts: 3, initialMs: 5, factor: 1, maxMs: 10, nonRetryable: ['CardDeclined'] },
@@ -74,7 +75,12 @@ test('an activity carries its policy, completed from the defaults', () => {
     queue: 'gpu',
   }
   const { retry, ...rest } = options
-  assert.deepEqual(activityOf(activity(async () => 1, options)).policy, { ...retry, ...rest, once: false })
+  assert.deepEqual(activityOf(activity(async () => 1, options)).policy, {
+    ...retry,
+    ...rest,
+    once: false,
+    edition2: {},
+  })
   assert.equal(activityOf(activity(async () => 1, { once: true })).policy.attempts, 1)
   assert.equal(activityOf(activity(async () => 1, { retry: { initialMs: 120_000 } })).policy.maxMs, 120_000)
 })

@@ -83,7 +83,7 @@ export class Bindings {
       if (given === undefined)
         throw new SetupError(
           'InvalidDefinition',
-          `expected a definition from defineActor in 'actors', found ${typeof definition}`,
+          `expected a definition from defineWorkflow, defineMachine, defineStore or defineAgent in 'actors', found ${typeof definition}`,
         )
       if (this.#current.has(given.type))
         throw new SetupError(

@@ -129,7 +129,7 @@ export function assertVersioned(bindings: Bindings): void {
   if (unversioned === undefined) return
   throw new SetupError(
     'InvalidDefinition',
-    `${unversioned.type} has no version: in production defineActor needs 'version', so that active actors keep the ` +
+    `${unversioned.type} has no version: in production a definition needs 'version', so that active actors keep the ` +
       'definition they started on when the code changes',
     { type: unversioned.type },
   )

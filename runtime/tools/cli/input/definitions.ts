@@ -31,7 +31,7 @@ export async function definitionsOf(module: string): Promise<readonly Definition
   if (found.size === 0)
     throw new SetupError(
       'InvalidDefinition',
-      `${module} exports no actor definitions (from defineActor or workflow)`,
+      `${module} exports no actor definitions (from defineWorkflow, defineMachine, defineStore or defineAgent)`,
       {
         module,
       },
