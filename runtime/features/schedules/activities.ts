@@ -209,7 +209,7 @@ class Starter {
       return await this.#access.start({ type, key }, { ...input, at }, this.#commandId)
     } catch (thrown) {
       if (!(thrown instanceof PerdureError) || thrown.retryable) throw thrown
-      if (exists) return false
+      if (exists || thrown.code === 'AlreadyExists') return false
       if (!FINAL.includes(thrown.code) && !this.#isLastAttempt) throw thrown
       const error = toErrorValue(thrown)
       this.#access.warn({ schedule: id, type, key, error }, 'a schedule could not start the actor of a tick')

@@ -33,7 +33,8 @@ export function legacyAccess(
         await handleOf(type, key).start(input, { id: SCHEDULE_TYPE })
       } catch (error) {
         // The tick was started before, with an earlier input.
-        if (!(error instanceof PerdureError) || error.code !== 'IdConflict') throw error
+        if (!(error instanceof PerdureError) || !['IdConflict', 'AlreadyExists'].includes(error.code))
+          throw error
       }
       return true
     },

@@ -29,6 +29,7 @@ import type { Applied, OlderIds, StepResult } from '../step/step-result.js'
 import { deadLetterFailure, isOfAction, startFailure, undeliveredFailure } from './failure-report.js'
 import type { OpenCommit } from './open-commit.js'
 import { earlierResult } from './repeated-calls.js'
+import { orRefused } from './second-callers.js'
 
 export function recordUnapplied(
   open: OpenCommit,
@@ -116,7 +117,7 @@ export function addDeadLetter(open: OpenCommit, command: Command, error: ErrorVa
   open.deadLetters.push({ position: open.position, at: open.now, command, error })
 }
 
-/** Lets a quarantined or failed actor hold the command. Otherwise returns `stepResult` unchanged. */
+/** Lets a quarantined or failed actor hold the command. A command that is not held goes to `orRefused`. */
 export function orHeld(
   open: OpenCommit,
   stepResult: StepResult,
@@ -127,8 +128,9 @@ export function orHeld(
     stepResult.kind === 'applied' ? stepResult.entry.outcome === 'unhandled' : stepResult.kind === 'dropped'
   const isQuarantined = stepResult.kind === 'refused' && stepResult.error instanceof QuarantinedError
   const before = isIgnored || isQuarantined ? open.tryActor(command.target) : undefined
-  if (before === undefined || (isIgnored && !mayHold(before.record))) return stepResult
-  return holdInstead(stepResult, before, command, delivery, open.stepDeps())
+  if (before === undefined || (isIgnored && !mayHold(before.record)))
+    return orRefused(open, stepResult, command)
+  return orRefused(open, holdInstead(stepResult, before, command, delivery, open.stepDeps()), command)
 }
 
 /** Turns an error in loading an actor's definition or record into a refusal, since no step has run. */

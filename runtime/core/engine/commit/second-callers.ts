@@ -1,0 +1,58 @@
+/**
+ * Refuses commands from outside that would be acknowledged and have no effect: an event for an actor that has ended, and a second start with
+ * another input. Only edition 2 does this. A repeat under its id is recognized before, and stays a duplicate.
+ */
+
+import { PerdureError } from '../../../../actors/errors/errors.js'
+import type { Command, StartCommand } from '../../../../actors/model/command.js'
+import { editionAt } from '../../../../actors/model/formats.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import { entryFrom } from '../step/history.js'
+import { parseCommand } from '../step/parse-command.js'
+import { commandHash } from '../step/recent-commands.js'
+import type { StepResult } from '../step/step-result.js'
+import type { OpenCommit } from './open-commit.js'
+
+/** The refusal of such a command. Any other result is returned as it is. */
+export function orRefused(open: OpenCommit, result: StepResult, command: Command): StepResult {
+  const isIgnored =
+    result.kind === 'applied' ? result.entry.outcome === 'unhandled' : result.kind === 'existing'
+  const actor = isIgnored && command.sender === undefined ? open.tryActor(command.target) : undefined
+  if (actor === undefined || editionAt(actor.binding, open.format) !== 2) return result
+  const { address: actorId, status } = actor.record
+  // A call gets an error of its own, which says why there is no reply.
+  if (command.kind === 'message' && status !== 'active' && command.isCall !== true) {
+    const event = command.event.type
+    const message = `${actorId} has ended (status '${status}'), so it cannot take '${event}'`
+    return {
+      kind: 'refused',
+      error: new PerdureError('NotHandled', message, { actorId, details: { event, status } }),
+    }
+  }
+  if (command.kind !== 'start' || result.kind !== 'existing' || !hasOtherInput(open, actor, command))
+    return result
+  const message = `${actorId} was already started with another input (status '${status}'): use a different key for each actor`
+  return {
+    kind: 'refused',
+    error: new PerdureError('AlreadyExists', message, { actorId, details: { status } }),
+  }
+}
+
+/** False if the first input is not known, as for a fork or a pruned history. */
+function hasOtherInput(open: OpenCommit, { record, binding }: ActorInstance, command: StartCommand): boolean {
+  const { address, incarnation, seq, recent } = record
+  const hash = commandHash(command)
+  const remembered = recent.find(({ created, position }) => created && position === incarnation)?.payload
+  if (remembered === hash) return false
+  const { journal, limits } = open.options
+  const first = journal && entryFrom(journal, address, incarnation, seq)
+  if (first?.position !== incarnation || first.command.kind !== 'start') return remembered !== undefined
+  if (commandHash(first.command) === hash) return false
+  try {
+    // The entry has the input as its schema returned it.
+    const parsed = parseCommand(command, binding, first, limits)
+    return commandHash(parsed) !== commandHash({ ...command, input: first.command.input })
+  } catch {
+    return true
+  }
+}
