@@ -37,7 +37,7 @@ export { defineWorkflow, workflow } from './define/workflow.js'
 export { type ActivityArguments, activity, NO_SERVICES } from './invoke/activity.js'
 export {
   type ActivityOptions,
-  activityPolicy,
+  editionPolicy,
   integer,
   RETRY_OPTIONS,
   type RetryOptions,

@@ -61,6 +61,18 @@ export const ProblemView = object(
 )
 export type ProblemView = Described<typeof ProblemView>
 
+/** A consumer group whose handler fails, or whose places are full. */
+const StuckGroup = object({
+  name: string,
+  /** The type whose events it reads. */
+  type: string,
+  /** Number of events that have failed and will be tried again. */
+  retrying: integer,
+  /** Whether it reads no further events until some are handled. */
+  isFull: boolean,
+})
+export type StuckGroup = Described<typeof StuckGroup>
+
 export const ProblemsReply = object(
   {
     /** Largest first. */
@@ -73,6 +85,7 @@ export const ProblemsReply = object(
     isPartial: typed<true>({ const: true }),
     /** Queues without a worker in which attempts wait, largest first. Only a running runtime knows them. */
     queues: array(UnservedQueue),
+    consumerGroups: array(StuckGroup),
   },
 )
 export type ProblemsReply = Described<typeof ProblemsReply>

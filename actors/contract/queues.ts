@@ -122,7 +122,13 @@ export const LeasedTask = object(
     once: boolean,
     nonRetryable: array(string),
   },
-  { lastHeartbeat: anything, traceparent: string, tracestate: string, baggage: string },
+  {
+    edition: described(integer, "For Perdure's own workers."),
+    lastHeartbeat: anything,
+    traceparent: string,
+    tracestate: string,
+    baggage: string,
+  },
 )
 export type LeasedTask = Described<typeof LeasedTask>
 

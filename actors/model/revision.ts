@@ -11,7 +11,7 @@
 import { PerdureError } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Command, Operation } from './command.js'
-import type { ActorRecord, Child, PlainRecord, Timer } from './record.js'
+import type { ActorRecord, Child, PlainRecord, RecentCommand, Timer } from './record.js'
 
 /** The input that an actor was started with. A wrapper, since the input itself may be undefined. */
 export interface StartInput {
@@ -44,6 +44,8 @@ export interface RestorePoint
   readonly start?: StartInput
   /** Only a fork needs this. An actor that is reset still has the archived children. */
   readonly archive?: Archive
+  /** For a reset: the ids of the events that it undoes, and the events that it brings back from an earlier reset. Format 7. */
+  readonly ids?: { readonly freed: readonly string[]; readonly restored: readonly RecentCommand[] }
   /**
    * If the archive is too large, this is set instead, to the limit in bytes. The error is left to the fork's
    * step, which alone knows whether it needs the archive.

@@ -8,7 +8,7 @@ import { types } from 'node:util'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { Stimulus } from '../../actors/model/logic.js'
+import type { Source, Stimulus } from '../../actors/model/logic.js'
 import type { AnySchemas } from '../common/schema-types.js'
 import type { ActorKind } from './branch.js'
 import type { StoredCall } from './calls.js'
@@ -34,6 +34,7 @@ import { Waits } from './waits.js'
 export interface BodyDefinition {
   readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
   readonly actors: ReadonlyMap<string, ActorKind>
+  readonly sources?: ReadonlyMap<string, Source>
   /** The initial context. */
   readonly context: unknown
   readonly replies?: AnySchemas | undefined
@@ -74,7 +75,7 @@ export class Body {
     this.definition = definition
     this.context = normalize(context)
     this.mailbox = mailbox
-    this.waits = new parts.Waits(actors, mailbox, recorder)
+    this.waits = new parts.Waits(actors, mailbox, recorder, definition.sources)
     const maker = new parts.StepMaker(recorder)
     const copy = normalize(input)
     this.waits.noteReceived(copy)

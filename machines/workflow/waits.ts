@@ -5,6 +5,7 @@
 
 import { copyKnown } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
+import { restoreListedClass } from '../../actors/errors/listed-class.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Effect, isCancellable, type Source } from '../../actors/model/logic.js'
@@ -13,7 +14,7 @@ import { type ActorKind, type Branch, Wait, type WaitTimer } from './branch.js'
 import { accepts, askingConditions } from './conditions.js'
 import { inputHash } from './input-hash.js'
 import type { Claim, Mailbox } from './mailbox.js'
-import { PendingWaits, stepId } from './pending-waits.js'
+import { nameOf, PendingWaits, stepId } from './pending-waits.js'
 import type { Outcome } from './recorded-steps.js'
 import type { Recorder } from './recorder.js'
 import { type CallKind, CHILD, INVOCATION, StepQueue } from './step-queue.js'
@@ -34,6 +35,7 @@ export class Waits {
   protected readonly recorder: Recorder
   protected readonly mailbox: Mailbox
   readonly #actors: ReadonlyMap<string, ActorKind>
+  readonly #sources: ReadonlyMap<string, Source> | undefined
   /** How often each name was used: the second `charge` gets the id `charge.2`. */
   readonly #uses = new Map<string, number>()
   /** The pending `receive`s with `timeoutMs: 0`. */
@@ -44,7 +46,13 @@ export class Waits {
   /** Whether any `receive` of this body has had a condition. */
   #hasConditions = false
 
-  constructor(actors: ReadonlyMap<string, ActorKind>, mailbox: Mailbox, recorder: Recorder) {
+  constructor(
+    actors: ReadonlyMap<string, ActorKind>,
+    mailbox: Mailbox,
+    recorder: Recorder,
+    sources?: ReadonlyMap<string, Source>,
+  ) {
+    this.#sources = sources
     this.#actors = actors
     this.mailbox = mailbox
     this.recorder = recorder
@@ -203,7 +211,7 @@ export class Waits {
       if ('error' in outcome) branch.cleanUpFailure = this.failureOf(outcome.error)
       return branch.schedule('stop')
     }
-    if ('error' in outcome) return branch.schedule(this.failureOf(outcome.error))
+    if ('error' in outcome) return branch.schedule(this.#withClass(this.failureOf(outcome.error), wait))
     // A copy, since the code may change the value. In a replay no other code has a reference to it.
     const value = this.recorder.isReplay ? outcome.output : copyKnown(outcome.output)
     if (types !== undefined && value !== undefined) {
@@ -297,6 +305,12 @@ export class Waits {
   /** From a copy, since the code may change the error's `details` before the outcome is stored. */
   protected failureOf(error: ErrorValue): Settled {
     return { ok: false, error: errorOf(copyKnown(error)) }
+  }
+
+  #withClass(failure: Settled, wait: Wait): Settled {
+    if (!failure.ok)
+      restoreListedClass(failure.error as Error, wait.inline ?? this.#sources?.get(nameOf(wait.id)))
+    return failure
   }
 
   protected endsLate(wait: Wait): boolean {

@@ -12,6 +12,7 @@ import type { ActorService } from '../core/handle/service.js'
 import type { OfflineFeatures } from '../core/shard/offline-operations.js'
 import { type BatchInput, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
+import { childEventWarning } from './consumer-groups/child-events.js'
 import { eraseEvents } from './consumer-groups/erased-events.js'
 import { groupActor } from './consumer-groups/group-actor.js'
 import { firstUnread } from './consumer-groups/unread-events.js'
@@ -23,6 +24,7 @@ import { scheduleActor } from './schedules/schedule-actor.js'
 export const shardFeatures: ShardFeatures = {
   createQueues: (options, host) => new ShardQueues(options, host),
   inPause: pauseRules,
+  childEventWarning,
   firstUnread,
   eraseEvents,
 }

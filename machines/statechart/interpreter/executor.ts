@@ -2,7 +2,8 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { hasLegacyValues } from '../../../actors/codec/legacy.js'
-import { errorAsData } from '../../../actors/errors/wire-error.js'
+import { hasListedClass, restoreListedClass } from '../../../actors/errors/listed-class.js'
+import { errorAsData, errorOf } from '../../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { FormatGate } from '../../../actors/model/formats.js'
 import type {
@@ -52,7 +53,11 @@ export abstract class Executor<State extends OpenSnapshot> implements ActorLogic
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State> {
     const isIgnored = stimulus.type === 'event' && isReservedType(stimulus.event.type)
     if (state.status !== 'active' || isIgnored) return { state, effects: NONE, handled: false }
-    return this.transition(state, eventOf(stimulus), context)
+    if (stimulus.type !== 'error' || !hasListedClass(stimulus.error))
+      return this.transition(state, eventOf(stimulus), context)
+    const { src } = Object(manyChildrenOf(state)?.byId.get(stimulus.id) ?? state.children[stimulus.id])
+    const error = restoreListedClass(errorOf(stimulus.error), this.source(String(src)))
+    return this.transition(state, { ...eventOf(stimulus), error }, context)
   }
 
   /**

@@ -9,6 +9,7 @@ import { reportedError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, InvocationToken, Outcome } from '../../../actors/model/command.js'
+import type { Edition } from '../../../actors/model/formats.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { Task } from '../../../actors/model/record.js'
 import { joinTrace } from '../../../actors/model/trace-context.js'
@@ -189,6 +190,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
 
 /** A class, since V8 would allocate the literals of a worker's first attempts, and so of all later ones, in the old generation. */
 class LeasedRequest implements AttemptRequest {
+  readonly edition: Edition
   readonly token: InvocationToken
   readonly task: Task
   readonly idempotencyKey: string
@@ -212,6 +214,7 @@ class LeasedRequest implements AttemptRequest {
     this.task = { input, attempt, state: 'elsewhere', heartbeat }
     this.source = { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } }
     this.idempotencyKey = task.idempotencyKey
+    this.edition = task.edition === 2 ? 2 : 1
     this.src = task.activity
     this.trace = joinTrace(task)
   }

@@ -138,7 +138,7 @@ export class BaseClient {
     options: ConsumerGroupOptions = {},
   ): Promise<ConsumerGroup<Event>> {
     this.#assertKnown(definition)
-    return (await this.groups.open(name, definition.type, options)) as ConsumerGroup<Event>
+    return (await this.groups.open(name, definition[behavior], options)) as ConsumerGroup<Event>
   }
 
   async *list<Found = Record<never, never>>(

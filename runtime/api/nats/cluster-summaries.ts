@@ -33,7 +33,14 @@ export function summariesOfAllShards(
       )
       const leftOut = Math.max(...replies.map(reply => reply.more))
       const queues = await queueProblemsOf(requests, replies.length, request.type)
-      return { problems, more: Math.max(more, leftOut), ...(leftOut > 0 && { isPartial: true }), ...queues }
+      const consumerGroups = replies.flatMap(reply => reply.consumerGroups ?? [])
+      return {
+        problems,
+        more: Math.max(more, leftOut),
+        ...(leftOut > 0 && { isPartial: true }),
+        ...queues,
+        ...(consumerGroups.length > 0 && { consumerGroups }),
+      }
     },
     problemMembers: async ({ id, type, after, limit: wanted = pageRowsMax }) => {
       const limit = Math.min(wanted, pageRowsMax)

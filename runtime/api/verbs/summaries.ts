@@ -20,6 +20,7 @@ import type { Journal, TimeSliced } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { errorOfEntry, retriedTasks } from '../../../journal/index.js'
 import { assertKnownType, type ListingDeps } from './listing.js'
+import { stuckGroups } from './system/shard-system.js'
 
 /** The whole error is in the entry or the dead letter. */
 const MESSAGE_CHARS_MAX = 500
@@ -36,7 +37,8 @@ export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps)
     ...group,
     example: memberView(group.id, example, journal, true),
   }))
-  return { problems: await scan(views), more }
+  const consumerGroups = await scan(stuckGroups(journal, type))
+  return { problems: await scan(views), more, ...(consumerGroups.length > 0 && { consumerGroups }) }
 }
 
 /** @throws InvalidEventError for a malformed id */

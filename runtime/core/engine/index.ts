@@ -142,6 +142,7 @@ export type { HeldSummary } from './commit/held-for-code.js'
 export { dueRetries, dueTimers, earlyRetries } from './inbox/due-actors.js'
 export { lettersExpireAt } from './maintenance/dead-letter-ages.js'
 export { mergeLoads } from './maintenance/load-history.js'
+export type { CommitListener } from './ports/shard-options.js'
 export {
   type ActorInstance,
   type Binding,
@@ -166,4 +167,5 @@ export {
   startOf,
 } from './step/history.js'
 export { callIdOf, linkedAddress, startedAddress, timeOfCall } from './step/linked-actors.js'
+export { commandHash } from './step/recent-commands.js'
 export { listedActor, withoutCode } from './step/without-code.js'

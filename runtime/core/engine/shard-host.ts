@@ -107,6 +107,8 @@ export class ShardHost implements Host {
       redrives,
       new SuspendedActors(options, this, poisonDetector),
       auditLog,
+      this.runner.timersFirst,
+      options.features.childEventWarning(options),
       this.#workScan,
       this.queues,
       {

@@ -39,6 +39,7 @@ import { admitCommandId, admitReason, admitWait } from '../handle/admission.js'
 import type { ActorService } from '../handle/service.js'
 import { assertSameCalls } from './changed-calls.js'
 import type { History } from './replayed-steps.js'
+import { idsAtReset } from './undone-events.js'
 
 type Owner = ActorService & { readonly journal: Journal; readonly history: History }
 
@@ -62,9 +63,12 @@ export class OwnerRevisions {
       throw new InvalidEventError(address, "true or false for 'newKeys'", typeof newKeys)
     await this.#assertKeepsCancellation(address, toSeq, request.id)
     if (!newKeys) await this.#assertKeysAreFree(address, toSeq, request.id)
+    const { bindings, history } = this.#service
+    const { edition } = bindings.definitionOf(typeOf(address), point.version)
+    const ids = edition === 2 ? await idsAtReset(address, toSeq, history) : undefined
     return this.#submit(
       address,
-      { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
+      { type: 'reset', toSeq, reason, incarnation, rerun, ...carried({ ...point, ...defined({ ids }) }) },
       request,
       onlyIf,
     )

@@ -1,11 +1,15 @@
 /** The consumer groups of a client: creates them, and knows its running consumers so that they stop with it. */
 
 import { InvalidEventError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import { type Limits, limits } from '../../../actors/limits/limits.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { Behavior } from '../../../actors/model/definition.js'
+import { policyFor } from '../../../actors/model/edition-policy.js'
+import type { Edition } from '../../../actors/model/formats.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import { START_OFFSET, startOfLog } from '../../../actors/ports/event-log.js'
-import { activityPolicy, integer, RETRY_OPTIONS } from '../../../machines/index.js'
+import { editionPolicy, integer, RETRY_OPTIONS } from '../../../machines/index.js'
 import type { ActorService } from '../../core/handle/service.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { GroupConsumer, groupStateIn } from './consumer.js'
@@ -45,7 +49,11 @@ export class ConsumerGroups {
     this.#logger = logger
   }
 
-  async open(name: string, type: string, options: ConsumerGroupOptions): Promise<ConsumerGroup<ActorEvent>> {
+  async open(
+    name: string,
+    { type, edition }: Behavior,
+    options: ConsumerGroupOptions,
+  ): Promise<ConsumerGroup<ActorEvent>> {
     const service = this.#service
     const address = addressOf(GROUP_TYPE, name)
     if (name.length > NAME_CHARS_MAX)
@@ -61,7 +69,7 @@ export class ConsumerGroups {
     const group = { address, name, generation, source }
     return {
       name,
-      consume: (handler, options = {}) => this.#consume(group, handler, options),
+      consume: (handler, options = {}) => this.#consume(group, edition, handler, options),
       async status() {
         const { handled, deadLettered, pending, missed } = groupStateIn(
           await service.getState(address),
@@ -96,7 +104,12 @@ export class ConsumerGroups {
     return this.#consumers.size
   }
 
-  #consume(group: Group, handler: DeliveryDeps['handler'], options: ConsumerOptions): Consumer {
+  #consume(
+    group: Group,
+    edition: Edition,
+    handler: DeliveryDeps['handler'],
+    options: ConsumerOptions,
+  ): Consumer {
     if (this.#isStopped) throw new UnavailableError('this client was closed', undefined, false)
     if (typeof handler !== 'function')
       throw new InvalidEventError(group.address, 'a handler function', typeof handler)
@@ -107,7 +120,7 @@ export class ConsumerGroups {
       service: this.#service,
       logger: this.#logger,
       handler,
-      policy: activityPolicy(attempts, this.#service.limits),
+      ...retriesOf(attempts, edition, this.#service.limits),
       concurrency: integer('concurrency', concurrency, CONCURRENCY, 1),
       leaseMs: integer('leaseMs', leaseMs, LEASE_MS, LEASE_MS_MIN),
     })
@@ -146,6 +159,21 @@ export class ConsumerGroups {
     for await (const { offset } of api.eventLog({ type })) return { end: offset }
     throw new UnavailableError('the stream of events has ended')
   }
+}
+
+function retriesOf(
+  options: ConsumerOptions,
+  edition: Edition,
+  own: Limits,
+): Pick<DeliveryDeps, 'policy' | 'lossesMax'> {
+  const base = editionPolicy(options, own)
+  // The limits that a runtime was given hold in both editions.
+  const policy = {
+    ...policyFor(base, edition),
+    ...(own.retryAttempts !== limits.retryAttempts && { attempts: base.attempts }),
+    ...(own.retryMaxMs !== limits.retryMaxMs && { maxMs: base.maxMs }),
+  }
+  return { policy, lossesMax: base.attempts }
 }
 
 /** @throws InvalidEventError; SetupError for an unknown option */

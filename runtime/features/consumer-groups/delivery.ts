@@ -24,6 +24,8 @@ export interface DeliveryDeps {
   readonly generation: number
   readonly source: GroupSource
   readonly policy: ActivityPolicy
+  /** An event that was lost with this many consumers probably ends their processes, and becomes a dead letter. */
+  readonly lossesMax: number
   handler(delivery: EventDelivery<ActorEvent>): unknown
 }
 
@@ -57,7 +59,7 @@ export async function deliver(
       deps,
     )
   const what = `'${logged.event.type}' of ${logged.address}`
-  if (failures >= policy.attempts)
+  if (failures >= policy.attempts || losses >= deps.lossesMax)
     return giveUp(pending, logged, `${what} lost its consumer in ${losses} of ${failures} attempts`, deps)
   const attempt = failures + 1
   try {

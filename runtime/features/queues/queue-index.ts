@@ -241,6 +241,15 @@ export class QueueIndex {
     return attempt
   }
 
+  /** Counts a copy of the attempt as running until the result is called. No record removes the copy. */
+  keepPlace({ actor, epoch, task }: InvocationToken): (() => void) | undefined {
+    const attempt = this.#actors.get(actor)?.get(epoch, task)
+    if (attempt === undefined) return undefined
+    const copy: IndexedAttempt = { ...attempt, state: undefined }
+    this.#set(copy, 'local')
+    return () => this.#set(copy, undefined)
+  }
+
   /** For an attempt whose claim has ended without a change of its record. */
   putBack(attempt: IndexedAttempt): void {
     if (attempt.state === 'claiming') this.#set(attempt, 'waiting')

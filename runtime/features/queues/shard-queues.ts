@@ -12,7 +12,7 @@ import type { QueuePlace, QueueState } from '../../../actors/contract/waits.js'
 import { JournalFullError, UnavailableError } from '../../../actors/errors/errors.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
-import { CURRENT_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, editionAt, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { type Invocation, type InvocationChange, invocationIn } from '../../../actors/model/record.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
@@ -125,6 +125,15 @@ export class ShardQueues implements Queues {
     const route = typeof policy.queue === 'string' ? { queue: policy.queue } : routeOf('', policy, input)
     // A function that fails is reported once the attempt is back in its queue.
     return 'status' in route || queueOptions(queues, route.queue).elsewhere === true
+  }
+
+  keepPlace(token: InvocationToken): () => void {
+    const free = this.#index?.keepPlace(token)
+    return () => {
+      if (free === undefined) return
+      free()
+      this.#update()
+    }
   }
 
   get #isCoordinator(): boolean {
@@ -324,7 +333,7 @@ export class ShardQueues implements Queues {
     this.#index!.putBack(attempt)
     observer?.claimed?.(group.activity, Math.max(0, clock.now() - since))
     const actor = isLease ? this.#host.read(token.actor) : undefined
-    return actor && leasedTask(actor, token, position)
+    return actor && leasedTask(actor, token, position, this.#options.format?.())
   }
 
   /** Resolves with the position of each claim; undefined if it was refused. */
@@ -372,7 +381,12 @@ function isClaim(command: Command): boolean {
 }
 
 /** Undefined if the lease has ended in the commit that began it. */
-function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): LeasedTask | undefined {
+function leasedTask(
+  actor: ActorWork,
+  token: InvocationToken,
+  lease: number,
+  format?: number,
+): LeasedTask | undefined {
   const { invocations } = actor.record
   const task = currentTask(invocations, token)
   if (task?.state !== 'elsewhere' || task.lease?.id !== lease) return undefined
@@ -392,6 +406,7 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
     heartbeatMs: policy.heartbeatMs,
     once: policy.once,
     nonRetryable: policy.nonRetryable,
+    ...(editionAt(actor.binding, format) === 2 && { edition: 2 }),
   }
   if (task.heartbeat === undefined && invocation.trace === undefined) return leased
   return {

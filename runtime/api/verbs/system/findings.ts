@@ -10,6 +10,7 @@ import { isOfTasks, type ProblemGroup } from '../../../../actors/model/problem.j
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../../actors/ports/journal.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
+import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
 
 /** How many actors a finding names. */
 export const NAMED_MAX = 3
@@ -194,16 +195,19 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
   const about = 'consumer groups'
   try {
     const { at, groups } = await api.system()
-    return groups.flatMap(({ name, type, pending, lag, syncedAt = at }): Finding[] => {
+    return groups.flatMap(({ name, type, pending, retrying, lag, syncedAt = at }): Finding[] => {
       const count = pending + (lag?.unread ?? 0)
       if (count === 0 && lag?.isPartial !== true) return []
       const since = Math.min(lag?.oldestAt ?? syncedAt, pending > 0 ? syncedAt : at)
       return [
         {
           about,
-          verdict: at - since > GROUP_LAG_MS_MAX ? STORED_NAME.warning : 'note',
+          verdict: pending >= PENDING_MAX || at - since > GROUP_LAG_MS_MAX ? STORED_NAME.warning : 'note',
           found: `'${name}' holds back the retention of '${type}': ${lag?.isPartial ? 'at least ' : ''}${count} unhandled events since ${new Date(since).toISOString()}`,
-          advice: 'check that its consumers run, or call remove() on a group that you no longer need',
+          advice:
+            retrying > 0
+              ? `its handler has failed on ${retrying} of them: see the log of its consumers`
+              : 'check that its consumers run, or call remove() on a group that you no longer need',
         },
       ]
     })

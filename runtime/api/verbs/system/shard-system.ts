@@ -1,6 +1,7 @@
 /** The verb `system` on one journal, with or without its runtime. It reads the records of schedules and consumer groups, and no others. */
 
 import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { StuckGroup } from '../../../../actors/contract/problems.js'
 import type { GroupView, ScheduleView, SystemView } from '../../../../actors/contract/system.js'
 import { type Address, idOf } from '../../../../actors/model/address.js'
 import type { Journal, TimeSliced } from '../../../../actors/ports/journal.js'
@@ -8,6 +9,7 @@ import { defined } from '../../../../actors/util/defined.js'
 import { readableState } from '../../../../machines/index.js'
 import { journalPage } from '../../../core/shard/journal-events.js'
 import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
+import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
 import type { GroupState } from '../../../features/consumer-groups/group-state.js'
 import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
 import { nextTickOf } from '../../../features/schedules/ticks.js'
@@ -102,4 +104,13 @@ const groupView: ViewOf<GroupView> = (address, context) => {
     retrying: pending.filter(event => event.failures !== undefined).length,
     ...defined({ syncedAt, shards: isDraining ? undefined : shards, behind: behind?.length || undefined }),
   }
+}
+
+/** @param ofType only the groups that read this type */
+export function* stuckGroups(journal: Journal, ofType: string | undefined): TimeSliced<StuckGroup[]> {
+  const { views } = yield* viewsOf(GROUP_TYPE, () => journal, groupView)
+  return views.flatMap(({ name, type, retrying, pending, behind = 0 }) => {
+    const isFull = Math.max(pending, behind) >= PENDING_MAX
+    return (retrying > 0 || isFull) && type === (ofType ?? type) ? { name, type, retrying, isFull } : []
+  })
 }

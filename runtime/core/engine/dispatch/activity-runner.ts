@@ -55,6 +55,7 @@ import type { Followers } from './followers.js'
 import { NO_GRACE } from './grace.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
+import { TimersFirst } from './timers-first.js'
 
 export interface RunnerOptions extends ShardOptions {
   readonly followers: Followers
@@ -62,6 +63,9 @@ export interface RunnerOptions extends ShardOptions {
   readonly suspectsLock?: PoisonLock
   readonly poisonLock?: PoisonLock
 }
+
+/** A function that never returns must not take a place forever. */
+const KEPT_PLACE_MS = 60_000
 
 const OBSOLETE = 'the actor no longer waits for this activity'
 
@@ -122,6 +126,7 @@ class Request implements AttemptRequest {
 }
 
 export class ActivityRunner {
+  readonly timersFirst: TimersFirst
   readonly #options: RunnerOptions
   readonly #host: RunnerHost
   readonly #lostAttempts: LostAttempts
@@ -144,6 +149,8 @@ export class ActivityRunner {
   readonly #suspects: Suspects
   /** Ids of the operations already submitted for lost attempts; at most one for each attempt of another member. */
   readonly #lossOperations = new Set<string>()
+  /** Each frees the place of an attempt that has timed out, and whose function still runs. */
+  readonly #keptPlaces = new Set<() => void>()
   #runningCount = 0
   #stopping = false
   #isStopped = false
@@ -158,6 +165,7 @@ export class ActivityRunner {
     this.#options = options
     this.#host = host
     this.#lostAttempts = lostAttempts
+    this.timersFirst = new TimersFirst(options, host)
     this.#pools = new SlotPools(limits)
     this.#suspects = new Suspects({
       clock,
@@ -185,6 +193,7 @@ export class ActivityRunner {
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
       beat: ({ request: { token, trace } }, details) =>
         this.#submitOperation({ type: 'beat', token, details }, trace),
+      timedOut: ({ request }) => (request.edition === 2 ? this.#keepPlace(request.token) : undefined),
       handedOff: attempt => this.#handedOff(attempt),
     }
   }
@@ -248,6 +257,10 @@ export class ActivityRunner {
    * @param before the actor before the commit, if its lists are long
    */
   reconcile(committed: ActorWork, now: number, before?: ActorWork): void {
+    this.timersFirst.takeWaiting(committed.record.address)?.forEach((since, address) => {
+      const actor = this.#host.read(address)
+      if (actor !== undefined) this.run(this.#lostAttempts.counted(actor), now, since)
+    })
     const counted = this.#lostAttempts.counted(committed)
     const isOrdinary =
       before !== undefined && counted === committed && committed.record.quarantine === undefined
@@ -264,8 +277,8 @@ export class ActivityRunner {
     return invocationChanges(before.record.invocations, after.record.invocations)
   }
 
-  /** Like `reconcile`, for an actor whose lost attempts are already counted. */
-  run(instance: ActorWork, now = this.#options.clock.now()): void {
+  /** Like `reconcile`, for an actor whose lost attempts are already counted. @param since when its attempts began to wait for timers */
+  run(instance: ActorWork, now = this.#options.clock.now(), since = now): void {
     const { address, invocations, quarantine } = instance.record
     const attempts = this.#attempts.get(address)
     if (attempts === undefined && invocations.length === 0) return
@@ -274,7 +287,8 @@ export class ActivityRunner {
         this.#cancelIfObsolete(instance, attempts, attempt, invocationIn(invocations, attempt.request.token))
     // In quarantine, running attempts may end and their results are held, but none begins.
     if (quarantine === undefined)
-      for (const invocation of invocations) this.#dispatch(instance, invocation, undefined, attempts, now)
+      for (const invocation of invocations)
+        this.#dispatch(instance, invocation, undefined, attempts, now, since)
     this.#finishRun(address, attempts)
   }
 
@@ -333,6 +347,7 @@ export class ActivityRunner {
     indexes: readonly number[] | undefined,
     attempts: Attempts | undefined,
     now: number,
+    since = now,
   ): void {
     const source = this.#activityOf(instance, invocation)
     if (source === undefined) return
@@ -350,7 +365,10 @@ export class ActivityRunner {
         if (isStopping) begun.requestStop()
       } else if (away !== undefined) this.#loseIfGone(record.address, away)
       else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
-      else if (!this.#host.pause.delays(record, invocation.src))
+      else if (
+        !this.#host.pause.delays(record, invocation.src) &&
+        !(state === 'ready' && this.timersFirst.delays(instance, since))
+      )
         this.#begin(instance, invocation, task, source, tokenOf(record, invocation, index, task), now)
     }
   }
@@ -516,6 +534,25 @@ export class ActivityRunner {
     this.#fill(this.#pools.of(token.actor))
   }
 
+  /** Counts the attempt toward all limits until the returned function is called, at most for `KEPT_PLACE_MS`. */
+  #keepPlace(token: InvocationToken): (() => void) | undefined {
+    if (this.#stopping) return undefined
+    const pool = this.#pools.of(token.actor)
+    const freeInQueue = this.#host.queues.keepPlace(token)
+    const free = (): void => {
+      if (!this.#keptPlaces.delete(free)) return
+      cancelTimer()
+      freeInQueue()
+      pool.running--
+      this.#fill(pool)
+      this.#host.wake()
+    }
+    const cancelTimer = this.#options.clock.after(KEPT_PLACE_MS, free)
+    pool.running++
+    this.#keptPlaces.add(free)
+    return free
+  }
+
   #handedOff(attempt: Attempt): void {
     const { token, trace } = attempt.request
     this.#submitOperation({ type: 'handOff', token }, trace)
@@ -544,6 +581,7 @@ export class ActivityRunner {
   close(): void {
     this.#stopping = true
     this.#suspects.end()
+    for (const free of this.#keptPlaces) free()
   }
 
   /**

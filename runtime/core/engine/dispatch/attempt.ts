@@ -13,6 +13,7 @@ import {
 } from '../../../../actors/codec/codec.js'
 import { stackOf } from '../../../../actors/codec/error-value.js'
 import { PerdureError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
+import { withListedClass } from '../../../../actors/errors/listed-class.js'
 import { withStorableErrors } from '../../../../actors/errors/returned-errors.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import { type Address, identityOf, isBuiltIn } from '../../../../actors/model/address.js'
@@ -45,6 +46,8 @@ export interface AttemptDeps {
   emit(attempt: Attempt, event: ActorEvent): void
   /** Reports the attempt's end. It has no outcome if a shutdown interrupted it, and must then be repeated. */
   ended(attempt: Attempt, outcome: Outcome | undefined): void
+  /** Called before `ended`. The result is called when the attempt's function has returned or thrown. */
+  timedOut?(attempt: Attempt): (() => void) | undefined
   /** Stores the details of a heartbeat. */
   beat(attempt: Attempt, details: unknown): void
   /** The attempt continues on an external worker. */
@@ -73,6 +76,7 @@ export class Attempt {
   transfer: Promise<unknown> | undefined
   /** Set while an interceptor awaits the function. A hand-off calls it to end that wait. */
   #onHandOff: (() => void) | undefined
+  #onLateEnd: (() => void) | undefined
   #ended = false
   #isInterrupted = false
   #isStopRequested = false
@@ -163,12 +167,16 @@ export class Attempt {
   }
 
   #threw(thrown: unknown): void {
+    if (this.#ended) return this.#onLateEnd?.()
     // The function aborted as requested, so there is no failure to report.
     if (this.#isStopRequested && isAbortError(thrown, this.#aborted)) return this.#end(STOPPED)
     const { policy } = this.request.source
     // The activity may have done its work before it was interrupted.
     const isUnknown = policy.once && this.#isInterrupted && isAbortError(thrown, this.#aborted)
-    this.#end(isUnknown ? UNKNOWN : failureOf(thrown, policy, this.#heartbeat?.latest))
+    if (isUnknown) return this.#end(UNKNOWN)
+    const failure = failureOf(thrown, policy, this.#heartbeat?.latest)
+    if (this.request.edition !== 2) return this.#end(failure)
+    this.#end({ ...failure, error: withListedClass(failure.error, thrown, policy.nonRetryableClasses) })
   }
 
   /** Aborts the function's signal and ignores its result, since the actor no longer waits for it. */
@@ -313,13 +321,14 @@ export class Attempt {
   #expire(reason: string, retry: boolean): void {
     const error = { name: 'Timeout', message: `${this.request.src}: ${reason}`, code: 'Timeout' }
     const heartbeat = this.#heartbeat?.latest
+    this.#onLateEnd = this.#deps.timedOut?.(this)
     this.#end({ status: 'error', error, retry, ...(heartbeat === undefined ? {} : { heartbeat }) })
     this.#abortSignal(new Error(reason))
   }
 
   /** Ends with the result, encoded and decoded, once its blobs are stored. */
   #returned(given: unknown): void {
-    if (this.#ended) return
+    if (this.#ended) return this.#onLateEnd?.()
     let output: unknown
     try {
       output = this.#within('a result', takeIncoming(given, withStorableErrors)).value

@@ -103,7 +103,10 @@ interface DueTimer {
  * The timers that are due by `until`, in the order in which they fire. Timers due at the same time fire in the order in
  * which they were set, across all actors. Those without a recorded position are the oldest.
  */
-export function dueTimers(instances: readonly ActorInstance[], until: number): readonly DueTimer[] {
+export function dueTimers(
+  instances: readonly Pick<ActorInstance, 'record'>[],
+  until: number,
+): readonly DueTimer[] {
   return instances
     .flatMap(({ record }) =>
       record.timers

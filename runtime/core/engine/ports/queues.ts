@@ -5,7 +5,7 @@ import type { QueueView } from '../../../../actors/contract/system.js'
 import type { QueuePlace, QueueState, Wait } from '../../../../actors/contract/waits.js'
 import type { PerdureError } from '../../../../actors/errors/errors.js'
 import type { Address } from '../../../../actors/model/address.js'
-import type { Command } from '../../../../actors/model/command.js'
+import type { Command, InvocationToken } from '../../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../../actors/model/logic.js'
 import type { Invocation, InvocationChange } from '../../../../actors/model/record.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
@@ -156,6 +156,8 @@ export interface Queues {
   state(places: readonly QueuePlace[]): QueueState
   /** Whether only workers may run the activity with that input. */
   isElsewhere(policy: ActivityPolicy, input: unknown): boolean
+  /** Counts a running attempt toward its limits, whatever its record says, until the result is called. */
+  keepPlace(token: InvocationToken): () => void
   /** Called when an attempt is offered. */
   activate(): void
   /**

@@ -5,7 +5,7 @@ import type { PerdureError } from '../../../../actors/errors/errors.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command, MemberSession } from '../../../../actors/model/command.js'
-import type { DeadLetter } from '../../../../actors/model/commit.js'
+import type { Commit, DeadLetter } from '../../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
@@ -88,6 +88,7 @@ export interface ShardOptions {
 export interface ShardFeatures {
   readonly inPause: PauseRules
   createQueues(options: ShardOptions, host: QueueHost): Queues
+  childEventWarning(options: ShardOptions): CommitListener
   /**
    * Finds how far consumer groups have read. If other shards must be asked, returns a promise that never
    * rejects.
@@ -95,6 +96,10 @@ export interface ShardFeatures {
   firstUnread(options: ShardOptions): FirstUnread | Promise<FirstUnread>
   /** Removes the events of these roots from consumer groups. */
   eraseEvents(roots: readonly Address[], commit: ErasingCommit, journal: Journal): void
+}
+
+export interface CommitListener {
+  committed(commit: Commit): void
 }
 
 /** What built-in actors do during a pause. */

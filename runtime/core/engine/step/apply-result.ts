@@ -88,8 +88,12 @@ function settle(draft: Draft, { token, outcome }: ResultCommand): Stimulus | und
   const invocation = invocationOf(draft, token)
   const source = sourceOf(draft.binding.logic, invocation)
   if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
-    const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
-    draft.failedAttempt = { activity: invocation.src, retry: isRetried }
+    const advice = timeoutAdvice(draft, invocation, token.task, outcome.error)
+    const error = advice
+      ? { ...outcome.error, message: `${outcome.error.message}; ${advice}` }
+      : outcome.error
+    const isRetried = outcome.retry && retry(draft, invocation, token.task, { ...outcome, error })
+    draft.failedAttempt = { activity: invocation.src, retry: isRetried, ...defined({ advice }) }
     if (isRetried) return undefined
   }
   if (source?.kind !== 'each') {
@@ -137,6 +141,21 @@ function retry(draft: Draft, invocation: Invocation, index: number, failure: Fai
   const next: Task = { ...task, attempt: task.attempt + 1, state: 'waiting', dueAt, error }
   replaceTask(draft, invocation, index, heartbeat === undefined ? next : { ...next, heartbeat })
   return true
+}
+
+/** For the second timeout in a row. Records hold this text, so a replay must give the same. */
+function timeoutAdvice(
+  draft: Draft,
+  invocation: Invocation,
+  index: number,
+  error: ErrorValue,
+): string | undefined {
+  const isRepeated = [taskAt(invocation, index)?.error, error].every(
+    failure => failure?.code === 'Timeout' && failure.message.startsWith(`${invocation.src}: no result`),
+  )
+  return isRepeated && draft.decisions.edition() === 2
+    ? "if it needs more time, raise its 'attemptMs'"
+    : undefined
 }
 
 function isFinal(policy: ActivityPolicy, error: ErrorValue): boolean {

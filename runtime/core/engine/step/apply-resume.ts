@@ -74,7 +74,7 @@ function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perf
 }
 
 /** Lets callers use these ids again. An id in the journal's index is overwritten with an expired row. */
-function forgetIds(draft: Draft, ids: readonly string[]): void {
+export function forgetIds(draft: Draft, ids: readonly string[]): void {
   const { record } = draft
   const older = new Set(ids)
   // Copy every item, since the journal reuses a list's encoding if its first and last items are unchanged.

@@ -24,7 +24,7 @@ import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { type Relocated, readerOf, relocateMachine } from '../../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import { applyEffects, stop } from './apply-effects.js'
-import { resumeRoot } from './apply-resume.js'
+import { forgetIds, resumeRoot } from './apply-resume.js'
 import { upgraded } from './apply-upgrade.js'
 import { firstRecord } from './create-actor.js'
 import { Draft, sendOperation, tokenOf } from './draft.js'
@@ -81,7 +81,13 @@ export function reset(revision: Revision<OperationOf<'reset'>>): Revised {
   const before = existing(revision)
   if (operation.incarnation !== before.record.incarnation)
     throw new UnavailableError('it was restarted while its history was being read: try again', target)
-  const revised = restore(before.record, decode(operation.point) as RestorePoint, binding, revision)
+  const point = decode(operation.point) as RestorePoint
+  const revised = restore(before.record, point, binding, revision)
+  if (point.ids !== undefined && revised.draft.mayUse(FORMAT_OF.editions)) {
+    const { freed, restored } = point.ids
+    forgetIds(revised.draft, [...freed, ...restored.map(({ commandId }) => commandId)])
+    revised.draft.record.recent = [...restored, ...revised.draft.record.recent]
+  }
   // The owner has looked for a cancellation in the history, but one may have been applied since.
   if (!revision.deps.isReplay && isCleaningUp(before) && !binding.logic.isCancelled?.(revised.draft.state))
     throw cancellationInProgress(before.record, operation.toSeq)

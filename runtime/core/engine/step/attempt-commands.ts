@@ -28,7 +28,7 @@ export interface Suspect {
 }
 
 export interface AttemptRequest {
-  /** That of the calling actor. Absent on a worker. */
+  /** That of the calling actor. Default: 1. */
   readonly edition?: Edition
   readonly token: InvocationToken
   readonly task: Task

@@ -56,6 +56,7 @@ export interface FailedAttempt {
   readonly activity: string
   /** Whether the step scheduled another attempt. */
   readonly retry: boolean
+  readonly advice?: string
 }
 
 /** An id that the step moves from the record to the journal's index. */

@@ -8,6 +8,7 @@ import { InvalidEventError, PerdureError } from '../../../../actors/errors/error
 import { addressOf, typeOf } from '../../../../actors/model/address.js'
 import { isOfTasks, kindOfProblem, memberPositionOf } from '../../../../actors/model/problem.js'
 import { ownFramesFirst } from '../../../core/util/stack-frames.js'
+import { stuckGroupText } from '../../../core/views/stuck-group.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
 import { BATCH_TYPE, type BatchInput } from '../../../features/batches/batch-workflow.js'
 import { parseInteger } from '../input/arguments.js'
@@ -77,9 +78,10 @@ async function listProblems(flags: Flags): Promise<void> {
     more,
     isPartial,
     queues = [],
+    consumerGroups = [],
   } = await withApi(flags, api => api.problems({ type: flags.type }))
   if (flags.json) for (const problem of problems) printJson(problem)
-  else if (problems.length + queues.length === 0) printLine('no problems')
+  else if (problems.length + queues.length + consumerGroups.length === 0) printLine('no problems')
   else if (problems.length > 0)
     printTable(
       problems,
@@ -94,6 +96,8 @@ async function listProblems(flags: Flags): Promise<void> {
   // Scripts pass each line of JSON to 'problems retry', which cannot help a queue.
   const print = flags.json ? printError : printLine
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
+  for (const group of consumerGroups)
+    print(`the consumer group ${stuckGroupText(group)}: see the log of its consumers`)
   if (more > 0)
     printError(
       `${more} smaller problems are left out${isPartial ? ', and counts may be too low' : ''}: use --type`,

@@ -2,6 +2,7 @@
 import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '../../../../../actors/contract/problems.js'
+import { stuckGroupText } from '../../../../core/views/stuck-group.js'
 import { useQuery } from '../../api/queries.js'
 import { Batches } from '../../batches/batches.js'
 import { href, parameters, setParameters } from '../../links.js'
@@ -26,12 +27,20 @@ export function ProblemsView() {
       actions={<TypeSelect value={type} onChange={type => setParameters({ type, open: undefined })} />}
     >
       <Loaded query={query}>
-        {({ problems, more, isPartial, queues }) => (
+        {({ problems, more, isPartial, queues, consumerGroups }) => (
           <>
             <Totals problems={problems} />
             <Batches />
             {queues && <UnservedQueues queues={queues} />}
-            {(queues === undefined || problems.length > 0) && <Groups problems={problems} />}
+            {consumerGroups?.map(group => (
+              <Notice key={group.name} tone={group.isFull ? 'danger' : 'warning'}>
+                The consumer group <Text>{stuckGroupText(group)}</Text>. The log of its consumers has the
+                errors.
+              </Notice>
+            ))}
+            {((queues ?? consumerGroups) === undefined || problems.length > 0) && (
+              <Groups problems={problems} />
+            )}
             {(more > 0 || isPartial) && (
               <Notice tone="neutral">
                 {more > 0

@@ -1,0 +1,51 @@
+/**
+ * In edition 2, an error whose class is listed under `nonRetryable` reaches its actor as an instance. The attempt stores the name of that class
+ * in the error. So errors that were stored without it replay as they were.
+ */
+
+import type { ErrorClass, Source } from '../model/logic.js'
+import type { ErrorValue } from './errors.js'
+import { NON_RETRYABLE, NonRetryableError } from './non-retryable.js'
+
+const LISTED_CLASS = 'listedClass'
+
+/** The stored error with the name of the nearest listed class of the thrown one. `NonRetryableError` is always listed. */
+export function withListedClass(
+  stored: ErrorValue,
+  thrown: unknown,
+  listed: readonly ErrorClass[] = [],
+): ErrorValue {
+  try {
+    for (let of = Object.getPrototypeOf(thrown); of !== null; of = Object.getPrototypeOf(of)) {
+      const found = Object.hasOwn(of, NON_RETRYABLE)
+        ? NonRetryableError
+        : listed.find(({ prototype }) => prototype === of)
+      if (found !== undefined) return { ...stored, [LISTED_CLASS]: found.name } as ErrorValue
+    }
+  } catch {
+    // Null was thrown, or a revoked proxy.
+  }
+  return stored
+}
+
+export function hasListedClass(error: object): boolean {
+  return LISTED_CLASS in error
+}
+
+/** Gives a restored error its class, without running the constructor. @param source of the call that has failed */
+export function restoreListedClass(error: Error, source: Source | undefined): Error {
+  if (!hasListedClass(error)) return error
+  const name: unknown = Reflect.get(error, LISTED_CLASS)
+  const found = [...classesIn(source, new Set()), NonRetryableError].find(listed => listed.name === name)
+  // `defineClass` may have restored it already.
+  return found === undefined || error instanceof found ? error : Object.setPrototypeOf(error, found.prototype)
+}
+
+/** Includes those of children, which pass their errors on. */
+function classesIn(source: Source | undefined, visited: Set<unknown>): readonly ErrorClass[] {
+  if (source?.kind === 'activity') return source.policy.nonRetryableClasses ?? []
+  if (source?.kind !== 'child' || visited.has(source.logic)) return []
+  const { logic } = source
+  visited.add(logic)
+  return (logic.sourceNames ?? []).flatMap(name => classesIn(logic.source(name), visited))
+}

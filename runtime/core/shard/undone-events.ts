@@ -1,0 +1,61 @@
+/** Finds the events that a reset undoes, so that they can be sent again under their ids, and those that it brings back from an earlier reset. */
+
+import type { Address } from '../../../actors/model/address.js'
+import { originOf } from '../../../actors/model/command-id.js'
+import type { RecentCommand } from '../../../actors/model/record.js'
+import type { RestorePoint } from '../../../actors/model/revision.js'
+import { commandHash } from '../engine/index.js'
+import type { History } from './replayed-steps.js'
+
+/** The reset's entry holds the ids, so only the newest are taken. */
+const IDS_MAX = 1_000
+
+/** An event with an id of its sender, or a reset. */
+type Row = RecentCommand | { readonly seq: number; readonly toSeq: number }
+
+export async function idsAtReset(
+  address: Address,
+  toSeq: number,
+  history: History,
+): Promise<RestorePoint['ids']> {
+  let rows = await rowsAfter(address, toSeq, history)
+  if (rows.some(row => 'toSeq' in row && row.toSeq < toSeq)) rows = await rowsAfter(address, 0, history)
+  const then = eventsInEffect(rows, toSeq)
+  const now = eventsInEffect(rows, Number.POSITIVE_INFINITY)
+  const freed = [...now.keys()].filter(id => !then.has(id)).slice(0, IDS_MAX)
+  const restored = [...then.values()].filter(({ commandId }) => !now.has(commandId)).slice(0, IDS_MAX)
+  return freed.length + restored.length === 0 ? undefined : { freed, restored: restored.reverse() }
+}
+
+async function rowsAfter(address: Address, afterSeq: number, history: History): Promise<Row[]> {
+  const rows: Row[] = []
+  for await (const { command, outcome, seq, position, at } of history.entries(address, afterSeq)) {
+    if (outcome !== 'applied' && outcome !== 'unhandled') continue
+    const { commandId } = command
+    // A reset with `end` is a retry, which keeps all events.
+    if (command.kind === 'operator' && command.order.type === 'reset' && command.order.end === undefined)
+      rows.push({ seq, toSeq: command.order.toSeq })
+    else if (command.kind === 'message' && command.sender === undefined && originOf(commandId) === 'caller')
+      rows.push({
+        commandId,
+        payload: commandHash(command),
+        seq,
+        position,
+        at,
+        handled: outcome === 'applied',
+      })
+  }
+  return rows
+}
+
+/** The events that have led to the state after that entry, newest first. */
+function eventsInEffect(rows: readonly Row[], seq: number): Map<string, RecentCommand> {
+  const events = new Map<string, RecentCommand>()
+  let lastSeq = seq
+  for (const row of rows.toReversed()) {
+    if (row.seq > lastSeq) continue
+    if ('toSeq' in row) lastSeq = row.toSeq
+    else events.set(row.commandId, row)
+  }
+  return events
+}

@@ -1,0 +1,449 @@
+/** The defaults of the new names, beside those of the deprecated ones. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { type AnyActorLogic, createMachine, fromPromise } from 'xstate'
+import { z } from 'zod'
+import { limits } from '../../actors/limits/limits.js'
+import { behavior } from '../../actors/model/definition.js'
+import { openJournal } from '../../journal/index.js'
+import { Bindings } from '../../runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
+import { checkDefinitions } from '../../runtime/core/engine/verify/versions.js'
+import {
+  type ActivityOptions,
+  type AnyDefinition,
+  activity,
+  createRuntime,
+  createWorker,
+  defineActor,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  each,
+  NonRetryableError,
+  step,
+  workflow,
+} from '../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
+import { assertRefolds, deadLetters, gate } from '../support/engine-fixture.js'
+import { until } from '../support/until.js'
+
+const quiet = { warn() {}, error() {} }
+
+function open(t: TestContext, ...actors: AnyDefinition[]) {
+  const logged: string[] = []
+  const logger = { ...quiet, warn: (...line: unknown[]) => void logged.push(JSON.stringify(line)) }
+  const rt = new VirtualTimeRuntime({ actors, logger, activityWaitMs: 20, limits: { digestEvery: 1 } })
+  t.after(() => rt.stop())
+  return Object.assign(rt, { logged })
+}
+
+async function inDirectory(run: (path: string) => Promise<void>): Promise<void> {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-editions-'))
+  await run(path).finally(() => rmSync(path, { recursive: true, force: true }))
+}
+
+const failing = (options?: ActivityOptions, error = new Error('503')) =>
+  activity(() => Promise.reject(error), options)
+
+const calling = (type: string, job: AnyActorLogic | AnyDefinition, define = defineWorkflow) =>
+  define({
+    type,
+    version: '1',
+    actors: { job: job as AnyActorLogic },
+    *run({ job }) {
+      yield* job([0])
+    },
+  })
+
+const invoking = (src: AnyActorLogic) =>
+  createMachine({
+    id: 'machine',
+    initial: 'calling',
+    states: { calling: { invoke: { src, onDone: 'end' } }, end: { type: 'final' } },
+  })
+
+test('each new name refuses what belongs to another, and messages name the function that was called', () => {
+  const machine = createMachine({ id: 'door' })
+  const store = { context: {}, on: {} }
+  assert.throws(
+    () => defineMachine({ type: 'a', store } as never),
+    /defineMachine takes no store: use defineStore/,
+  )
+  assert.throws(() => defineStore({ machine } as never), /defineStore takes no machine: use defineMachine/)
+  assert.throws(() => defineMachine(machine as never), /write defineMachine\(\{ machine \}\)/)
+  for (const define of [defineMachine, defineStore, defineWorkflow, defineActor, workflow])
+    assert.throws(() => Reflect.apply(define, undefined, [{ verison: '1' }]), {
+      message: new RegExp(`^${define.name} has no option`),
+    })
+})
+
+test('a child keeps its edition, and a bare machine or activity takes that of its caller', async t => {
+  const down = failing()
+  const machine = invoking(down)
+  const [older, newer] = [defineActor({ machine }), defineMachine({ machine })]
+  const cases = [
+    [defineWorkflow, 'waits', [down, machine, each(machine), each(down)]],
+    [workflow, 'ends', [down, machine]],
+    [
+      workflow,
+      'waits',
+      [newer, newer.machine, each(newer), invoking(newer.machine), calling('c', down).machine],
+    ],
+    [
+      defineWorkflow,
+      'ends',
+      [
+        older,
+        each(older),
+        calling('c', down, workflow).machine,
+        failing({ retry: { attempts: 12 } }),
+        failing({ once: true }),
+        failing({ overallMs: '1m' }),
+      ],
+    ],
+  ] as const
+  const parents = cases.flatMap(([define, expected, jobs], row) =>
+    jobs.map((job, index) => calling(`${expected}-${row}-${index}`, job, define)),
+  )
+  const rt = open(t, ...parents)
+  for (const parent of parents) await rt.actor(parent, 'a').start()
+  await rt.advance('5m')
+  for (const parent of parents)
+    assert.equal(
+      (await rt.actor(parent, 'a').getSnapshot())?.status === 'active',
+      parent.type.startsWith('waits'),
+      parent.type,
+    )
+  assertRefolds(rt)
+  const fingerprintWith = (job: AnyActorLogic | AnyDefinition) => calling('p', job)[behavior].fingerprint
+  assert.equal(fingerprintWith(newer), fingerprintWith(older))
+  assert.equal(fingerprintWith(each(older)), fingerprintWith(each(machine)))
+})
+
+test('no default flattens a long first wait or cuts a long attempt', async t => {
+  const slow = calling('slow', failing({ retry: { attempts: 5, initialMs: '1d' } }))
+  const signed = calling(
+    'signed',
+    activity(({ elsewhere }) => elsewhere(), { attemptMs: '30d' }),
+  )
+  const rt = open(t, slow, signed)
+  for (const definition of [slow, signed]) await rt.actor(definition, 'a').start()
+  await rt.advance('170h')
+  for (const definition of [slow, signed])
+    assert.equal((await rt.actor(definition, 'a').getSnapshot())?.status, 'active')
+})
+
+test('a plain promise has no time limit, and is repeated after a crash but not after an error', async t => {
+  const reply = gate()
+  let calls = 0
+  const order = defineMachine({
+    machine: invoking(
+      fromPromise(async () => {
+        calls++
+        await reply.opened
+        throw new Error('504')
+      }),
+    ),
+  })
+  const rt = open(t, order)
+  await rt.actor(order, 'a').start(undefined)
+  await rt.advance('8d')
+  assert.equal(calls, 1)
+  await rt.crash()
+  reply.open()
+  await assert.rejects(rt.actor(order, 'a').output(), /504/)
+  assert.equal(calls, 2)
+  assertRefolds(rt)
+})
+
+class Declined extends Error {}
+class Stolen extends Declined {}
+
+test('the name can change under a waiting run, and back, and every entry replays under both', () =>
+  inDirectory(async path => {
+    const charge = activity(
+      ({ attempt }) => Promise.reject(attempt < 12 ? new Error('503') : new Declined()),
+      { retry: { initialMs: 0, nonRetryable: [Declined] } },
+    )
+    const refuse = failing({ retry: { nonRetryable: [Declined] } }, new Declined())
+    const [older, newer] = [workflow, defineWorkflow].map(define =>
+      define({
+        type: 'order',
+        types: { events: {} as { type: 'PAY' } },
+        version: '1',
+        actors: { charge, refuse },
+        context: { declined: [] as boolean[] },
+        *run({ charge, refuse, receive, context }) {
+          while (yield* receive('PAY'))
+            for (const call of [charge, refuse])
+              try {
+                yield* call(undefined)
+              } catch (error) {
+                context.declined.push(error instanceof Declined)
+              }
+        },
+      }),
+    )
+    const expected: boolean[] = []
+    for (const order of [older!, newer!, older!]) {
+      await using runtime = await createRuntime({
+        actors: [order],
+        path,
+        logger: quiet,
+        limits: { digestEvery: 1 },
+      })
+      expected.push(order === newer, order === newer)
+      const handle = runtime.actor(order, 'a')
+      await handle.start()
+      const { snapshot } = await handle.ask(
+        { type: 'PAY' },
+        { until: ({ context }) => context.declined.length === expected.length },
+      )
+      assert.deepEqual(snapshot.context.declined, expected)
+    }
+    for (const order of [older!, newer!]) {
+      const journal = openJournal({ path, readOnly: true })
+      const bindings = new Bindings([order])
+      checkDefinitions(bindings, journal)
+      const { differences, actors } = verifyJournal(journal, bindings, limits)
+      journal.close()
+      assert.deepEqual({ differences, actors }, { differences: [], actors: 1 })
+    }
+  }))
+
+const catching = (job: AnyActorLogic | AnyDefinition, expected: typeof Declined) =>
+  defineWorkflow({
+    type: 'catching',
+    version: '1',
+    actors: { job: job as AnyActorLogic },
+    *run({ job }) {
+      try {
+        return yield* job(undefined)
+      } catch (error) {
+        return error instanceof expected
+      }
+    },
+  })
+
+test('a listed class and NonRetryableError are instances in catch and onError, also from a child', async t => {
+  const stolen = failing({ retry: { nonRetryable: [Declined] } }, new Stolen())
+  const machine = createMachine({
+    id: 'machine',
+    initial: 'calling',
+    output: true,
+    states: {
+      calling: {
+        invoke: {
+          src: stolen,
+          onError: { guard: ({ event }) => event.error instanceof Declined, target: 'end' },
+        },
+      },
+      end: { type: 'final' },
+    },
+  })
+  const definitions: AnyDefinition[] = [
+    defineWorkflow({
+      type: 'inline',
+      version: '1',
+      *run() {
+        try {
+          return yield* step('charge', () => Promise.reject(new Stolen()), {
+            retry: { nonRetryable: [Declined] },
+          })
+        } catch (error) {
+          return error instanceof Declined
+        }
+      },
+    }),
+    catching(calling('child', stolen), Declined),
+    catching(failing({}, new NonRetryableError('no')), NonRetryableError),
+    defineMachine({ machine }),
+    defineMachine({ machine, executor: 'reference' }),
+  ]
+  for (const definition of definitions) {
+    const rt = open(t, definition)
+    await rt.actor(definition, 'a').start(undefined)
+    assert.equal(await rt.actor(definition, 'a').output(), true)
+    assertRefolds(rt)
+  }
+})
+
+test('a worker gets more than ten attempts, and its NonRetryableError ends them', () =>
+  inDirectory(async path => {
+    const job = activity(
+      ({ attempt }) => Promise.reject(attempt < 12 ? new Error('503') : new NonRetryableError('no')),
+      { queue: 'jobs', retry: { initialMs: 0 } },
+    )
+    const order = catching(job, NonRetryableError)
+    await using runtime = await createRuntime({
+      actors: [order],
+      path,
+      logger: quiet,
+      queues: { jobs: { elsewhere: true } },
+    })
+    await using _ = await createWorker({ path, queue: 'jobs', activities: { job }, logger: quiet })
+    await runtime.actor(order, 'a').start()
+    assert.equal(await runtime.actor(order, 'a').output(), true)
+  }))
+
+const paid = defineWorkflow({
+  type: 'paid',
+  types: { events: {} as { type: 'PAID' } },
+  version: '1',
+  input: z.object({ cents: z.number(), sku: z.string(), count: z.number().default(1) }),
+  *run({ receive }) {
+    yield* receive('PAID')
+  },
+})
+const INPUT = { cents: 1, sku: 'a' }
+
+test('a second start with another input and an event for an ended actor are refused, and repeats are not', async t => {
+  const rt = open(t, paid)
+  const order = rt.actor(paid, 'a')
+  const other = { ...INPUT, cents: 2 }
+  await Promise.all([order.start(INPUT), assert.rejects(order.start(other), { code: 'AlreadyExists' })])
+  // The record then forgets the start.
+  await rt.advance('8d')
+  await order.send({ type: 'PAID' }, { id: 'hook' })
+  assert.equal((await order.start({ sku: 'a', cents: 1 })).created, false)
+  await assert.rejects(order.start(other), { code: 'AlreadyExists' })
+  assert.equal((await order.send({ type: 'PAID' }, { id: 'hook' })).duplicate, true)
+  await assert.rejects(order.send({ type: 'PAID' }, { start: INPUT }), { code: 'NotHandled' })
+  assert.equal(deadLetters(rt).length, 0)
+  const command = { kind: 'message', commandId: 'late', target: order.id, event: { type: 'PAID' } } as const
+  await new Promise(settle => rt.engine.shard.host.deliver({ command, bytes: 0, wantsNoReply: true, settle }))
+  assert.deepEqual(
+    deadLetters(rt).map(({ error }) => error.code),
+    ['NotHandled'],
+  )
+  assertRefolds(rt)
+})
+
+test('an event can be sent again exactly while a reset has undone it', async t => {
+  const rt = open(t, paid)
+  const order = rt.actor(paid, 'a')
+  const isDuplicate = async () => (await order.send({ type: 'PAID' }, { id: 'hook' })).duplicate
+  await order.start(INPUT)
+  await isDuplicate()
+  for (const [resets, expected] of [
+    [[1], false],
+    [[2], true],
+    [[1, 2], true],
+    [[3], false],
+  ] as const) {
+    for (const toSeq of resets) await order.reset({ toSeq, reason: 'a fix' })
+    await rt.crash()
+    assert.equal(await isDuplicate(), expected, `after resets to ${resets}`)
+  }
+  assertRefolds(rt)
+})
+
+for (const hold of ['pause', 'quarantine'])
+  test(`after a ${hold}, a due deadline prevents the attempt, and another due timer only precedes it`, async t => {
+    const charged: string[] = []
+    const charge = (options?: ActivityOptions) =>
+      activity(({ actor }) => void charged.push(actor.id.split('/')[1]!), options)
+    const orders = [
+      charge(),
+      charge({ once: true }),
+      charge({ concurrency: 9 }),
+      calling('child', charge()),
+    ].map((job, index) =>
+      defineWorkflow({
+        type: `order${index}`,
+        version: '1',
+        actors: { job: job as AnyActorLogic },
+        *run({ job, race, all, sleep, key }) {
+          if (key === 'late') yield* race({ paid: job(undefined), late: sleep('1m') })
+          else yield* all([job(undefined), sleep('1m')])
+        },
+      }),
+    )
+    const rt = open(t, ...orders)
+    const handles = orders.flatMap(order => ['late', 'patient'].map(key => rt.actor(order, key)))
+    await rt.pause({ reason: 'an incident' })
+    for (const handle of handles) await handle.start()
+    if (hold === 'quarantine') for (const handle of handles) await handle.quarantine('an incident')
+    await rt.advance('2m')
+    await rt.resume()
+    if (hold === 'quarantine') for (const handle of handles) await handle.release()
+    for (const handle of handles) await handle.output()
+    assert.deepEqual(
+      charged,
+      orders.map(() => 'patient'),
+    )
+    assertRefolds(rt)
+  })
+
+test('an attempt that has timed out keeps its place until it returns or a minute has passed, and repeated timeouts give advice', async t => {
+  const ends: (() => void)[] = []
+  const report = calling(
+    'report',
+    activity(() => new Promise<void>(end => ends.push(end)), { concurrency: 1, attemptMs: '5s' }),
+  )
+  const rt = open(t, report)
+  await rt.actor(report, 'a').start()
+  await until(() => ends.length === 1 || undefined)
+  await rt.advance('64s')
+  assert.equal(ends.length, 1)
+  assert.doesNotMatch(rt.logged.join(), /raise its 'attemptMs'/)
+  await rt.advance('1s')
+  await until(() => ends.length === 2 || undefined)
+  await rt.advance('20s')
+  assert.equal(ends.length, 2)
+  assert.match(rt.logged.join(), /raise its 'attemptMs'/)
+  ends[1]!()
+  await until(() => ends.length === 3 || undefined)
+  ends[2]!()
+  await rt.actor(report, 'a').output()
+  assertRefolds(rt)
+})
+
+const emitting = defineWorkflow({
+  type: 'emitting',
+  types: { emitted: {} as { type: 'created' | 'canceled' } },
+  version: '1',
+  *run({ emit, sleep }) {
+    emit({ type: 'created' })
+    yield* sleep(0)
+    emit({ type: 'canceled' })
+  },
+})
+
+test('a consumer waits out an outage in order, and its group is a problem meanwhile', async t => {
+  const rt = open(t, emitting)
+  const problems = async () => (await rt.engine.service.api.problems({})).consumerGroups
+  const handled: string[] = []
+  const recovery = gate()
+  let attempts = 0
+  const group = await rt.consumerGroup('view', emitting)
+  group.consume(
+    async ({ event }) => {
+      if (++attempts < 12) throw new Error('down')
+      await recovery.opened
+      handled.push(event.type)
+    },
+    { retry: { initialMs: 0 } },
+  )
+  await rt.actor(emitting, 'a').start()
+  await until(() => attempts === 12 || undefined)
+  const during = await problems()
+  recovery.open()
+  assert.deepEqual(during, [{ name: 'view', type: 'emitting', retrying: 1, isFull: false }])
+  await until(async () => (await group.status()).handled === 2 || undefined)
+  assert.deepEqual(handled, ['created', 'canceled'])
+  assert.equal(await problems(), undefined)
+})
+
+test("the log says once that a child's events reach no group", async t => {
+  const parent = calling('parent', emitting)
+  const rt = open(t, parent)
+  await rt.consumerGroup('view', parent)
+  for (const key of 'ab') await rt.actor(parent, key).start()
+  await rt.advance('2m')
+  assert.equal(rt.logged.filter(line => line.includes('reach no consumer group')).length, 1)
+})
