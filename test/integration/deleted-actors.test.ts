@@ -12,7 +12,7 @@ import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-s
 import { engineFixture, gate, listeningLogger } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { runningMember } from '../support/running-member.js'
-import { testLimits } from '../support/timeouts.js'
+import { memberLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import { verbTransport } from '../support/verb-transport.js'
 
@@ -106,8 +106,8 @@ test('an actor that is deleted while a client is disconnected fails only its own
 
 async function embedded(t: TestContext, isConnected: boolean) {
   const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ actors, path, limits: testLimits })
-  const client = isConnected ? await connect({ actors, path, limits: testLimits }) : runtime
+  const runtime = await createRuntime({ actors, path, limits: memberLimits })
+  const client = isConnected ? await connect({ actors, path, limits: memberLimits }) : runtime
   t.after(async () => {
     await client.close()
     await runtime.stop()
@@ -120,7 +120,7 @@ async function clustered(t: TestContext) {
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: 2, name: 'deleting' }
   await runningMember(t, actors, cluster)
-  const client = await connect({ ...cluster, actors, limits: testLimits })
+  const client = await connect({ ...cluster, actors, limits: memberLimits })
   t.after(async () => {
     await client.close()
     await server.stop()

@@ -9,7 +9,7 @@ import { shardOf } from '../../cluster/index.js'
 import type { ClusterMember } from '../../runtime/hosts/member/cluster-member.js'
 import { type AnyDefinition, createRuntime, type RuntimeOptions } from '../../runtime/index.js'
 import { serverFor } from './nats/nats-fixture.js'
-import { testLimits } from './timeouts.js'
+import { memberLimits } from './timeouts.js'
 import { until } from './until.js'
 
 const SHARDS = 4
@@ -40,7 +40,7 @@ export async function deployments(t: TestContext, limits: Partial<Limits> = {}) 
       cluster: { servers: url, shards: SHARDS, ...(hasId && { member: name }) },
       control: false,
       metrics: true,
-      limits: { ...testLimits, ...limits, ...own },
+      limits: { ...memberLimits, ...limits, ...own },
       logger: { warn() {}, error() {} },
       ...options,
     })) as ClusterMember

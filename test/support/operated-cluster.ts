@@ -23,10 +23,10 @@ import {
   startNatsServer,
 } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { between, type Link } from './faults/link.js'
-import { inspectionLimits, testLimits } from './timeouts.js'
+import { inspectionLimits, memberLimits } from './timeouts.js'
 import { until } from './until.js'
 
-const LIMITS = { ...testLimits, leaseMs: 6_000, leaveMsMax: 100, shardRetryMs: 50, streamsCheckMs: 200 }
+const LIMITS = { ...memberLimits, leaveMsMax: 100, shardRetryMs: 50, streamsCheckMs: 200 }
 
 export class OperatedCluster {
   server!: NatsServer
@@ -37,6 +37,7 @@ export class OperatedCluster {
   readonly #directory = mkdtempSync(join(tmpdir(), 'perdure-operated-'))
   readonly #actors: readonly AnyDefinition[]
   readonly #ends: (() => Promise<void>)[] = []
+  #leaseMs = LIMITS.leaseMs
   #access: Promise<ClusterAccess> | undefined
 
   private constructor(actors: readonly AnyDefinition[]) {
@@ -55,6 +56,13 @@ export class OperatedCluster {
       await cluster.server.stop()
       rmSync(cluster.#directory, { recursive: true, force: true, maxRetries: 20 })
     })
+    return cluster
+  }
+
+  /** For tests that wait until a lease has passed. */
+  static async withShortLeases(...args: Parameters<typeof OperatedCluster.open>): Promise<OperatedCluster> {
+    const cluster = await OperatedCluster.open(...args)
+    cluster.#leaseMs = 6_000
     return cluster
   }
 
@@ -133,7 +141,11 @@ export class OperatedCluster {
     const note = (fields: object, message: string): void => {
       this.log += `${message} ${JSON.stringify(fields)}\n`
     }
-    return { actors: this.#actors, limits: { ...LIMITS, ...limits }, logger: { warn: note, error: note } }
+    return {
+      actors: this.#actors,
+      limits: { ...LIMITS, leaseMs: this.#leaseMs, ...limits },
+      logger: { warn: note, error: note },
+    }
   }
 }
 

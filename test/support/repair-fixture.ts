@@ -15,11 +15,11 @@ import { type ClusterSettings, createMember } from '../../runtime/hosts/member/c
 import type { AnyDefinition } from '../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { parcel, strict } from './http-fixture.js'
-import { testLimits } from './timeouts.js'
+import { memberLimits } from './timeouts.js'
 
 /** A single shard, so that a fault in it affects every actor. */
 const SHARDS = 1
-const LIMITS = { ...testLimits, leaseMs: 1_500, leaveMsMax: 500, shardRetryMs: 100, logRemadeWaitMs: 6_000 }
+const LIMITS = { ...memberLimits, leaveMsMax: 500, shardRetryMs: 100, logRemadeWaitMs: 6_000 }
 
 export interface Logged {
   readonly message: string
@@ -31,6 +31,7 @@ export class RepairFixture {
   readonly #directory: string
   readonly #actors: readonly AnyDefinition[]
   readonly #running = new Map<string, ClusterMember>()
+  #leaseMs = LIMITS.leaseMs
   /** Errors of all members. */
   readonly errors: Logged[] = []
   readonly warnings: Logged[] = []
@@ -54,6 +55,13 @@ export class RepairFixture {
     return fixture
   }
 
+  /** For tests that wait until a lease has passed, as members do after a server has lost data. */
+  static async withShortLeases(t: TestContext, actors?: readonly AnyDefinition[]): Promise<RepairFixture> {
+    const fixture = await RepairFixture.open(t, actors)
+    fixture.#leaseMs = 1_500
+    return fixture
+  }
+
   async start(
     id: string,
     settings: Partial<ClusterSettings> = {},
@@ -66,7 +74,7 @@ export class RepairFixture {
       path,
       cluster: { servers: this.server.url, shards: SHARDS, member: id, ...settings },
       clock: new SystemClock(),
-      limits: limitsWith({ ...LIMITS, ...limits }),
+      limits: limitsWith({ ...LIMITS, leaseMs: this.#leaseMs, ...limits }),
       logger: {
         warn: (facts, message) => this.warnings.push({ facts: { ...facts }, message }),
         error: (facts, message) => this.errors.push({ facts: { ...facts }, message }),

@@ -16,7 +16,7 @@ import {
   type MemberParts,
 } from '../../runtime/hosts/member/compose-cluster.js'
 import type { AnyDefinition } from '../../runtime/index.js'
-import { testLimits } from './timeouts.js'
+import { memberLimits } from './timeouts.js'
 
 export async function runningMember(
   t: Pick<TestContext, 'after'>,
@@ -32,7 +32,7 @@ export async function runningMember(
     cluster,
     queues,
     clock: new SystemClock(),
-    limits: limitsWith(testLimits),
+    limits: limitsWith(memberLimits),
     logger: { warn() {}, error() {} },
     about: { perdure: '0.0.1', path, pid: process.pid },
     holder: thisProcess(),

@@ -19,6 +19,9 @@ export const testLimits = {
   handOverMsMax: REQUEST_TIMEOUT_MS,
 }
 
+/** Like `testLimits`, for the members of tests that are not about leases: a busy machine does not cost them their shards. */
+export const memberLimits = { ...testLimits, leaseMs: 20_000 }
+
 /** Like `testLimits`, for tests that cut servers off. It keeps the default connect timeout, so that the next server is tried soon. */
 export const faultTestLimits = { askTimeoutMs: TIMEOUT_MS, remoteAwayMsMax: TIMEOUT_MS }
 

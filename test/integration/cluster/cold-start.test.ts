@@ -69,7 +69,7 @@ class Fixture {
   }
 
   private static async open(t: TestContext): Promise<Fixture> {
-    const repair = await RepairFixture.open(t)
+    const repair = await RepairFixture.withShortLeases(t)
     const connection = await connectionFor(t, repair.server.url)
     return new Fixture(repair, connection)
   }

@@ -22,7 +22,7 @@ import { ChildProgram } from '../../support/child-program.js'
 import { KEYS, travelWith } from '../../support/journey.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { sourceRoot } from '../../support/source-root.js'
-import { testLimits } from '../../support/timeouts.js'
+import { memberLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 import type { VersionedMember } from '../../support/versioned-member.js'
 
@@ -65,7 +65,7 @@ class Mixed {
       options: {
         path: join(this.#directory, member),
         cluster: { servers: this.#servers, shards: SHARDS, member },
-        limits: isOld ? testLimits : { ...testLimits, formatWaitMs: 500 },
+        limits: isOld ? memberLimits : { ...memberLimits, formatWaitMs: 500 },
       },
     }
     const child = new ChildProgram(PROGRAM, [JSON.stringify(setting)])

@@ -25,7 +25,7 @@ const keyIn = (shard: number, shards: number) =>
   )!
 
 async function open(t: TestContext) {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   const jsm = await managerOf(await connectionTo(t, fixture.server.url))
   const streams = () => jsm.streams.names().next()
   const lose = async (which = /./) => {

@@ -25,7 +25,7 @@ async function brokenIn(member: ClusterMember): Promise<LogMismatchError> {
 
 /** A journal with two sessions and a log with only the first. The server's store after both is saved as 'newest'. */
 async function aheadOfLog(t: TestContext): Promise<RepairFixture> {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   await fixture.keepServer()
   await fixture.live('m1')
@@ -35,7 +35,7 @@ async function aheadOfLog(t: TestContext): Promise<RepairFixture> {
 }
 
 test('a deleted journal is rebuilt from the log', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   await rm(fixture.shard('m1'), { recursive: true, maxRetries: 20 })
   const again = await fixture.start('m1')
@@ -44,7 +44,7 @@ test('a deleted journal is rebuilt from the log', async t => {
 })
 
 test('a journal restored from an old copy catches up', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   await fixture.keep(fixture.shard('m1'))
   await fixture.live('m1')
@@ -54,7 +54,7 @@ test('a journal restored from an old copy catches up', async t => {
 })
 
 test('a journal of which only journal.db is an old copy is set aside and rebuilt from the log', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   const file = join(fixture.shard('m1'), 'journal.db')
   await fixture.keep(file)
@@ -120,7 +120,7 @@ test('acceptLogLoss continues without the lost commits and sets aside the journa
 })
 
 test('a running member detects that the log lost its newest commits', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   const member = await fixture.start('m1')
   await add(member, 's-1', 5)
   await fixture.keepServer()
@@ -133,7 +133,7 @@ test('a running member detects that the log lost its newest commits', async t =>
 })
 
 test('a deleted and recreated log is refused by running and by starting members', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   const member = await fixture.start('m1')
   await add(member, 's-1', 5)
   const jsm = await managerOf(await connectionTo(t, fixture.server.url))
@@ -151,7 +151,7 @@ test('a deleted and recreated log is refused by running and by starting members'
 })
 
 test('after a purge a lagging member and an empty member are refused; the owner continues', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   const owner = await fixture.start('m1')
   await add(owner, 's-1', 5)
   const second = await fixture.start('m2')
@@ -170,7 +170,7 @@ test('after a purge a lagging member and an empty member are refused; the owner 
 })
 
 test('a lost command stream stops the shard; acceptLogLoss reads the new stream from its start', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, fixture.server.url)), /_COMMANDS$/)
   const error = await brokenIn(await fixture.start('m1'))
@@ -186,7 +186,7 @@ test('a lost command stream stops the shard; acceptLogLoss reads the new stream 
 })
 
 test('a second member on a directory is refused, and the error names the process that holds it', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   const member = await fixture.start('m1')
   await assert.rejects(fixture.start('m1', { member: 'm2' }), {
     code: 'DirectoryHeld',
@@ -203,7 +203,7 @@ async function removeStreams(jsm: JetStreamManager, prefix: RegExp): Promise<voi
 }
 
 test('after all streams are lost, an empty member leaves shards to the member with journals', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, fixture.server.url)), /./)
   const accepting = { acceptLogLoss: true }
@@ -214,7 +214,7 @@ test('after all streams are lost, an empty member leaves shards to the member wi
 })
 
 test('each of many shards continues from its longest journal, whichever member starts first', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   const keys = Array.from({ length: 16 }, (_, n) => `s-${n}`)
   const all = { shards: 8 }
   const addToAll = async (member: ClusterMember) => {
@@ -238,7 +238,7 @@ test('each of many shards continues from its longest journal, whichever member s
 })
 
 test('a member that waits for members with longer journals can be stopped at once', async t => {
-  const fixture = await RepairFixture.open(t)
+  const fixture = await RepairFixture.withShortLeases(t)
   await fixture.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, fixture.server.url)), /./)
   const member = await fixture.start('m1', { acceptLogLoss: true }, { logRemadeWaitMs: NEVER_MS })
@@ -252,7 +252,7 @@ for (const [what, streams] of [
   ['all of the servers', /./],
 ] as const)
   test(`after losing ${what}, acceptLogLoss continues from the longest journal`, async t => {
-    const fixture = await RepairFixture.open(t)
+    const fixture = await RepairFixture.withShortLeases(t)
     await add(await fixture.start('m1'), 's-1', 5)
     await fixture.start('m2')
     await until(async () => (await readdir(fixture.path('m2'))).includes('shard-0') || undefined)

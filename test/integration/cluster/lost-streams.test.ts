@@ -57,7 +57,7 @@ async function removeStreams(t: TestContext, url: string): Promise<() => Promise
 }
 
 test('streams restored from snapshots of NATS start as they were, more than once', async t => {
-  const fixture = await RepairFixture.open(t, [account])
+  const fixture = await RepairFixture.withShortLeases(t, [account])
   let member = await fixture.start('m1')
   await book(member, 'read')
   await consume(member, 1)
@@ -79,7 +79,7 @@ test('streams restored from snapshots of NATS start as they were, more than once
 })
 
 test('after an accepted loss, members with a shorter journal or none join, and a group misses nothing', async t => {
-  const fixture = await RepairFixture.open(t, [account])
+  const fixture = await RepairFixture.withShortLeases(t, [account])
   const first = await fixture.start('m1')
   await book(first, 'read')
   await consume(first, 1)
@@ -120,7 +120,7 @@ test('after an accepted loss, members with a shorter journal or none join, and a
 
 for (const restarts of [false, true])
   test(`the first checkpoint after a loss is made after a failure, ${restarts ? 'by a member that no longer owns the shard' : 'before the next periodic check'}`, async t => {
-    const fixture = await RepairFixture.open(t, [account])
+    const fixture = await RepairFixture.withShortLeases(t, [account])
     const members = ['m1', 'm2'].map(id => ({ id, weight: 1 }))
     const { owner: joining, standby: continuing } = assign(members, 1)[0]!
     await book(await fixture.start(continuing!), 'before')

@@ -20,7 +20,7 @@ import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { assertSendOrder, basket } from '../../support/send-order.js'
-import { testLimits } from '../../support/timeouts.js'
+import { memberLimits } from '../../support/timeouts.js'
 
 const server = await startNatsServer()
 const root = mkdtempSync(join(tmpdir(), 'perdure-schemas-'))
@@ -61,7 +61,7 @@ const notes = workflow({
   },
 })
 
-const common = { limits: { ...testLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
+const common = { limits: { ...memberLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
 const setup = { ...common, actors: [bill, basket, notes] }
 
 /** Adds 1.11 to a new bill, in parts that arrive in different ways. */

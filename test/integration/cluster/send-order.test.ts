@@ -12,7 +12,7 @@ import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { slowTest } from '../../support/effort.js'
 import { between } from '../../support/faults/link.js'
 import { basket } from '../../support/send-order.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 /** A server, a member and a client, the last two behind links. */
@@ -26,7 +26,7 @@ async function setUp(t: TestContext) {
   let server = await startNatsServer({ storeDir })
   ends.push(() => server.stop())
   const { url } = server
-  const limits = { ...testLimits, remoteAwayMsMax: TIMEOUT_MS, leaveMsMax: 1_000, stopMsMax: 1_000 }
+  const limits = { ...memberLimits, remoteAwayMsMax: TIMEOUT_MS, leaveMsMax: 1_000, stopMsMax: 1_000 }
   const options = { actors: [basket], logger: { warn() {}, error() {} }, limits }
   async function addMember(name: string) {
     const link = await between(url)

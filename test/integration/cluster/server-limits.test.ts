@@ -11,7 +11,7 @@ import type { ServerOptions } from '../../../runtime/tools/testing/nats-server/s
 import { counter } from '../../support/faulty-actors.js'
 import { managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { talker } from '../../support/talker.js'
-import { testLimits } from '../../support/timeouts.js'
+import { memberLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const MIB = 1024 ** 2
@@ -34,7 +34,7 @@ async function memberOn(
     actors: [counter, talker],
     path,
     control: false,
-    limits: testLimits,
+    limits: memberLimits,
     cluster: { servers: url, ...settings },
     logger: { warn() {}, error() {} },
   })

@@ -10,7 +10,7 @@ import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '
 import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
 
 const server = await startNatsServer()
 after(() => server.stop())
@@ -42,7 +42,7 @@ async function runJob(t: TestContext, name: string, isCluster: boolean, isTracin
   const path = mkdtempSync(join(tmpdir(), 'perdure-trace-'))
   t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
   const cluster = { servers: server.url, name }
-  const common = { limits: { ...testLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
+  const common = { limits: { ...memberLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
   await using _runtime = await tracer.startActiveSpan('boot', () =>
     createRuntime({
       ...common,

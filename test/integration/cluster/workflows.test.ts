@@ -8,7 +8,7 @@ import { workflowContract } from '../../contracts/workflow.contract.js'
 import { clusterFixture } from '../../support/cluster-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { requested } from '../../support/public-wire.js'
-import { testLimits } from '../../support/timeouts.js'
+import { memberLimits } from '../../support/timeouts.js'
 
 let server: NatsServer
 before(async () => {
@@ -36,7 +36,13 @@ test('a client of the wire protocol calls and cancels a workflow', async t => {
   })
   const { path, remove } = temporaryDirectory()
   const cluster = { servers: server.url, name: 'calls', shards: 1 }
-  const runtime = await createRuntime({ actors: [adder], path, cluster, limits: testLimits, control: false })
+  const runtime = await createRuntime({
+    actors: [adder],
+    path,
+    cluster,
+    limits: memberLimits,
+    control: false,
+  })
   const nc = await connect({ servers: server.url })
   t.after(() => Promise.all([nc.close(), runtime.stop()]).finally(remove))
   const ask = async (body: object, headers = {}) =>
