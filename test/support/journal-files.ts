@@ -14,7 +14,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Holder, SqliteJournal, WriterOptions } from '../../journal/index.js'
 import { JournalThread, openJournal } from '../../journal/index.js'
-import { isFull } from './effort.js'
 
 export const testHolder: Holder = { pid: process.pid, host: 'here', since: 0, program: 'a test' }
 
@@ -46,12 +45,8 @@ export function temporaryDirectory(): { path: string; remove: () => void } {
   return { path, remove: () => rmSync(path, { recursive: true, force: true, maxRetries: 20 }) }
 }
 
-/** With short effort, journals that ask for their own thread use the shared `sharedWriterThread` instead. */
 export function openForTest(path: string, options: Partial<WriterOptions> = {}): SqliteJournal {
-  const { ownThread, ...others } = options
-  const isSharing = ownThread === true && !isFull
-  const writer = isSharing ? { sharedThread: sharedWriterThread() } : { ownThread: ownThread === true }
-  return openJournal({ path, holder: testHolder, ...writer, ...others })
+  return openJournal({ path, holder: testHolder, ...options, ownThread: options.ownThread === true })
 }
 
 /**
