@@ -1,89 +1,119 @@
 /**
- * Installs the programs that `npm test` needs besides Node and nats-server, unless they are there: Chromium, Litestream, promtool and PostgreSQL.
- * A program that cannot be installed is reported here, and its tests fail.
+ * `npm run test:install`: installs the programs that `npm run test:all` needs, unless they are there. nats-server, promtool and
+ * Litestream go into the user's cache. Chromium and PostgreSQL are installed with apt, and only by root; other users get Playwright's Chromium.
  */
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import {
-  cachedProgram,
-  findChromium,
-  findLitestream,
-  findPostgres,
-  findPromtool,
-} from '../dist/test/support/programs.js'
+import { findNatsServer, userCache } from '../dist/runtime/tools/testing/nats-server/find-server.js'
+import { cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
+
+const INSTALLERS = {
+  'nats-server': installNatsServer,
+  chromium: () => aptInstall('chromium') || succeeds('playwright-core', ['install', 'chromium']),
+  postgres: () => aptInstall('postgresql'),
+  promtool: () => cache('promtool', fetchPromtool),
+  litestream: () => cache('litestream', fetchLitestream),
+}
 
 const hasApt = process.platform === 'linux' && succeeds('apt-get', ['--version'], { stdio: 'ignore' })
 const isRoot = process.getuid?.() === 0
 let isUpdated = false
 
-if (findChromium() === undefined) installChromium()
-if (findPromtool() === undefined) installPromtool()
-if (findLitestream() === undefined) installLitestream()
-if (findPostgres() === undefined) installPostgres()
-
-function installPostgres() {
-  console.log('installing PostgreSQL')
-  if (!(hasApt && isRoot && apt(['install', '--yes', '--no-install-recommends', 'postgresql'])))
-    console.error('could not install PostgreSQL: install it, and put postgres on the PATH')
+for (const [name, install] of Object.entries(INSTALLERS)) {
+  const { find, advice } = PROGRAMS[name]
+  if (await find()) continue
+  console.log(`installing ${name}`)
+  await install()
+  if (await find()) continue
+  console.error(`could not install ${name}: ${advice}`)
+  process.exitCode = 1
 }
 
-function installChromium() {
-  console.log('installing Chromium')
-  if (hasApt && isRoot && apt(['install', '--yes', '--no-install-recommends', 'chromium'])) return
-  if (!succeeds('playwright-core', ['install', 'chromium']))
-    console.error('could not install Chromium: install it, or set CHROMIUM to the path of a browser')
+async function installNatsServer() {
+  try {
+    await findNatsServer()
+  } catch (error) {
+    console.log(error.message)
+    if (hasApt) await userCache().fill(fetchDebianNatsServer)
+  }
+}
+
+/**
+ * Takes the one file from Debian's unstable suite, since the stable ones are too old. apt checks its signature, and keeps its
+ * state in `folder`, so the system's sources and packages do not change.
+ */
+function fetchDebianNatsServer(folder) {
+  console.log("trying Debian's build of nats-server")
+  updateApt()
+  const query = ['indextargets', '--format', '$(SITE)', 'Created-By: Packages']
+  const mirrors = new Set(execFileSync('apt-get', query, { encoding: 'utf8' }).match(/\S+/g))
+  for (const name of ['lists/partial', 'cache/archives/partial'])
+    mkdirSync(join(folder, name), { recursive: true })
+  const settings = [
+    `Dir::Etc::SourceList=${join(folder, 'sources.list')}`,
+    'Dir::Etc::SourceParts=/dev/null',
+    `Dir::State::Lists=${join(folder, 'lists')}`,
+    `Dir::Cache=${join(folder, 'cache')}`,
+    'Acquire::Languages=none',
+    // As root, apt would download as an unprivileged user that cannot write here.
+    'APT::Sandbox::User=root',
+    'APT::Update::Error-Mode=any',
+  ].flatMap(setting => ['-o', setting])
+  for (const mirror of mirrors) {
+    writeFileSync(join(folder, 'sources.list'), `deb ${mirror} sid main\n`)
+    if (apt([...settings, 'update']) && apt([...settings, 'download', 'nats-server'], { cwd: folder }))
+      return extract(folder, 'usr/sbin/nats-server')
+  }
+  return undefined
 }
 
 /** Takes the one file from Debian's package, which would also start a Prometheus server if it were installed. */
-function installPromtool() {
-  console.log('installing promtool')
-  const target = cachedProgram('promtool')
-  mkdirSync(dirname(target), { recursive: true })
-  const folder = mkdtempSync(`${target}-`)
-  try {
-    const name =
-      hasApt &&
-      ['promtool', 'prometheus'].find(one => apt(['download', one], { cwd: folder, stdio: 'ignore' }))
-    if (!name)
-      return console.error('could not install promtool: it is part of Prometheus; put it on the PATH')
-    execFileSync('dpkg-deb', ['--extract', readdirSync(folder)[0], 'files'], { cwd: folder })
-    renameSync(join(folder, 'files/usr/bin/promtool'), target)
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
+function fetchPromtool(folder) {
+  const download = name => apt(['download', name], { cwd: folder, stdio: 'ignore' })
+  return hasApt && ['promtool', 'prometheus'].some(download) && extract(folder, 'usr/bin/promtool')
 }
 
 /** Takes the one file from the package of conda-forge. Debian has none. */
-function installLitestream() {
-  console.log('installing Litestream')
-  const target = cachedProgram('litestream')
+function fetchLitestream(folder) {
+  const channel = ['--override-channels', '-c', 'conda-forge']
+  const args = ['create', '--yes', '--prefix', join(folder, 'env'), ...channel, 'litestream=0.5.10']
+  const isFetched = ['micromamba', 'mamba', 'conda'].some(program => succeeds(program, args))
+  return isFetched && join(folder, 'env/bin/litestream')
+}
+
+/** Caches the file that `fetch` returns. The file gets its name only when it is complete. */
+function cache(name, fetch) {
+  const target = cachedProgram(name)
   mkdirSync(dirname(target), { recursive: true })
   const folder = mkdtempSync(`${target}-`)
   try {
-    const args = [
-      'create',
-      '--yes',
-      '--prefix',
-      join(folder, 'env'),
-      '--override-channels',
-      '-c',
-      'conda-forge',
-      'litestream=0.5.10',
-    ]
-    if (!['micromamba', 'mamba', 'conda'].some(program => succeeds(program, args)))
-      return console.error(
-        'could not install Litestream: put version 0.5.10 or later, or micromamba, on the PATH',
-      )
-    copyFileSync(join(folder, 'env/bin/litestream'), join(folder, 'litestream'))
-    renameSync(join(folder, 'litestream'), target)
+    const file = fetch(folder)
+    if (!file) return
+    copyFileSync(file, join(folder, name))
+    renameSync(join(folder, name), target)
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
 }
 
-function apt(args, options) {
+/** Unpacks the Debian package in `folder`, and returns the path of that file of it. */
+function extract(folder, file) {
+  const archive = readdirSync(folder).find(name => name.endsWith('.deb'))
+  execFileSync('dpkg-deb', ['--extract', archive, 'files'], { cwd: folder })
+  return join(folder, 'files', file)
+}
+
+function aptInstall(name) {
+  return hasApt && isRoot && apt(['install', '--yes', '--no-install-recommends', name])
+}
+
+function updateApt() {
   if (isRoot && !isUpdated) isUpdated = succeeds('apt-get', ['-qq', 'update'])
+}
+
+function apt(args, options) {
+  updateApt()
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' }
   return succeeds('apt-get', ['-qq', '-o', 'Acquire::Retries=3', ...args], { env, ...options })
 }

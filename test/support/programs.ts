@@ -1,8 +1,32 @@
-/** Finds the programs that test/install-programs.mjs installs. */
+/** Finds the programs that tests need besides Node. */
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { homedir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
+import { findInstalledServer, userCache } from '../../runtime/tools/testing/nats-server/find-server.js'
+
+/** The programs that test/install-programs.mjs installs, each with another way to get it. */
+export const PROGRAMS: Readonly<Record<string, { find(): unknown; advice: string }>> = {
+  'nats-server': { find: findInstalledServer, advice: 'set PERDURE_NATS_SERVER to the path of a server' },
+  chromium: { find: findChromium, advice: 'set CHROMIUM to the path of a browser' },
+  postgres: { find: findPostgres, advice: 'install PostgreSQL and put it on the PATH' },
+  promtool: { find: findPromtool, advice: 'install Prometheus and put it on the PATH' },
+  litestream: { find: findLitestream, advice: 'put version 0.5.10 or later on the PATH' },
+}
+
+/**
+ * The value of `skip` for a test that needs this program: false if it is installed, and otherwise how to get it.
+ * @throws in CI, if the program is missing
+ */
+export async function lacks(name: string): Promise<string | false> {
+  const known = PROGRAMS[name]
+  if (known ? await known.find() : onPath(name).some(existsSync)) return false
+  const advice = known
+    ? `run 'npm run test:install', or ${known.advice}`
+    : 'install it with your package manager'
+  const reason = `${name} is missing: ${advice}`
+  if (process.env.CI) throw new Error(reason)
+  return reason
+}
 
 export function findChromium(): string | undefined {
   // Loaded only here: it would add its time and memory to every bench.
@@ -29,7 +53,7 @@ export function findLitestream(): string | undefined {
 }
 
 export function cachedProgram(name: string): string {
-  return join(homedir(), '.cache', 'perdure', name)
+  return join(userCache().folder, name)
 }
 
 export function onPath(name: string): string[] {

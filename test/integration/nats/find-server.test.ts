@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -32,27 +32,6 @@ async function releases(t: TestContext, status: number, body: string): Promise<s
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
   t.after(() => server.close())
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-}
-
-/** A PATH with the programs that a download needs, and no nats-server. */
-async function plainPath(folder: string): Promise<string> {
-  await mkdir(folder)
-  for (const program of ['tar', 'gzip']) await symlink(whereIs(program), join(folder, program))
-  return folder
-}
-
-function whereIs(program: string): string {
-  const found = (process.env.PATH ?? '').split(delimiter).map(folder => join(folder, program))
-  return found.find(path => canRun(path)) ?? program
-}
-
-function canRun(path: string): boolean {
-  try {
-    execFileSync(path, ['--version'], { stdio: 'ignore' })
-    return true
-  } catch {
-    return false
-  }
 }
 
 suite('finding a nats-server', () => {
@@ -121,36 +100,18 @@ suite('fetching a nats-server', () => {
 
   test('a download with a wrong checksum is refused; the error lists every source tried', async t => {
     const folder = await directory(t)
-    const env = { PATH: await plainPath(join(folder, 'bin')), XDG_CACHE_HOME: folder }
+    const env = { PATH: '', XDG_CACHE_HOME: folder }
     const wrong = await releases(t, 200, 'not the release')
-    const { PATH } = process.env
-    // apt is looked up on the PATH of this process, not on that in `env`.
-    process.env.PATH = env.PATH
-    t.after(() => {
-      process.env.PATH = PATH
-    })
     await assert.rejects(findNatsServer({ env, releases: wrong }), (error: Error) => {
       assert.match(error.message, /^no nats-server 2\.12\.1 or newer was found; set PERDURE_NATS_SERVER/)
       assert.match(error.message, /nats-server on PATH: no supported version found/)
       assert.match(error.message, /perdure: no cached binary/)
       assert.match(error.message, /the official release: .*expected SHA-256 [0-9a-f]{64}, found [0-9a-f]{64}/)
-      assert.match(error.message, /the newest Debian build, by apt: spawn apt-get ENOENT/)
+      assert.equal(error.message.split('\n').length, 4, 'no other source is tried')
       return true
     })
     const gone = await releases(t, 404, '')
     await assert.rejects(findNatsServer({ env, releases: gone }), /the official release: http.*: HTTP 404/)
     assert.deepEqual(await readdir(join(folder, 'perdure')), [], 'nothing is left behind')
-  })
-
-  test('if the release is unavailable, apt downloads the newest Debian build', {
-    skip: canRun(whereIs('apt-get')) ? false : 'there is no apt here',
-  }, async t => {
-    const folder = await directory(t)
-    const env = { PATH: await plainPath(join(folder, 'bin')), XDG_CACHE_HOME: folder }
-    const gone = await releases(t, 404, '')
-    const found = await findNatsServer({ env, releases: gone })
-    assert.equal(found.path, join(folder, 'perdure', `nats-server-${found.version}`))
-    assert.deepEqual(await readdir(join(folder, 'perdure')), [`nats-server-${found.version}`])
-    assert.deepEqual(await findNatsServer({ env, releases: gone }), found, 'from the cache, the second time')
   })
 })

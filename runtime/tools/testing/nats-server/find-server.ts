@@ -1,6 +1,6 @@
 /**
- * Finds a nats-server, or downloads one into the user's cache. Tries `$PERDURE_NATS_SERVER`, `PATH`, the cache, the
- * official release, then the newest Debian build through apt. Installs nothing and writes only to the cache.
+ * Finds a nats-server, or downloads one into the user's cache. Tries `$PERDURE_NATS_SERVER`, `PATH`, the cache, and then
+ * the official release. Installs nothing and writes only to the cache.
  */
 
 import { chmod, mkdir, mkdtemp, open, readdir, readFile, rename, rm } from 'node:fs/promises'
@@ -8,36 +8,47 @@ import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { UnavailableError } from '../../../../actors/errors/errors.js'
-import { fetchDebianBuild, fetchRelease, releasesUrl } from './download.js'
+import { fetchRelease, releasesUrl } from './download.js'
 import { run } from './programs.js'
 
 export interface FindOptions {
   readonly env?: NodeJS.ProcessEnv
   /** Base URL of the releases. */
   readonly releases?: string
-  /** Called before a download, which may take a while. */
-  onFetch?(what: string): void
 }
 
 /** @throws UnavailableError that names what was tried. */
 export async function findNatsServer(options: FindOptions = {}): Promise<FoundServer> {
   const env = options.env ?? process.env
   const tried: string[] = []
-  const given = env.PERDURE_NATS_SERVER
-  if (given !== undefined && given !== '') return await serverGiven(given)
-
-  const installed = await serverOnPath(env.PATH ?? '', tried)
+  const installed = await findInstalledServer(env, tried)
   if (installed !== undefined) return installed
-
-  const cache = new BinaryCache(join(env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'perdure'))
-  const cached = await cache.newest()
-  if (cached !== undefined) return cached
-  tried.push(`${cache.folder}: no cached binary`)
-  const fetched = await cache.fill(folder => fetchServer(folder, tried, options))
+  const fetched = await userCache(env).fill(folder =>
+    fetchRelease(folder, options.releases ?? releasesUrl).catch(error => {
+      tried.push(`the official release: ${reason(error)}`)
+      return undefined
+    }),
+  )
   if (fetched !== undefined) return fetched
   throw new UnavailableError(
     `no nats-server ${OLDEST} or newer was found; set PERDURE_NATS_SERVER to the path of one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
   )
+}
+
+/** Downloads nothing. Adds a line to `tried` for each place that has no server. */
+export async function findInstalledServer(
+  env: NodeJS.ProcessEnv = process.env,
+  tried: string[] = [],
+): Promise<FoundServer | undefined> {
+  if (env.PERDURE_NATS_SERVER) return await serverGiven(env.PERDURE_NATS_SERVER)
+  const cache = userCache(env)
+  const found = (await serverOnPath(env.PATH ?? '', tried)) ?? (await cache.newest())
+  if (found === undefined) tried.push(`${cache.folder}: no cached binary`)
+  return found
+}
+
+export function userCache(env: NodeJS.ProcessEnv = process.env): BinaryCache {
+  return new BinaryCache(join(env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'perdure'))
 }
 
 async function serverGiven(path: string): Promise<FoundServer> {
@@ -57,27 +68,6 @@ async function serverOnPath(path: string, tried: string[]): Promise<FoundServer 
     tried.push(`${found.path}: version ${found.version} is too old`)
   }
   tried.push('nats-server on PATH: no supported version found')
-  return undefined
-}
-
-/** @returns the binary in `folder`, or undefined if all sources failed. */
-async function fetchServer(
-  folder: string,
-  tried: string[],
-  options: FindOptions,
-): Promise<string | undefined> {
-  const sources = [
-    { what: 'the official release', fetch: () => fetchRelease(folder, options.releases ?? releasesUrl) },
-    { what: 'the newest Debian build, by apt', fetch: () => fetchDebianBuild(folder) },
-  ]
-  for (const { what, fetch } of sources) {
-    options.onFetch?.(what)
-    try {
-      return await fetch()
-    } catch (error) {
-      tried.push(`${what}: ${reason(error)}`)
-    }
-  }
   return undefined
 }
 
