@@ -54,6 +54,10 @@ const OWNED = [
   { packages: '@nats-io', owners: 'cluster' },
 ]
 
+/** Development packages that bundle.mjs bundles with the demo and with shell completion. */
+const BUNDLED =
+  '(^|/)node_modules/(@bomb[.]sh/tab|cli-progress|cockatiel|csv-parse|hdr-histogram-js|jsonc-parser)/'
+
 /** The package's own name, which resolves into `dist` once that is built. */
 const SELF = '^(perdure(/|$)|dist/)'
 
@@ -143,14 +147,17 @@ const otherRules = [
     comment:
       'This file is shipped, and an installed perdure has only its dependencies and peer dependencies.',
     from: { path: [PRODUCT, under('examples/orders')], pathNot: under('runtime/tools/console') },
-    to: { path: '(^|/)node_modules/', dependencyTypesNot: ['npm', 'npm-peer'] },
+    to: { path: '(^|/)node_modules/', pathNot: BUNDLED, dependencyTypesNot: ['npm', 'npm-peer'] },
   },
   {
     name: 'no-self-import',
     comment:
       'Only programs that stand for a user import `perdure`. Elsewhere, import the module by its path.',
     from: {
-      pathNot: [under('examples|test/examples|test/ledger|test/support/exported'), '^test/install-programs'],
+      pathNot: [
+        under('examples|test/examples|test/ledger|test/support/exported'),
+        '^test/(install-programs|run)[.]mjs$',
+      ],
     },
     to: { path: SELF },
   },

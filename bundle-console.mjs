@@ -13,6 +13,8 @@ import { build } from 'esbuild'
 export const PAGE_FILES = 'dist/runtime/api/http/page-files.js'
 const PAGE = 'runtime/tools/console'
 const LAYOUT_WORKER = 'node_modules/elkjs/lib/elk-worker.min.js'
+/** Notices that a package keeps apart from its license file. */
+const FURTHER_NOTICES = { pako: 'lib/zlib/README' }
 const OPTIONS = {
   bundle: true,
   minify: true,
@@ -86,7 +88,9 @@ export function licensesOf(subject, inputs) {
     const file = readdirSync(folder).find(one => /^(un)?licen[cs]e/i.test(one))
     const text =
       file === undefined ? standardText(license, author) : readFileSync(join(folder, file), 'utf8').trim()
-    return `${name} ${version} (${license})\nSource: ${repository?.url ?? repository}\n\n${text}\n`
+    const further =
+      name in FURTHER_NOTICES ? `\n${readFileSync(join(folder, FURTHER_NOTICES[name]), 'utf8')}` : ''
+    return `${name} ${version} (${license})\nSource: ${repository?.url ?? repository}\n\n${text}\n${further}`
   })
   return [`${subject} these libraries.\n`, ...notices].join(`\n${'-'.repeat(80)}\n\n`)
 }
@@ -94,6 +98,7 @@ export function licensesOf(subject, inputs) {
 /** For a package without a license file. */
 function standardText(license, author) {
   if (license === 'Unlicense') return 'This library is in the public domain: https://unlicense.org'
+  if (license === 'Apache-2.0') return readFileSync('node_modules/@opentelemetry/api/LICENSE', 'utf8').trim()
   if (license !== 'MIT') throw new Error(`a bundled package has no text of its license ${license}`)
   return readFileSync('LICENSE', 'utf8')
     .replace(/^Copyright.*/m, `Copyright (c) ${author?.name ?? author}`)

@@ -1,7 +1,8 @@
 /**
  * Bundles the package into `dist/bundle`: `perdure`, `perdure/testing`, `perdure/agents`, the command line and the
  * programs it starts. Startup then loads a fifth of the files. Shared modules go into chunks, so a process loads each
- * once; dependencies stay external. With `--types` it also bundles the declarations that `tsc` has written to `dist`, so
+ * once. Dependencies stay external; the development packages that the demo and shell completion import are bundled.
+ * With `--types` it also bundles the declarations that `tsc` has written to `dist`, so
  * they refer to no package that is only used internally.
  *
  * It compiles changed sources first (compile.mjs), and bundles the code only if one has changed since the last run.
@@ -16,11 +17,10 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
+import { isBuiltin } from 'node:module'
 import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
-import { rolldown } from 'rolldown'
-import { dts } from 'rolldown-plugin-dts'
 import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
 import { compile } from './compile.mjs'
 
@@ -61,9 +61,18 @@ const SOURCES = [
 const MARK = join(OUT, '.made')
 const LICENSES = 'console-licenses.txt'
 const THREAD_LICENSES = 'thread-licenses.txt'
+const COMMAND_LICENSES = 'command-line-licenses.txt'
 /** The files that the programs of threads were made of. */
 const threadInputs = []
-const OPTIONS = { bundle: true, platform: 'node', target: 'node20', sourcemap: true, logLevel: 'warning' }
+const OPTIONS = {
+  bundle: true,
+  platform: 'node',
+  target: 'node20',
+  sourcemap: true,
+  // A stack trace needs only files and lines. The text of the sources would be most of the package.
+  sourcesContent: false,
+  logLevel: 'warning',
+}
 /** Keeps an embedded program out of the source map. */
 const NO_SOURCE =
   '\n//# sourceMappingURL=data:application/json,{"version":3,"sources":["thread"],"sourcesContent":[""],"mappings":"AAAA"}'
@@ -111,19 +120,26 @@ async function bundle() {
     outdir: OUT,
     format: 'esm',
     splitting: true,
-    packages: 'external',
+    // The main file of jsonc-parser hides its imports from a bundler.
+    mainFields: ['module', 'main'],
     metafile: true,
     plugins: [
       { name: 'made here', setup: replaceModules },
       { name: 'checked XState', setup: checkXState },
+      { name: 'dependencies', setup: keepDependenciesExternal },
     ],
   })
   writeFileSync(join(OUT, THREAD_LICENSES), licensesOf("Perdure's threads contain", threadInputs))
+  writeFileSync(
+    join(OUT, COMMAND_LICENSES),
+    licensesOf("Perdure's command line and demo contain", Object.keys(metafile.inputs)),
+  )
   const made = [
     ...Object.keys(metafile.outputs).map(path => basename(path)),
     ...Object.values(THREADS).map(name => `${name}.map`),
     LICENSES,
     THREAD_LICENSES,
+    COMMAND_LICENSES,
   ]
   for (const name of readdirSync(OUT))
     if (!made.includes(name) && !name.endsWith('.d.ts')) rmSync(join(OUT, name))
@@ -132,6 +148,8 @@ async function bundle() {
 }
 
 async function bundleTypes() {
+  const { rolldown } = await import('rolldown')
+  const { dts } = await import('rolldown-plugin-dts')
   const types = await rolldown({
     input: {
       index: './dist/runtime/index.d.ts',
@@ -150,6 +168,21 @@ async function bundleTypes() {
   const made = output.map(({ fileName }) => fileName)
   for (const name of readdirSync(OUT))
     if (!made.includes(name) && name.endsWith('.d.ts')) rmSync(join(OUT, name))
+}
+
+/** An ES module has no `require`, so a bundled CommonJS library gets external modules through an import. */
+function keepDependenciesExternal({ onLoad, onResolve }) {
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const installed = Object.keys({ ...dependencies, ...peerDependencies })
+  onResolve({ filter: /^[^.]/ }, ({ path, kind }) => {
+    if (!isBuiltin(path) && !installed.some(name => `${path}/`.startsWith(`${name}/`))) return undefined
+    if (kind === 'require-call') return { path, namespace: 'required' }
+    return isBuiltin(path) ? undefined : { path, external: true }
+  })
+  onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+    resolveDir: '.',
+    contents: `import required from '${path}'\nmodule.exports = required`,
+  }))
 }
 
 /** A named import that another release of XState lacks would fail before any code runs, and so before the check of its version. */

@@ -25,7 +25,7 @@ const folder = mkdtempSync(join(tmpdir(), 'perdure-package-'))
 after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
 
 /** A project with a copy of the package, since a link would resolve to this checkout's dependencies. */
-function project(name: string, without?: string): string {
+function project(name: string, ...without: string[]): string {
   const modules = join(folder, name, 'node_modules')
   cpSync(bundle, join(modules, 'perdure/dist/bundle'), {
     recursive: true,
@@ -33,7 +33,8 @@ function project(name: string, without?: string): string {
   })
   cpSync(join(root, 'package.json'), join(modules, 'perdure/package.json'))
   for (const one of readdirSync(join(root, 'node_modules')))
-    if (one !== without && one !== 'perdure') symlinkSync(join(root, 'node_modules', one), join(modules, one))
+    if (!without.includes(one) && one !== 'perdure')
+      symlinkSync(join(root, 'node_modules', one), join(modules, one))
   writeFileSync(join(folder, name, 'package.json'), '{ "type": "module" }')
   return join(folder, name)
 }
@@ -43,6 +44,23 @@ const cwd = project('plain')
 test('it loads under node -e', async () => {
   const program = "import('perdure').then(({ workflow }) => console.log(typeof workflow))"
   assert.equal((await run(process.execPath, ['-e', program], { cwd })).stdout, 'function\n')
+})
+
+test('the demo and shell completion run without the development packages', async () => {
+  const { devDependencies, peerDependencies } = manifest
+  const absent = Object.keys(devDependencies).filter(name => !(name in peerDependencies))
+  const cwd = project('production', '@bomb.sh', ...absent)
+  const perdure = (...args: string[]) =>
+    run(process.execPath, ['node_modules/perdure/dist/bundle/main.js', ...args], { cwd })
+  assert.match((await perdure('demo', '--orders', '5')).stdout, /delivered/)
+  assert.match((await perdure('complete', '--', 'doc')).stdout, /^doctor/)
+})
+
+test('with source maps, a stack trace names the source files', async () => {
+  const program = "import('perdure').then(({ createRuntime }) => createRuntime({ actros: [] }))"
+  await assert.rejects(run(process.execPath, ['--enable-source-maps', '-e', program], { cwd: root }), {
+    stderr: /at .*runtime\/[\w/-]+\.ts:\d+:\d+/,
+  })
 })
 
 test('it has the license of each library that it bundles', () => {
