@@ -20,7 +20,7 @@ const project = join(place, 'project')
 
 if (!existsSync(join(installed, 'complete'))) install()
 copyProject()
-const { status } = spawnSync('node', ['test/run.mjs', 'fast', ...process.argv.slice(2)], {
+const { status } = spawnSync('node', ['test/run.mjs', 'fast', '--no-build', ...process.argv.slice(2)], {
   cwd: project,
   env,
   stdio: 'inherit',

@@ -1,111 +1,162 @@
 /**
- * Runs the compiled tests: `node test/run.mjs fast` (no servers), `faults` (of clusters), `main` (all but those) or `all`.
- * Further arguments select tests by path prefix, and `--repeat N` repeats them: `node test/run.mjs all test/journal --repeat 20`.
+ * Builds what has changed, and runs tests: `node test/run.mjs [SUITE] [PATH…] [--repeat N] [--no-build] [FLAG…]`.
  *
- * Tests are discovered from the sources, so stale build output never runs. An uncompiled test is a failure, and so is a
- * file or a run without tests. A test's folder decides whether it is slow. `PERDURE_TEST_EFFORT`
- * (test/support/effort.ts) is `short` for `fast` and `full` for the others. `fast` keeps temporary files in memory where
- * possible; the others use the disk.
+ * The suites are in runner/suites.mjs. A PATH selects the files that begin with it. Without a suite and a path, `fast` runs.
+ * With any other flag, such as `--test-name-pattern`, `node --test` runs the files and reports on them.
  *
- * Test output and measurements go to `dist/test-output-<suite>.log`, and also to the terminal if a prefix is given. The
- * files that took longest in the previous run start first, so that none of them is left for the end.
+ * Test output and measurements go to `dist/test-output-<suite>.log`, and also to the terminal if a path is given.
  */
-import { existsSync, readdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { accessSync, constants, readFileSync, realpathSync, statfsSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
-import { dirname, join, posix } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
+import { join, relative, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
 import { runFiles } from './runner/pool.mjs'
+import { inSources } from './runner/source-places.mjs'
+import { listTests, NAMED_FILES, needsTypes, programsOf, SUITES } from './runner/suites.mjs'
 import { Summary } from './runner/summary.mjs'
 
 const SHARED_MEMORY_BYTES_MIN = 2 ** 30
-const SLOW = ['test/scenarios/', 'test/integration/']
+const PROCESS_BYTES_MAX = 600 * 2 ** 20
+const SILENCE_MS_MAX = 6 * 60_000
 /** Started first on a fresh checkout, which has no timings yet. The last is the longest. */
-const LONG = ['test/contracts/', 'test/scenarios/', 'test/simulation/']
+const LONG = ['test/runtime/', 'test/contracts/', 'test/ledger/', 'test/scenarios/', 'test/simulation/']
 /** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
-/** Faults of clusters. They kill, freeze and disconnect processes, and run apart from the other tests. */
-const FAULTS = [
-  'test/integration/cluster/divergence.test.ts',
-  'test/integration/cluster/faults-partition.test.ts',
-  'test/integration/cluster/faults-servers.test.ts',
-  'test/integration/cluster/journal-repair.test.ts',
-  'test/integration/cluster/members-come-and-go.test.ts',
-  'test/integration/cluster/members-faults.test.ts',
-  'test/integration/cluster/poison.test.ts',
-  'test/integration/cluster/real-nats.test.ts',
-  'test/scenarios/cluster-orders.test.ts',
-]
-const WITH_SERVERS = { effort: 'full', silenceMinutesMax: 6, inMemory: false, bytesMax: 600 * 2 ** 20 }
-const SUITES = {
-  fast: {
-    takes: path => !SLOW.some(folder => path.startsWith(folder)),
-    effort: 'short',
-    silenceMinutesMax: 5,
-    inMemory: true,
-  },
-  main: { takes: path => !FAULTS.includes(path), ...WITH_SERVERS },
-  faults: { takes: path => FAULTS.includes(path), ...WITH_SERVERS },
-  all: { takes: () => true, ...WITH_SERVERS },
+
+process.chdir(join(import.meta.dirname, '..'))
+try {
+  if (!(await main(readArguments(process.argv.slice(2))))) process.exitCode = 1
+} catch (error) {
+  console.error(error.message)
+  process.exit(1)
 }
 
-const { name, prefixes, repeat } = readArguments()
-const suite = SUITES[name]
-if (suite === undefined) fail(`no suite '${name}': expected one of ${Object.keys(SUITES).join(', ')}`)
+/** @returns whether the tests passed */
+async function main({ suite, prefixes, repeat, flags, isBuilt }) {
+  const name = suite ?? (prefixes.length > 0 ? 'named' : 'fast')
+  const plan = SUITES[name] ?? NAMED_FILES
+  const all = listTests()
+  const inSuite = all.filter(path => plan.some(({ takes }) => takes(path)))
+  const selected = select(inSuite, prefixes, suite)
+  if (!isBuilt) build(selected.some(needsTypes))
+  const skipped = await lackingPrograms(selected)
+  const stages = plan
+    .map(stage => ({ ...stage, sources: selected.filter(path => stage.takes(path) && !skipped.has(path)) }))
+    .filter(({ sources }) => sources.length > 0)
 
-process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'))
-// Some tests run the bundle, which `tsc` does not update.
-await import('../bundle.mjs')
-const sources = readdirSync('test', { recursive: true })
-  .map(path => posix.join('test', path.replaceAll('\\', '/')))
-  .filter(path => path.endsWith('.test.ts') && suite.takes(path))
-  .filter(path => prefixes.length === 0 || prefixes.some(prefix => path.startsWith(prefix)))
-  .sort()
-if (sources.length === 0) fail(`no test in '${name}' begins with ${prefixes.join(' or ') || 'test/'}`)
-
-const missing = sources.map(compiledOf).filter(file => !existsSync(file))
-if (missing.length > 0) fail(`not compiled: ${missing.join(', ')}; run 'npm run build'`)
-
-process.env.PERDURE_TEST_EFFORT ??= suite.effort
-// Hundreds of processes load the same modules: with the cache each starts in two thirds of the time.
-process.env.NODE_COMPILE_CACHE ??= join(process.cwd(), 'dist/compile-cache')
-// The cores are always busy, so parallel garbage collection only adds work.
-process.env.NODE_OPTIONS ??= '--v8-pool-size=1'
-process.env.GOGC ??= '400'
-if (suite.inMemory) process.env.TMPDIR ??= inMemory()
-if (!process.stdout.isTTY) process.env.NO_COLOR = '1'
-
-const timesPath = `dist/test-times-${name}.json`
-const lastTimes = readTimes(timesPath)
-const jobs = Array.from({ length: repeat }, () => sources)
-  .flat()
-  .map(source => ({ source, compiled: compiledOf(source) }))
-  .sort((one, other) => lastTime(other) - lastTime(one) || lengthRank(other) - lengthRank(one))
-
-const summary = new Summary({ isWrittenShown: prefixes.length > 0, log: `dist/test-output-${name}.log` })
-await runFiles({
-  queues: queuesOf(jobs),
-  silenceMsMax: suite.silenceMinutesMax * 60_000,
-  bytesMax: suite.bytesMax,
-  onResult: result => summary.take(result),
-})
-if (!summary.end()) process.exitCode = 1
-writeFileSync(timesPath, JSON.stringify({ ...lastTimes, ...summary.times }, null, 1))
-
-function readArguments() {
-  try {
-    const { positionals, values } = parseArgs({
-      allowPositionals: true,
-      options: { repeat: { type: 'string', default: '1' } },
-    })
-    const [name = 'all', ...prefixes] = positionals
-    const repeat = Number(values.repeat)
-    if (!Number.isSafeInteger(repeat) || repeat < 1)
-      fail(`--repeat: expected how many times, found '${values.repeat}'`)
-    return { name, prefixes, repeat }
-  } catch (error) {
-    fail(error.message)
+  if (flags.length > 0) {
+    for (const [source, why] of skipped) console.log(`skipped: ${source} (${why})`)
+    let hasPassed = stages.length > 0
+    for (const stage of repeated(stages, repeat)) if (!(await runInNode(stage, flags))) hasPassed = false
+    return hasPassed
   }
+
+  const timesPath = `dist/test-times-${name}.json`
+  const lastTimes = readTimes(timesPath)
+  const summary = new Summary({ isWrittenShown: prefixes.length > 0, log: `dist/test-output-${name}.log` })
+  for (const [source, why] of skipped) summary.take({ type: 'skipped', path: [source], why })
+  for (const stage of stages) {
+    const jobs = longestFirst(repeated(stage.sources, repeat), lastTimes)
+    await runFiles({
+      queues: stage.isAlone ? [jobs] : queuesOf(jobs),
+      env: environmentOf(stage),
+      silenceMsMax: SILENCE_MS_MAX,
+      bytesMax: stage.effort === 'short' ? Infinity : PROCESS_BYTES_MAX,
+      onResult: result => summary.take(result),
+    })
+  }
+  writeFileSync(timesPath, JSON.stringify({ ...lastTimes, ...summary.times }, null, 1))
+  return summary.end(name === 'fast' ? leftOut(all.length - inSuite.length) : undefined)
+}
+
+function readArguments(words) {
+  const suite = Object.hasOwn(SUITES, words[0]) ? words.shift() : undefined
+  const read = { suite, prefixes: [], flags: [], repeat: 1, isBuilt: false }
+  while (words.length > 0) {
+    const word = words.shift()
+    if (word === '--no-build') read.isBuilt = true
+    else if (/^--repeat(=|$)/.test(word)) {
+      const times = word.split('=')[1] ?? words.shift()
+      if (!/^[1-9]\d*$/.test(times)) throw new Error(`--repeat: expected how many times, found '${times}'`)
+      read.repeat = Number(times)
+    } else if (word.startsWith('-')) {
+      // The word after a flag is its value, unless it is another flag or a path of tests.
+      const hasValue = !word.includes('=') && words.length > 0 && !/^(-|test\/)/.test(prefixOf(words[0]))
+      read.flags.push(word, ...(hasValue ? [words.shift()] : []))
+    } else read.prefixes.push(prefixOf(word))
+  }
+  return read
+}
+
+function prefixOf(path) {
+  return relative('.', path).replaceAll('\\', '/') + (path.endsWith('/') ? '/' : '')
+}
+
+function select(sources, prefixes, suite) {
+  for (const prefix of prefixes)
+    if (!sources.some(path => path.startsWith(prefix)))
+      throw new Error(`no test file ${suite ? `of '${suite}' ` : ''}begins with ${prefix}`)
+  return sources.filter(path => prefixes.length === 0 || prefixes.some(prefix => path.startsWith(prefix)))
+}
+
+function build(withTypes) {
+  const run = (...args) => {
+    if (spawnSync(process.execPath, args, { stdio: 'inherit' }).status !== 0)
+      throw new Error('the build failed, so no test has run')
+  }
+  if (!withTypes) return run('bundle.mjs')
+  run('node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json')
+  run('bundle.mjs', '--types')
+}
+
+/** The reason for each file that lacks a program. @throws in CI, if there is such a file */
+async function lackingPrograms(sources) {
+  const { lacks } = await import('../dist/test/support/programs.js')
+  const reasons = new Map()
+  for (const program of new Set(sources.flatMap(programsOf))) {
+    const why = await lacks(program)
+    if (why) for (const source of sources) if (programsOf(source).includes(program)) reasons.set(source, why)
+  }
+  return reasons
+}
+
+function environmentOf({ effort }) {
+  return {
+    PERDURE_TEST_EFFORT: effort,
+    // Hundreds of processes load the same modules: with the cache each starts in two thirds of the time.
+    NODE_COMPILE_CACHE: resolve('dist/compile-cache'),
+    // The cores are always busy, so parallel garbage collection only adds work.
+    NODE_OPTIONS: '--v8-pool-size=1',
+    GOGC: '400',
+    ...(effort === 'short' && { TMPDIR: inMemory() }),
+    ...process.env,
+    // The default of macOS is behind a symbolic link, and takes half of the length that the path of a socket may have.
+    ...(process.platform === 'darwin' && { TMPDIR: realpathSync('/tmp') }),
+    ...(!process.stdout.isTTY && { NO_COLOR: '1' }),
+  }
+}
+
+async function runInNode(stage, flags) {
+  const args = ['--test', '--import', import.meta.resolve('./runner/property-defaults.mjs')]
+  if (stage.isAlone) args.push('--test-concurrency=1')
+  const child = spawn(process.execPath, [...args, ...flags, ...stage.sources.map(compiledOf)], {
+    env: environmentOf(stage),
+    stdio: ['inherit', 'pipe', 'inherit'],
+  })
+  createInterface({ input: child.stdout }).on('line', line => console.log(inSources(line)))
+  const [code] = await once(child, 'close')
+  return code === 0
+}
+
+/** Sorts by the times of the last run, so that no long file is left for the end. A file without a time counts as long. */
+function longestFirst(sources, times) {
+  const time = source => times[source] ?? Infinity
+  const rank = source => LONG.findLastIndex(start => source.startsWith(start))
+  return sources
+    .toSorted((a, b) => time(b) - time(a) || rank(b) - rank(a))
+    .map(source => ({ source, compiled: compiledOf(source) }))
 }
 
 /**
@@ -115,9 +166,20 @@ function readArguments() {
 function queuesOf(jobs) {
   const waiting = jobs.filter(({ source }) => source.startsWith(WAITING))
   const working = jobs.filter(job => !waiting.includes(job))
-  return Array.from({ length: availableParallelism() + (waiting.length > 0 ? 3 : 2) }, (_, at) =>
+  const length = Math.min(jobs.length, availableParallelism() + (waiting.length > 0 ? 3 : 2))
+  return Array.from({ length }, (_, at) =>
     at % 2 === 1 ? [...working, ...waiting] : [...waiting, ...working],
   )
+}
+
+function leftOut(files) {
+  return `Left out, and run by 'npm run test:all':
+  ${files} files of test/integration and test/scenarios: clusters, PostgreSQL, Litestream, the browser, the command line, the package
+  the slow tests, and most seeds of the models, the ledger and the simulation`
+}
+
+function repeated(items, times) {
+  return Array.from({ length: times }, () => items).flat()
 }
 
 function compiledOf(source) {
@@ -127,9 +189,13 @@ function compiledOf(source) {
 /** A memory-backed directory, where fsync is free, if one with enough space exists. */
 function inMemory() {
   const path = '/dev/shm'
-  if (!existsSync(path)) return tmpdir()
-  const { bavail, bsize } = statfsSync(path)
-  return bavail * bsize >= SHARED_MEMORY_BYTES_MIN ? path : tmpdir()
+  try {
+    accessSync(path, constants.W_OK)
+    const { bavail, bsize } = statfsSync(path)
+    return bavail * bsize >= SHARED_MEMORY_BYTES_MIN ? path : tmpdir()
+  } catch {
+    return tmpdir()
+  }
 }
 
 /** Milliseconds by source file. */
@@ -139,18 +205,4 @@ function readTimes(path) {
   } catch {
     return {}
   }
-}
-
-/** A file without a timing is assumed to be slow. */
-function lastTime({ source }) {
-  return lastTimes[source] ?? Infinity
-}
-
-function lengthRank({ source }) {
-  return LONG.findLastIndex(start => source.startsWith(start))
-}
-
-function fail(message) {
-  console.error(message)
-  process.exit(1)
 }

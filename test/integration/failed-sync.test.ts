@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { createRuntime } from '../../runtime/index.js'
 import { counter } from '../support/control-child.js'
+import { lacks } from '../support/programs.js'
 
 const program = fileURLToPath(new URL('../support/failing-sync-program.js', import.meta.url))
 
@@ -38,33 +39,39 @@ int fdatasync(int fd) {
 }
 `
 
-test('a failed sync gives an unknown outcome, and the resent command is applied once', async t => {
-  const path = mkdtempSync(join(tmpdir(), 'perdure-sync-'))
-  t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
-  const at = (name: string) => join(path, name)
-  writeFileSync(at('sync.c'), LIBRARY)
-  const compiled = spawnSync('cc', ['-shared', '-fPIC', '-o', at('sync.so'), at('sync.c'), '-ldl'])
-  if (process.platform !== 'linux' || compiled.status !== 0) return t.skip('needs Linux and a C compiler')
+const withCompiler = { skip: process.platform === 'linux' ? await lacks('cc') : 'needs Linux' }
 
-  const { stdout, stderr, signal } = spawnSync(process.execPath, [program, at('data'), at('flag')], {
-    encoding: 'utf8',
-    env: { ...process.env, LD_PRELOAD: at('sync.so'), FAIL_SYNC: at('flag') },
-  })
-  assert.equal(signal, 'SIGKILL', stderr)
-  const { message, ...told } = JSON.parse(stdout)
-  assert.deepEqual(told, {
-    code: 'Timeout',
-    retryable: true,
-    details: { commandId: 'second', outcome: 'unknown' },
-    isStillOwned: true,
-  })
-  assert.match(message, /^counter\/a: the commit failed: .*retry with id 'second'/)
+test(
+  'a failed sync gives an unknown outcome, and the resent command is applied once',
+  withCompiler,
+  async t => {
+    const path = mkdtempSync(join(tmpdir(), 'perdure-sync-'))
+    t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
+    const at = (name: string) => join(path, name)
+    writeFileSync(at('sync.c'), LIBRARY)
+    const compiled = spawnSync('cc', ['-shared', '-fPIC', '-o', at('sync.so'), at('sync.c'), '-ldl'])
+    assert.equal(compiled.status, 0, String(compiled.stderr))
 
-  const runtime = await createRuntime({ actors: [counter], path: at('data'), control: false })
-  const handle = runtime.actor(counter, 'a')
-  const before = await handle.getSnapshot()
-  assert.equal(before?.context.n, 11, 'SQLite took it from its write-ahead log')
-  const again = await handle.ask({ type: 'ADD', n: 10 }, { id: 'second' })
-  assert.deepEqual([again.duplicate, again.snapshot.context.n], [true, 11])
-  await runtime.stop()
-})
+    const { stdout, stderr, signal } = spawnSync(process.execPath, [program, at('data'), at('flag')], {
+      encoding: 'utf8',
+      env: { ...process.env, LD_PRELOAD: at('sync.so'), FAIL_SYNC: at('flag') },
+    })
+    assert.equal(signal, 'SIGKILL', stderr)
+    const { message, ...told } = JSON.parse(stdout)
+    assert.deepEqual(told, {
+      code: 'Timeout',
+      retryable: true,
+      details: { commandId: 'second', outcome: 'unknown' },
+      isStillOwned: true,
+    })
+    assert.match(message, /^counter\/a: the commit failed: .*retry with id 'second'/)
+
+    const runtime = await createRuntime({ actors: [counter], path: at('data'), control: false })
+    const handle = runtime.actor(counter, 'a')
+    const before = await handle.getSnapshot()
+    assert.equal(before?.context.n, 11, 'SQLite took it from its write-ahead log')
+    const again = await handle.ask({ type: 'ADD', n: 10 }, { id: 'second' })
+    assert.deepEqual([again.duplicate, again.snapshot.context.n], [true, 11])
+    await runtime.stop()
+  },
+)

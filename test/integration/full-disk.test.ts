@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { lacks } from '../support/programs.js'
 
 const program = fileURLToPath(new URL('../support/full-disk-program.js', import.meta.url))
 
@@ -119,8 +120,9 @@ function assertTold(args: readonly string[], env: NodeJS.ProcessEnv, cause: RegE
   ])
 }
 
-test('a file size limit is reached', t => {
-  if (spawnSync('prlimit', ['--version']).status !== 0) return t.skip('needs prlimit')
+const withCompiler = { skip: process.platform === 'linux' ? await lacks('cc') : 'needs Linux' }
+
+test('a file size limit is reached', { skip: await lacks('prlimit') }, t => {
   assertTold(
     [join(directory(t), 'data')],
     {},
@@ -128,23 +130,23 @@ test('a file size limit is reached', t => {
   )
 })
 
-test('a disk quota is used up', t => {
+test('a disk quota is used up', withCompiler, t => {
   const path = directory(t)
   const at = (name: string) => join(path, name)
   writeFileSync(at('quota.c'), LIBRARY)
   const compiled = spawnSync('cc', ['-shared', '-fPIC', '-o', at('quota.so'), at('quota.c'), '-ldl'])
-  if (process.platform !== 'linux' || compiled.status !== 0) return t.skip('needs Linux and a C compiler')
+  assert.equal(compiled.status, 0, String(compiled.stderr))
   const env = { LD_PRELOAD: at('quota.so'), FULL: at('full') }
   assertTold([at('data'), at('full')], env, /^counter\/a: .*not enough disk space for .*journal\.db.*EDQUOT/)
 })
 
 for (const goal of ['continue', 'erase'])
-  test(`the free space that the error of a full disk names suffices to ${goal}`, t => {
+  test(`the free space that the error of a full disk names suffices to ${goal}`, withCompiler, t => {
     const path = directory(t)
     const at = (name: string) => join(path, name)
     writeFileSync(at('disk.c'), SMALL_DISK)
     const compiled = spawnSync('cc', ['-shared', '-fPIC', '-o', at('disk.so'), at('disk.c'), '-ldl'])
-    if (process.platform !== 'linux' || compiled.status !== 0) return t.skip('needs Linux and a C compiler')
+    assert.equal(compiled.status, 0, String(compiled.stderr))
     const env = { ...process.env, LD_PRELOAD: at('disk.so'), DATA: at('data'), QUOTA: at('quota') }
     const script = fileURLToPath(new URL('../support/small-disk-program.js', import.meta.url))
     const { status, stderr } = spawnSync(process.execPath, [script, goal], { encoding: 'utf8', env })

@@ -40,7 +40,7 @@ const run = promisify(execFile)
 
 async function setUp(t: TestContext) {
   const fixture = await BackupFixture.open(t, [person])
-  const real = findLitestream() ?? assert.fail('Litestream is not installed: run test/install-programs.mjs')
+  const real = findLitestream() ?? assert.fail('Litestream is not installed: run npm run test:install')
   const [program, pidFile] = [fixture.path('litestream'), fixture.path('pid')]
   const script = `#!/bin/sh\n[ "$1" = replicate ] && echo "$4" > '${pidFile}.config' && echo $$ > '${pidFile}.new' && mv '${pidFile}.new' '${pidFile}'\nexec '${real}' "$@"\n`
   writeFileSync(program, script, { mode: 0o700 })

@@ -1,6 +1,8 @@
 /** The test runner reports every way in which a test file can fail, and still runs the other files. */
 import assert from 'node:assert/strict'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -76,4 +78,30 @@ test('a file that fails, exits, hangs or cannot load is reported, and the other 
     ['its process ended with code 7', 'has made no progress for 10 s'],
   )
   assert.ok(results.some(one => one.line === 'said'))
+})
+
+test('a named file of any suite runs with the flags of node --test', () => {
+  const { NODE_TEST_CONTEXT, ...env } = process.env
+  const args = ['test/integration/nats/find-server.test.ts', '--test-name-pattern', 'takes precedence']
+  const { status, stdout } = spawnSync(process.execPath, ['test/run.mjs', '--no-build', ...args], {
+    cwd: root,
+    env,
+    encoding: 'utf8',
+  })
+  assert.equal(status, 0, stdout)
+  assert.match(stdout, /takes precedence.* pass 1\b/s)
+})
+
+test('a test file that is in no suite fails the run', t => {
+  const folder = mkdtempSync(join(tmpdir(), 'perdure-suites-'))
+  t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
+  for (const name of ['test/run.mjs', 'test/runner'])
+    cpSync(join(root, name), join(folder, name), { recursive: true })
+  for (const name of ['actors', 'machines', 'journal', 'cluster', 'runtime', 'test/journal', 'test/other'])
+    mkdirSync(join(folder, name))
+  const strays = ['journal/a.test.ts', 'test/journal/b.test.mjs', 'test/other/c.test.ts']
+  for (const name of [...strays, 'test/journal/d.test.ts']) writeFileSync(join(folder, name), '')
+  const { status, stderr } = spawnSync(process.execPath, [join(folder, 'test/run.mjs')], { encoding: 'utf8' })
+  assert.equal(status, 1)
+  assert.deepEqual(stderr.match(/\S+(?= is in no suite)/g)?.sort(), strays)
 })

@@ -18,7 +18,8 @@ import {
   type WorkerOptions,
 } from '../../runtime/index.js'
 import { gate, historyOf, listeningLogger } from '../support/engine-fixture.js'
-import { hasPython, startPythonWorker } from '../support/python-worker.js'
+import { lacks } from '../support/programs.js'
+import { startPythonWorker } from '../support/python-worker.js'
 import { queuedJob, startJobs, type Work } from '../support/queued-job.js'
 import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
@@ -220,7 +221,7 @@ test('a worker with bad options or no runtime fails at startup with the reason',
 })
 
 test('the Python worker of the manual reports results and errors', {
-  skip: !hasPython && 'needs python3',
+  skip: await lacks('python3'),
 }, async t => {
   const { job, runtime, url } = await fixture(t, { retry: { nonRetryable: ['KeyError'] } })
   const handles = ['good', 'bad'].map(key => runtime.actor(job, key))

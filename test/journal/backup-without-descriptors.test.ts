@@ -22,6 +22,6 @@ test('a backup in a process with too many open files says so, and can be repeate
     await backupJournal('data', 'copy')
     stdout.write(error.message)`
   const limited = ['-c', 'ulimit -n 512; exec "$0" --input-type=module -e "$1"', process.execPath, program]
-  const { stdout } = await promisify(execFile)('sh', limited, { cwd: path })
+  const { stdout } = await promisify(execFile)('/bin/sh', limited, { cwd: path })
   assert.match(stdout, /^a backup failed: this process has too many open files/)
 })

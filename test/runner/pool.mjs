@@ -19,20 +19,20 @@ const REPORTER = new URL('reporter.mjs', import.meta.url).href
  * @param bytesMax memory at which a process is replaced: starting a child takes time in proportion to it
  * @param onResult receives each test result and each line of output
  */
-export async function runFiles({ queues, silenceMsMax, bytesMax = Infinity, onResult }) {
+export async function runFiles({ queues, env, silenceMsMax, bytesMax = Infinity, onResult }) {
   const taken = new Set()
   await Promise.all(
     queues.map(async queue => {
       while (queue.some(job => !taken.has(job)))
         // Do not replace a process that failed to start, or this would loop forever.
-        if (!(await runProcess({ queue, taken, silenceMsMax, bytesMax, onResult }))) return
+        if (!(await runProcess({ queue, taken, env, silenceMsMax, bytesMax, onResult }))) return
     }),
   )
 }
 
-function runProcess({ queue, taken, silenceMsMax, bytesMax, onResult }) {
+function runProcess({ queue, taken, env, silenceMsMax, bytesMax, onResult }) {
   const execArgv = ['--max-semi-space-size=32', `--test-reporter=${REPORTER}`]
-  const child = fork(PROCESS, [], { execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+  const child = fork(PROCESS, [], { execArgv, env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
   /** A process can run each file only once, because modules are cached. */
   const sources = new Set()
   let job

@@ -5,14 +5,10 @@
 import { once } from 'node:events'
 import nodeModule from 'node:module'
 import { mock, suite, test } from 'node:test'
-import fc from 'fast-check'
+import './property-defaults.mjs'
 
 /** Time within which the process must exit by itself after its last file. */
 const END_MS_MAX = 30_000
-
-// Defaults for properties. Only a soak draws new seeds, so that other runs give the same result each time.
-const effort = process.env.PERDURE_TEST_EFFORT
-fc.configureGlobal({ numRuns: effort === 'short' ? 25 : 100, ...(effort !== 'soak' && { seed: 1 }) })
 
 // The IPC channel keeps the process alive only while it waits for a file.
 const { channel } = process

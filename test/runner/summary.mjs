@@ -55,8 +55,11 @@ export class Summary {
     }
   }
 
-  /** @returns whether the run passed */
-  end() {
+  /**
+   * @param note printed before the counts
+   * @returns whether the run passed
+   */
+  end(note) {
     clearInterval(this.#progress)
     const { passed, failed, skipped, todo } = this.#counts
     if (passed === 0 && failed === 0) this.#fail({ path: ['the run'], why: 'no test passed' })
@@ -71,6 +74,7 @@ export class Summary {
       console.log(
         `\n${this.#failures.map(failure => cut(accountOf(failure).replace(/\s+/g, ' '))).join('\n')}`,
       )
+    if (note !== undefined) console.log(`\n${note}`)
     const all = passed + this.#counts.failed + skipped + todo
     const outcome =
       this.#counts.failed === 0 ? `${count(passed)} passed` : `${count(this.#counts.failed)} failed`
@@ -88,13 +92,11 @@ export class Summary {
     for (const { type, path, why } of this.#notRun) {
       const line = `${type}: ${nameOf(path)}${why && ` (${why})`}`
       writeSync(this.#log, `${line}\n`)
-      const reason = `${type}${why && ` (${why})`}`
+      const reason = `${path.length === 1 ? 'files' : 'tests'} ${type}${why && ` (${why})`}`
       byReason.set(reason, [...(byReason.get(reason) ?? []), line])
     }
     for (const [reason, lines] of byReason)
-      console.log(
-        lines.length > NOT_RUN_LINES_MAX ? `${count(lines.length)} tests ${reason}` : lines.join('\n'),
-      )
+      console.log(lines.length > NOT_RUN_LINES_MAX ? `${count(lines.length)} ${reason}` : lines.join('\n'))
   }
 
   #write({ source, line }) {

@@ -1,7 +1,7 @@
 /** A whole application as a user writes it, from a transaction in PostgreSQL to a page in Chromium. Only its imports and surroundings are added. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
@@ -14,8 +14,7 @@ import { pageScript } from '../support/page-script.js'
 import { startPostgres } from '../support/postgres.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 
-/** Kept outside the repository. */
-const SOURCE = join(root, '../shared/api/application.tsx')
+const SOURCE = join(root, 'test/scenarios/application.txt')
 
 const MAIN = `
 import { serve } from '@hono/node-server'
@@ -47,9 +46,7 @@ const compilerOptions = {
   noEmit: true,
 }
 
-test('an application type-checks, and its page follows an order from its transaction to the door', {
-  skip: !existsSync(SOURCE) && 'its source is missing',
-}, async t => {
+test('an application type-checks, and its page follows an order from its transaction to the door', async t => {
   const { path, remove } = temporaryDirectory()
   const ends: (() => unknown)[] = [remove]
   t.after(async () => {

@@ -12,7 +12,7 @@ import { parse, parseAllDocuments } from 'yaml'
 import { findNatsServer } from '../../runtime/tools/testing/nats-server/find-server.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { findPromtool } from '../support/programs.js'
+import { findPromtool, lacks } from '../support/programs.js'
 import { until } from '../support/until.js'
 
 const FOLDER = fileURLToPath(new URL('../../../examples/deploy/', import.meta.url))
@@ -121,12 +121,10 @@ test('the probes of the StatefulSet succeed, and alerts and dashboard use only m
   await service.assertStops()
 })
 
-test("promtool accepts the alert rules, their tests and the dashboard's queries", async t => {
-  const promtool = findPromtool()
-  assert.ok(
-    promtool,
-    "promtool is missing: 'npm test' installs it on Debian and Ubuntu; elsewhere install Prometheus",
-  )
+test("promtool accepts the alert rules, their tests and the dashboard's queries", {
+  skip: await lacks('promtool'),
+}, async t => {
+  const promtool = findPromtool()!
   await run(promtool, ['test', 'rules', 'alerts.test.yaml'], { cwd: FOLDER })
   const { path, remove } = temporaryDirectory()
   t.after(remove)

@@ -1,6 +1,6 @@
 /**
  * Runs the code of the guide to web frameworks as it is written, with the packed package and the newest release of each framework,
- * and the tutorials under Bun: `npm run test:frameworks`. It is not part of `npm test`, because it installs some 500 MB. `PERDURE_FRAMEWORKS` names a directory
+ * and the tutorials under Bun: `npm run test:frameworks`. It is not part of `npm run test:all`, because it installs some 500 MB. `PERDURE_FRAMEWORKS` names a directory
  * in which the installation is kept for the next run.
  */
 import assert from 'node:assert/strict'

@@ -1,5 +1,5 @@
 /**
- * How many cases the tests try, by `PERDURE_TEST_EFFORT`: `short` (the default) in `npm run check`, `full` in `npm test`, `soak` in
+ * How many cases the tests try, by `PERDURE_TEST_EFFORT`: `short` (the default) in `npm test`, `full` in `npm run test:all`, `soak` in
  * `npm run soak`. `soak` adds cases, and runs no other tests.
  */
 import { type TestContext, type TestOptions, test } from 'node:test'
@@ -13,7 +13,7 @@ export const isFull = effort !== 'short'
 export const isSoak = effort === 'soak'
 
 /** Options for a test or suite that takes too long for a short run, which reports it as skipped. */
-export const slow = { skip: !isFull && "too slow for a short run; 'npm test' runs it" }
+export const slow = { skip: !isFull && "too slow for a short run; 'npm run test:all' runs it" }
 
 /** A test with the options `slow`. */
 export function slowTest(name: string, ...rest: [Body] | [TestOptions, Body]): void {

@@ -3,9 +3,7 @@
  * journal, verification by replay).
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { StoredDeadLetter } from '../../actors/ports/journal.js'
 import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
@@ -13,7 +11,7 @@ import type { HostLogger } from '../../runtime/core/util/default-logger.js'
 import type { AnyDefinition, HistoryEntry } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { temporaryDirectory } from './journal-files.js'
-import { sourceRoot } from './source-root.js'
+import { unpackReleased } from './released-data.js'
 
 /** Activities of these tests answer at once or hang. */
 const patienceMs = 100
@@ -35,12 +33,7 @@ export async function releasedFixture(
 ): Promise<VirtualTimeRuntime> {
   const runtime = await engineFixture(actors)
   const [empty, { path }] = [runtime.directory, temporaryDirectory()]
-  execFileSync('tar', [
-    '-xzf',
-    join(sourceRoot(import.meta.dirname), 'test/support/released', archive),
-    '-C',
-    path,
-  ])
+  unpackReleased(archive, path)
   Object.assign(runtime, { directory: path })
   await crashFor(runtime, laterMs)
   rmSync(empty, { recursive: true })

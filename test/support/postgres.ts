@@ -35,7 +35,7 @@ export interface PostgresServer {
 
 export async function startPostgres(): Promise<PostgresServer> {
   const programs = findPostgres()
-  if (programs === undefined) throw new Error('PostgreSQL is missing: run node test/install-programs.mjs')
+  if (programs === undefined) throw new Error('PostgreSQL is missing: run npm run test:install')
   const cwd = mkdtempSync(join(tmpdir(), 'perdure-postgres-'))
   const password = mintLastingId()
   writeFileSync(join(cwd, 'password'), password)

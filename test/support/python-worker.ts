@@ -1,12 +1,10 @@
 /** Runs the Python worker of docs/guides/queues.md as it is printed there. */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sourceRoot } from './source-root.js'
-
-export const hasPython: boolean = spawnSync('python3', ['--version']).status === 0
 
 /** Ends the worker when its parent has gone. */
 const LEAVE_WITH_PARENT =

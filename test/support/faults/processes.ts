@@ -46,7 +46,9 @@ export async function stateOf(pid: number): Promise<string> {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')
     return text === '' ? 'gone' : text.slice(text.lastIndexOf(')') + 2)
   }
-  const printed = await promisify(execFile)('ps', ['-o', 'state=', '-p', String(pid)]).catch(() => undefined)
+  const printed = await promisify(execFile)('/bin/ps', ['-o', 'state=', '-p', String(pid)]).catch(
+    () => undefined,
+  )
   return printed?.stdout.trim() || 'gone'
 }
 

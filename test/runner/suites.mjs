@@ -1,0 +1,137 @@
+/** Says which test files there are, how each of them runs, and what it needs. Call these functions in the project's root. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { posix } from 'node:path'
+
+const PRODUCT = ['actors', 'machines', 'journal', 'cluster', 'runtime']
+const inCluster = (...names) => names.map(name => `test/integration/cluster/${name}.test.ts`)
+
+/** A file belongs to the first group that lists it or a folder above it. */
+const GROUPS = {
+  /** They need only Node. */
+  fast: [
+    ...[...PRODUCT, 'contracts', 'examples', 'fuzz', 'ledger', 'simulation'].map(folder => `test/${folder}/`),
+    'test/tidy.test.ts',
+    'test/scenarios/orders.test.ts',
+  ],
+  /** They test when a lease expires, or need a short one to hold. Each runs alone, since load could delay a heartbeat. */
+  leases: inCluster(
+    'divergence',
+    'faults-freeze',
+    'faults-partition',
+    'faults-servers',
+    'members-faults',
+    'members-servers',
+    'members-takeover',
+    'poison',
+    'takeover-times',
+  ),
+  /** Other faults of clusters. They wait for a takeover, and run apart from the tests that keep the cores busy. */
+  faults: [
+    ...inCluster(
+      'back-pressure',
+      'cold-start',
+      'failed-takeover',
+      'large-states',
+      'identity',
+      'journal-repair',
+      'lost-streams',
+      'members-come-and-go',
+      'real-nats',
+      'running-changes',
+      'until-takeover',
+    ),
+    'test/scenarios/cluster-orders.test.ts',
+  ],
+  servers: ['test/integration/', 'test/scenarios/'],
+}
+
+/** A file needs a program of test/support/programs.ts if it or one of its helpers has this text. */
+const USES_PROGRAM = {
+  'nats-server': /\bstartNatsServer\(|\bfindNatsServer\(\)|\/start-server\.js/,
+  chromium: /(?<!function )\bfindChromium\(/,
+  postgres: /(?<!function )\bfindPostgres\(/,
+  litestream: /(?<!function )\bfindLitestream\(/,
+  openssl: /\('openssl'/,
+  pgrep: /\('pgrep'/,
+}
+
+const isIn = group => path => groupOf(path) === group
+const isFast = isIn('fast')
+const SHORT = { takes: isFast, effort: 'short' }
+const MAIN = { takes: path => isFast(path) || groupOf(path) === 'servers', effort: 'full' }
+const FAULTS = [
+  { takes: isIn('faults'), effort: 'full' },
+  { takes: isIn('leases'), effort: 'full', isAlone: true },
+]
+
+/** The stages of each suite, which run one after another. */
+export const SUITES = {
+  fast: [SHORT],
+  main: [MAIN],
+  faults: FAULTS,
+  all: [MAIN, ...FAULTS],
+  /** What `all` adds to `fast`. */
+  rest: [{ ...MAIN, takes: path => (isFast(path) ? growsWithEffort(path) : MAIN.takes(path)) }, ...FAULTS],
+}
+
+/** For files that are named without a suite: each runs as in `fast` if it is there, and otherwise as in `all`. */
+export const NAMED_FILES = [SHORT, { ...MAIN, takes: isIn('servers') }, ...FAULTS]
+
+/** @throws if a test file is in no suite, or a suite lists a file that does not exist */
+export function listTests() {
+  const files = [...PRODUCT, 'test']
+    .flatMap(folder =>
+      readdirSync(folder, { recursive: true }).map(name => posix.join(folder, name.replaceAll('\\', '/'))),
+    )
+    .filter(path => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path))
+  const listed = Object.values(GROUPS).flat()
+  const problems = [
+    ...files.filter(path => groupOf(path) === undefined).map(path => `${path} is in no suite`),
+    ...listed.filter(path => !existsSync(path)).map(path => `${path} is listed, but does not exist`),
+  ]
+  if (problems.length > 0) throw new Error(`test/runner/suites.mjs:\n  ${problems.join('\n  ')}`)
+  return files.sort()
+}
+
+export function programsOf(path) {
+  return isFast(path) ? [] : Object.keys(USES_PROGRAM).filter(name => mentions(path, USES_PROGRAM[name]))
+}
+
+/** Whether the file reads the package's declarations, or compiles against them. */
+export function needsTypes(path) {
+  return mentions(path, /\.d\.ts|\btsc\b/)
+}
+
+/** Full effort means more cases and a real disk. Only the journal's tests depend on the disk. */
+function growsWithEffort(path) {
+  return path.startsWith('test/journal/') || mentions(path, /\/effort\.js'|'fast-check'/)
+}
+
+function groupOf(path) {
+  if (!path.endsWith('.test.ts')) return undefined
+  return Object.keys(GROUPS).find(group => GROUPS[group].some(start => path.startsWith(start)))
+}
+
+/** Searches a file, and the modules of `test/` that it imports or starts, directly or through others. */
+function mentions(path, pattern) {
+  const reached = new Set([path])
+  for (const file of reached) {
+    const { text, helpers } = readModule(file)
+    if (pattern.test(text)) return true
+    for (const helper of helpers) reached.add(helper)
+  }
+  return false
+}
+
+const modules = new Map()
+
+function readModule(path) {
+  if (!modules.has(path)) {
+    const text = readFileSync(path, 'utf8')
+    const helpers = [...text.matchAll(/'([\w./-]+)\.js'/g)]
+      .map(([, name]) => posix.join(path, '..', `${name}.ts`))
+      .filter(helper => helper.startsWith('test/') && existsSync(helper))
+    modules.set(path, { text, helpers })
+  }
+  return modules.get(path)
+}
