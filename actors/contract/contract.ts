@@ -143,6 +143,10 @@ const newKeys = described(
   boolean,
   'Allows the reset although actors were started after that entry: their keys will not be started again.',
 )
+const harmless = described(
+  array(string),
+  'For a failed actor: steps that ran after the failure and undid nothing, as a JSON array of names.',
+)
 const rerun = described(
   boolean,
   'Whether activities and children that were in progress at that entry may run again.',
@@ -405,6 +409,7 @@ export const contract = {
         ...why,
         commandId: described(string, 'A retry that is repeated with the same id begins nothing.'),
         resume: described(boolean, 'Instead, resume the failed actor where it has failed.'),
+        harmless,
       },
     ),
     response: RetryReply,
@@ -414,7 +419,7 @@ export const contract = {
   previewRetry: {
     summary: 'Whether a retry of its problem would resume the failed actor, or why not. Changes nothing.',
     role: 'view',
-    input: object({ address }),
+    input: object({ address }, { harmless }),
     response: RetryPreview,
     http: get(`${ACTOR}/retry-preview`, withChild),
     servedBy: 'owner',
@@ -423,10 +428,10 @@ export const contract = {
   prepareResume: {
     summary: 'Prepares an ended actor to be resumed by the actor that has started it.',
     role: 'operate',
-    input: object({ address, waiter: typed<Waiter>({ type: 'object' }) }, { isPreview: boolean }),
+    input: object({ address, waiter: typed<Waiter>({ type: 'object' }) }, { isPreview: boolean, harmless }),
     response: RetryPreview,
     http: post(`${ACTOR}/prepare-resume`, {
-      ...body('prepareResumeBody', ['waiter', 'isPreview']),
+      ...body('prepareResumeBody', ['waiter', 'isPreview', 'harmless']),
       open: 'local',
     }),
     servedBy: 'owner',

@@ -70,6 +70,8 @@ export const DefinitionView = object(
       'The root state. For a workflow or an agent: what it can wait for, without transitions.',
     ),
     input: described(jsonSchema, 'Absent without a schema that implements Standard JSON Schema.'),
+    cleansUp: described(boolean, 'Whether a cancellation runs its code. Absent without the code.'),
+    cancelEvent: described(string, 'The type of the event that a cancellation sends it.'),
     convertedInput: described(array(string), 'Only for `withConverted`.'),
   },
 )

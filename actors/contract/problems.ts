@@ -50,7 +50,7 @@ export const ProblemView = object(
   {
     /**
      * Name of the activity, or type of the dead letters' event. For failed actors the id of the invocation that failed, if one did,
-     * or `(task)` for workflows that still run after a background task has failed.
+     * or `(task)` for workflows that still run after a background task has failed, or `(ticks)` for schedules that keep skipping.
      */
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */
@@ -96,6 +96,8 @@ export const RetryPreview = object(
   {
     /** Why it would be left as it is. */
     reason: string,
+    /** The steps for which it is left, unless they are named as `harmless`. */
+    steps: array(string),
     /** Types of the events that it has published since the failure. Their consumers may have acted on them. */
     published: array(string),
   },

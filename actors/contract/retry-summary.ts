@@ -1,7 +1,6 @@
-/** Sums up what a retry would do with the failed actors of a problem, for the command line and the console. */
+/** Sums up what a retry would do with failed actors, for the command line and the console. */
 
 import type { Address } from '../model/address.js'
-import type { Api } from './contract.js'
 import type { RetryPreview } from './problems.js'
 
 /** Actors that are left for the same reason, apart from the numbers and addresses in it. */
@@ -19,7 +18,9 @@ export interface RetrySummary {
   readonly reasons: readonly LeftActors[]
   /** By the type of an event: how many of the resumed actors have published it since their failure. */
   readonly published: readonly (readonly [type: string, count: number])[]
-  /** Whether the problem has more actors than were looked at. */
+  /** The steps for which actors are left, unless they are named as harmless. */
+  readonly steps: readonly string[]
+  /** Whether there are more actors than were looked at. */
   readonly isPartial: boolean
 }
 
@@ -27,37 +28,44 @@ const PAGE_ACTORS = 100
 const REQUESTS_AT_ONCE = 4
 
 export async function retrySummary(
-  api: Pick<Api, 'problemMembers' | 'previewRetry'>,
-  problem: string,
+  pageOf: (page: { after?: Address; limit: number }) => Promise<readonly { readonly address: Address }[]>,
+  preview: (address: Address) => Promise<RetryPreview>,
   actorsMax = Number.POSITIVE_INFINITY,
 ): Promise<RetrySummary> {
   const reasons = new Map<string, LeftActors>()
   const counts = new Map<string, number>()
+  const names = new Set<string>()
   let [resumed, left] = [0, 0]
-  let page = await api.problemMembers({ id: problem, limit: PAGE_ACTORS })
+  let page = await pageOf({ limit: PAGE_ACTORS })
   while (page.length > 0 && resumed + left < actorsMax) {
     for (let from = 0; from < page.length; from += REQUESTS_AT_ONCE) {
       const members = page.slice(from, from + REQUESTS_AT_ONCE)
-      const previews = await Promise.all(
-        members.map(({ address }) => api.previewRetry({ address }).catch(unlessDeleted)),
-      )
-      for (const [index, { reason, published = [] }] of previews.entries()) {
+      const previews = await Promise.all(members.map(({ address }) => preview(address).catch(unlessDeleted)))
+      for (const [index, { reason, published = [], steps = [] }] of previews.entries()) {
         if (reason === undefined) {
           resumed++
           for (const type of published) counts.set(type, (counts.get(type) ?? 0) + 1)
           continue
         }
         left++
+        for (const name of steps) names.add(name)
         const pattern = reason.replace(/\S+\/\S+|\d+/g, '')
         const same = reasons.get(pattern) ?? { reason, example: members[index]!.address, count: 0 }
         same.count++
         reasons.set(pattern, same)
       }
     }
-    page = await api.problemMembers({ id: problem, after: page.at(-1)!.address, limit: PAGE_ACTORS })
+    page = await pageOf({ after: page.at(-1)!.address, limit: PAGE_ACTORS })
   }
   const sorted = [...reasons.values()].sort((a, b) => b.count - a.count)
-  return { resumed, left, reasons: sorted, published: [...counts], isPartial: page.length > 0 }
+  return {
+    resumed,
+    left,
+    reasons: sorted,
+    published: [...counts],
+    steps: [...names],
+    isPartial: page.length > 0,
+  }
 }
 
 function unlessDeleted(error: unknown): RetryPreview {

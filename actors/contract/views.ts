@@ -124,7 +124,13 @@ export const PendingView = object(
 export type PendingView = Described<typeof PendingView>
 
 /** The number of attempts that were started early. */
-export const RetryReply = object({ begun: integer })
+export const RetryReply = object(
+  { begun: integer },
+  {
+    /** The actor has failed, and only a retry with `resume` continues it. */
+    hasFailed: boolean,
+  },
+)
 export type RetryReply = Described<typeof RetryReply>
 
 /** A timer that is set: an `after`, or an event with a delay. */

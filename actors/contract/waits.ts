@@ -136,6 +136,8 @@ const Wait = object(
     /** The actor whose end or reply it waits for. */
     target: string,
     isAsk: boolean,
+    /** The error with which it has ended. */
+    failure: object({ name: string, message: string }),
     queue: string,
     computedQueue: computedFromUserData(string),
     key: computedFromUserData(string),

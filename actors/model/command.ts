@@ -234,7 +234,7 @@ export type BatchOperation =
   | { readonly cancel: string }
   | { readonly terminate: string }
   /** Retries the actor's failed activities now. */
-  | { readonly retry: true }
+  | { readonly retry: true | { readonly harmless: readonly string[] } }
   /** Move it to the newest version. */
   | { readonly upgrade: true }
 

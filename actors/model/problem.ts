@@ -20,6 +20,10 @@ export const BACKGROUND_TASK = '(task)'
 /** The name and code of the error in which a workflow ends if one of its compensations has failed. */
 export const COMPENSATION_FAILED = 'CompensationFailed'
 
+/** The `activity` and the error name of a group of the kind `failed` whose members are schedules that keep skipping their ticks. */
+export const SCHEDULE_TICKS = '(ticks)'
+export const TICKS_SKIPPED = 'TicksSkipped'
+
 /** What the members of a group have in common. */
 export interface Cause {
   readonly id: string

@@ -132,3 +132,8 @@ export function wasStoppedByWaiter({ status, child, link, cancelled }: ActorReco
   if (status === 'active') return false
   return child === undefined ? link !== undefined && cancelled !== undefined : status === 'stopped'
 }
+
+/** Whether it was terminated after its end. That dismisses a failed actor: it is no problem any more, and no retry resumes it. */
+export function holdsTermination({ undelivered = [] }: Pick<ActorRecord, 'undelivered'>): boolean {
+  return undelivered.some(command => command.kind === 'operator' && command.order.type === 'terminate')
+}

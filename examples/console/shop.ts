@@ -13,6 +13,7 @@ export function searchableOrder(services: OrderServices) {
     machine: orderMachine.provide({ actors: orderActivities(services) }),
     version: '1',
     create: (key: string) => ({ orderId: key }),
+    cancelEvent: (reason: string) => ({ type: 'CANCEL' as const, reason }),
     schemas: {
       events: {
         ...orderSchemas,

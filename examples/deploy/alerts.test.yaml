@@ -11,6 +11,17 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureStorageFailing"}', value: 1 }],
         }
+  - name: PerdureActorsFailed
+    interval: 1m
+    input_series:
+      - { series: 'perdure_failed_actors_total{type="order"}', values: 0x10 1x20 }
+      - { series: 'perdure_failed_actors_total{type="cart"}', values: 0x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureActorsFailed"}', value: 1 }],
+        }
   - name: PerdureReplayDiffers
     interval: 1m
     input_series:

@@ -37,6 +37,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "More than half of the attempts of an activity fail."
+      - alert: PerdureActorsFailed
+        expr: increase(perdure_failed_actors_total[1h]) > 0 or (perdure_failed_actors_total > 0 unless perdure_failed_actors_total offset 1h)
+        labels: { severity: warning }
+        annotations:
+          summary: "Actors of the type {{ $labels.type }} have ended with an error. Run 'perdure problems'."
       - alert: PerdureCommandsHeld
         expr: perdure_held_commands > 0
         for: 10m

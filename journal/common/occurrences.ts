@@ -14,6 +14,8 @@ import {
   familyOf,
   isInProblem,
   isOfTasks,
+  SCHEDULE_TICKS,
+  TICKS_SKIPPED,
 } from '../../actors/model/problem.js'
 import type { ActorRecord, Invocation, Task } from '../../actors/model/record.js'
 import type { StoredDeadLetter } from '../../actors/ports/journal.js'
@@ -68,7 +70,12 @@ function suspendedOccurrences({ address, quarantine }: Work): CausedOccurrence[]
 /** Only an error that came as a result has an entry. */
 function taskOccurrence(address: Address, failure: TaskFailure, past: Past): CausedOccurrence {
   const { at } = failure
-  const cause = causeOf('failed', address, BACKGROUND_TASK, failure)
+  const cause = causeOf(
+    'failed',
+    address,
+    failure.name === TICKS_SKIPPED ? SCHEDULE_TICKS : BACKGROUND_TASK,
+    failure,
+  )
   const seqIn = (entries: Iterable<JournalEntry>): number | undefined => {
     for (const entry of entries) {
       if (entry.at < at) return 0
@@ -141,15 +148,26 @@ function failedOccurrence(address: Address, at: number, past: Past): CausedOccur
     ? undefined
     : past.known().find(({ cause }) => cause.kind === 'failed' && !isOfTasks(cause))
   if (known !== undefined) return known
-  const entry = recent ?? endingEntry(past.older())
-  const cause = causeOf(
-    'failed',
-    address,
-    entry && failedInvocation(entry),
-    (entry && errorOfEntry(entry)) ?? NOT_RECORDED,
-  )
+  const { entry, step, error } = failureIn(recent ? [recent] : past.older())
+  const cause = causeOf('failed', address, step, error)
   const failedAt = entry?.at ?? at
   return { cause, address, letter: '', firstAt: failedAt, lastAt: failedAt, seq: entry?.seq ?? 0 }
+}
+
+interface Failure {
+  readonly entry: JournalEntry | undefined
+  readonly step: string | undefined
+  readonly error: ErrorValue
+}
+
+/** Where and why an actor has failed. @param entries newest first */
+export function failureIn(entries: Iterable<JournalEntry>): Failure {
+  const entry = endingEntry(entries)
+  return {
+    entry,
+    step: entry && failedInvocation(entry),
+    error: (entry && errorOfEntry(entry)) ?? NOT_RECORDED,
+  }
 }
 
 /** Before format 5 it has no error. Events after it are not handled. */

@@ -5,6 +5,7 @@
 
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import { holdsTermination } from '../../actors/model/revision.js'
 import { entryFields, recordFields } from './fields.js'
 import { pack, RECORD_HEAD_BYTES, stateAt, unpackAround, unpackEntry } from './rows.js'
 
@@ -41,6 +42,16 @@ const MESSAGE = Buffer.from('message')
 export function recordWithError(bytes: Buffer): Omit<ActorRecord, 'state'> | undefined {
   if (!bytes.subarray(0, stateAt(bytes)).includes(MESSAGE)) return undefined
   return unpackAround(bytes) as unknown as ActorRecord
+}
+
+const TERMINATE = Buffer.from('terminate')
+
+/** Whether the record of a failed actor holds a termination. Most records are not decoded for that. */
+export function isDismissed(bytes: Buffer): boolean {
+  return (
+    bytes.subarray(0, stateAt(bytes)).includes(TERMINATE) &&
+    holdsTermination(unpackAround(bytes) as unknown as ActorRecord)
+  )
 }
 
 const TIME_AT = entryFields.indexOf('at')

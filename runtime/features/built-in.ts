@@ -48,6 +48,8 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
 }
 
 function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
+  if ('retry' in order && order.retry !== true) return { field: 'harmless', format: FORMAT_OF.batchResumes }
+  if ('retry' in order && query.status === 'error') return { field: 'status', format: FORMAT_OF.batchResumes }
   if ('cancel' in order) return { field: 'cancel', format: FORMAT_OF.batchCancels }
   if (query.withChildren !== undefined) return { field: 'withChildren', format: FORMAT_OF.batchChildren }
   const field = newerFilterIn(query)

@@ -162,7 +162,7 @@ const ofHandles: Cases<typeof handle> = {
   child: 'no options',
   terminate: 'no options',
   pending: 'no options',
-  retry: 'no options',
+  retry: [[o => handle.retry(o), { harmles: 'harmless' }]],
   quarantine: 'no options',
   release: 'no options',
   start: [[o => handle.start(undefined, o), { idempotencyKey: 'id', timeout: 'timeoutMs' }]],

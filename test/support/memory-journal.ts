@@ -30,6 +30,7 @@ import type {
 import { orderOf } from '../../actors/model/list.js'
 import { byMember, isInProblem, joinedProblems } from '../../actors/model/problem.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import { holdsTermination } from '../../actors/model/revision.js'
 import {
   joinedSuggestions,
   type StatesQuery,
@@ -332,7 +333,7 @@ export class MemoryJournal implements Journal {
       }
       const all = { recent, known: () => [], older: () => [] }
       if (record.status !== 'error') return runningOccurrences(record, all)
-      return failedOccurrences(record.address, record.at, all)
+      return holdsTermination(record) ? [] : failedOccurrences(record.address, record.at, all)
     })
     return [...ofActors, ...this.#letters.flatMap(letterOccurrences)]
   }

@@ -13,6 +13,7 @@ import { riskProfileStore, riskProfileType, riskQuestion } from './risk-profile.
 
 const common = {
   create: (key: string) => ({ orderId: key }),
+  cancelEvent: (reason: string) => ({ type: 'CANCEL' as const, reason }),
   schemas: { events: orderSchemas },
 }
 

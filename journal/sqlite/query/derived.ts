@@ -9,7 +9,7 @@ import { type CausedOccurrence, isInProblem, type Occurrence } from '../../../ac
 import type { ActorTimes } from '../../../actors/ports/journal.js'
 import { failedOccurrences, type Past, runningOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
-import { changesValue, entryTime, incarnationIn, recordWithError } from '../../segment/heads.js'
+import { changesValue, entryTime, incarnationIn, isDismissed, recordWithError } from '../../segment/heads.js'
 import { entryAt, entryBytesAt } from '../../segment/segment.js'
 import type { EntryLocation, MemTableActor } from '../memtable/memtable.js'
 import { type CauseRow, causeIn } from '../tables/problem-rows.js'
@@ -148,7 +148,7 @@ export function problemsOf(
   bytes: Buffer | undefined,
   past: Past,
 ): CausedOccurrence[] {
-  if (status === 'error') return failedOccurrences(address, at, past)
+  if (status === 'error') return bytes && isDismissed(bytes) ? [] : failedOccurrences(address, at, past)
   const record = bytes && recordWithError(bytes)
   return record === undefined ? [] : runningOccurrences(record, past)
 }

@@ -76,7 +76,7 @@ function readText(what: string, given: string, schema: Schema): unknown {
     enum: known,
   } = schema as { type?: string; minimum?: number; enum?: readonly string[] }
   if (type === 'integer') return parseInteger(what, given, minimum ?? 0)
-  if (type === 'object') return jsonIn(what, given)
+  if (type === 'object' || type === 'array') return jsonIn(what, given)
   if (type === 'boolean') return oneOf(what, given, ['true', 'false']) === 'true'
   return known === undefined ? given : oneOf(what, given, known)
 }

@@ -27,7 +27,7 @@ import { afterReplies, inOrder, STORED, submitInOrder } from '../../core/handle/
 import type { CommittedState, Recipient } from '../../core/handle/service.js'
 import { Deadline } from '../../core/handle/wait.js'
 import { eraseActor } from '../../core/shard/erasure.js'
-import { listedRoot, retryingChildren } from '../../core/shard/listed-actors.js'
+import { childrenToRetry, isSuspendedAt, listedRoot } from '../../core/shard/listed-actors.js'
 import type { Retries } from '../../core/shard/retry/retries.js'
 import type { Shard, ShardService } from '../../core/shard/shard-service.js'
 import { actorView } from '../../core/views/views.js'
@@ -129,18 +129,25 @@ function conditionOf(
 /** The number of attempts that it has begun; 1 for a resumed actor. */
 async function retried(deps: CommandDeps, retries: Retries, request: Input<'retry'>): Promise<number> {
   const { service } = deps
-  const { address, commandId, resume = false } = request
+  const { address, commandId, harmless, resume = false } = request
   if (deps.shard().host.read(address) === undefined) throw new NotStartedError(address)
   const caller = callerOf(request) ?? PROGRAM
   const id = commandId ? operationId('retry', `${resume} ${commandId}`) : undefined
   if (resume) {
     if (rememberedCommand(service, address, id) === undefined)
-      await retries.resume(address, id ?? service.mintId(), caller)
+      await retries.resume({ address, id: id ?? service.mintId(), caller, harmless })
     return 1
   }
-  let begun = await begunEarly(deps, address, id, caller)
-  for (const child of await retryingChildren(address, service))
-    begun += await begunEarly(deps, child, id, caller)
+  let begun = 0
+  const refusals: unknown[] = []
+  // An actor that stays suspended does not keep the others from their retry.
+  for (const actor of [address, ...(await childrenToRetry(address, service))])
+    try {
+      begun += await begunEarly(deps, actor, id, caller)
+    } catch (error) {
+      refusals.push(error)
+    }
+  if (refusals.length > 0) throw refusals[0]
   return begun
 }
 
@@ -177,6 +184,10 @@ async function begunEarly(
   const { host } = deps.shard()
   const instance = host.read(address)
   if (instance === undefined || rememberedCommand(service, address, id) !== undefined) return 0
+  if (isSuspendedAt(address, service)) {
+    await service.submit(retryCommand(address, id ?? service.mintId(), caller))
+    return 1
+  }
   const attempts = earlyRetries(instance)
   if (id !== undefined && attempts.length > 0 && host.format >= FORMAT_OF.conditions)
     await service.submit(retryCommand(address, id, caller))
@@ -206,7 +217,9 @@ export function operationVerbs(deps: CommandDeps, retries: Retries) {
     release: async request => operate(request, { type: 'release' }, callerOf(request)),
     async retry(request) {
       assertKnown(service, request.address)
-      return { begun: await ordered(request, () => retried(deps, retries, request)) }
+      const begun = await ordered(request, () => retried(deps, retries, request))
+      const hasFailed = begun === 0 && service.journal.read(request.address)?.record.status === 'error'
+      return { begun, ...(hasFailed && { hasFailed }) }
     },
     reset: async request =>
       askReply(deps, request.address, await ordered(request, () => revisions.reset(request))),

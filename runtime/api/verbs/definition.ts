@@ -12,7 +12,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { idOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
+import { type ActorLogic, type ChildSource, isCancellable } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { describeLogic, describeOutline, isCallName, readerOf } from '../../../machines/index.js'
@@ -35,11 +35,13 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
   const own = registered.find(definition => definition.version === version)
   if (own !== undefined && (record === undefined || bindings!.hasCode(record))) {
     const selectors = srcs.length === 0 ? Object.keys(own.selectors) : []
+    const source = childOf(own, srcs)
     return {
       type,
       version,
       hasCode: true,
-      ...withInlineSteps(describeLogic(childOf(own, srcs)), record),
+      ...withInlineSteps(describeLogic(source), record),
+      ...cancellationOf(source),
       selectors,
       versions,
     }
@@ -76,6 +78,18 @@ function withInlineSteps<View extends Pick<DefinitionView, 'kind' | 'chart'>>(
   return {
     ...view,
     chart: { ...chart, initial: steps[0]?.path ?? chart.initial, children: [...steps, ...chart.children] },
+  }
+}
+
+function cancellationOf(source: Behavior | ChildSource): Pick<DefinitionView, 'cleansUp' | 'cancelEvent'> {
+  const { cancelEvent } = source
+  const cleansUp = isCancellable(source)
+  try {
+    const event = typeof cancelEvent === 'function' ? cancelEvent('') : cancelEvent
+    return { cleansUp, ...(event && { cancelEvent: event.type }) }
+  } catch {
+    // The function needs a real reason.
+    return { cleansUp }
   }
 }
 

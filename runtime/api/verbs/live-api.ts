@@ -77,9 +77,9 @@ export function liveApi(deps: LiveDeps): Api {
       assertKnown(service, request.address)
       return fromJournal.timeline(request)
     },
-    async previewRetry({ address }) {
-      assertKnown(service, address)
-      return retries.preview(address)
+    async previewRetry(request) {
+      assertKnown(service, request.address)
+      return retries.preview(request)
     },
     async prepareResume(request) {
       assertTakesAddress('prepareResume', request.address)

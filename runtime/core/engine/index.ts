@@ -153,7 +153,6 @@ export {
   withState,
 } from './step/actor-instance.js'
 export { digestDifference, effectsDiffer, outsideEffectsOf } from './step/entry.js'
-export { holdsTermination } from './step/held-commands.js'
 export {
   entriesOf,
   entryFrom,

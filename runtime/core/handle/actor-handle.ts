@@ -249,8 +249,20 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return inOrder(this.#to, { address: this.id, wait }, request => this.#service.api.erase(request))
   }
 
-  async retry(): Promise<number> {
-    return (await afterReplies(this.#to, () => this.#service.api.retry({ address: this.id }))).begun
+  async retry(options: { resume?: boolean; harmless?: readonly string[] } = {}): Promise<number> {
+    this.#assertNames(callOptions.retry, options)
+    const { api, logger } = this.#service
+    const { harmless, resume = harmless !== undefined || this.#to.behavior.edition === 2 } = options
+    return afterReplies(this.#to, async () => {
+      const { begun, hasFailed } = await api.retry({ address: this.id })
+      if (hasFailed && resume) return (await api.retry({ address: this.id, resume, harmless })).begun
+      if (hasFailed && options.resume === undefined)
+        logger?.warn(
+          { actor: this.id },
+          'retry() has left a failed actor as it is: retry({ resume: true }) resumes it',
+        )
+      return begun
+    })
   }
 
   async quarantine(reason: string): Promise<Receipt> {

@@ -62,6 +62,7 @@ export const callOptions = {
     },
   ),
   cancel: new OptionNames<OptionsOf<'cancel'>>('cancel', { id: true }),
+  retry: new OptionNames<OptionsOf<'retry'>>('retry', { resume: true, harmless: true }),
   getSnapshot: new OptionNames<OptionsOf<'getSnapshot'>>('getSnapshot', { atSeq: true }),
   waitFor: new OptionNames<OptionsOf<'waitFor'>>('waitFor', WAIT),
   output: new OptionNames<OptionsOf<'output'>>('output', WAIT),

@@ -193,8 +193,13 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * `wait`, when standbys, checkpoints and streams of a cluster do not either. Earlier backups and what it has sent to others are not covered.
    */
   erase(options?: { wait?: boolean }): Promise<EraseReply>
-  /** Starts the next attempt of its failed activities now, and resolves with their number. @throws PerdureError `NotFound` */
-  retry(): Promise<number>
+  /**
+   * Starts the next attempt of its failed activities now, continues it if it is suspended, or resumes it where it has failed. Resolves with
+   * the number of attempts and actors that go on. `harmless` names steps that ran after the failure and undid nothing. `resume: false`
+   * leaves a failed actor, which is the default for `defineActor`, `workflow` and `agent`.
+   * @throws PerdureError `NotFound`; `NotHandled` with the reason if it is not safe to resume
+   */
+  retry(options?: { resume?: boolean; harmless?: readonly string[] }): Promise<number>
   /** Pauses the actor and its children until `release`. Requests that need a step fail with `Unavailable`; other commands are held. */
   quarantine(reason: string): Promise<Receipt>
   /** Ends the quarantine. Commands that were held are applied first. */

@@ -67,6 +67,8 @@ export class EngineMetrics {
   /** @param types types that have a definition */
   constructor(types: Iterable<string>) {
     this.#types = new Set(types)
+    // Prometheus sees no increase in a series that begins with 1.
+    for (const type of this.#types) this.#counters.failedActors.inc({ type }, 0)
   }
 
   committed({ commit, counts, bytes, stepMs, commitMs }: CommitReport): void {
@@ -75,6 +77,7 @@ export class EngineMetrics {
       commands.inc({ type: this.#label(type), kind, outcome }, count)
     for (const { type, count } of counts.unreceived)
       this.#counters.unreceived.inc({ type: this.#label(type) }, count)
+    for (const type of counts.failed) this.#counters.failedActors.inc({ type: this.#label(type) })
     for (const lateMs of counts.lateMs) this.#histograms.timerLate.observe(lateMs / 1000)
     if (commit === undefined) return
     this.#histograms.step.observe(stepMs / 1000)
@@ -155,6 +158,7 @@ function countersIn(registry: Registry) {
       'Commands that became dead letters, by the name of their error',
       'cause',
     ),
+    failedActors: counter('perdure_failed_actors_total', 'Root actors that ended with an error', 'type'),
     unreceived: counter(
       'perdure_unreceived_events_total',
       'Events that workflows had not received when they ended',

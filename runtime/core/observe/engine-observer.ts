@@ -80,7 +80,7 @@ class ObservedCommit implements CommitObserver {
   }
 
   stepping(command: Command, before: ActorInstance | undefined): Command {
-    if (this.#deps.metrics !== undefined) this.#counts.noteTimer(command, before)
+    if (this.#deps.metrics !== undefined) this.#counts.noteBefore(command, before)
     const { tracing } = this.#deps
     if (tracing === undefined) return command
     const traced = tracing.step(command, before)

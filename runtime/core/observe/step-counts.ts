@@ -18,6 +18,9 @@ export class StepCounts {
   #dueAt: number | undefined
   /** For each workflow that has ended with events that it had not received. */
   readonly unreceived: { readonly type: string; readonly count: number }[] = []
+  /** The type of each root actor that has ended with an error. */
+  readonly failed: string[] = []
+  #hadFailed = false
   total = 0
 
   get commands(): Iterable<CommandCount> {
@@ -30,7 +33,8 @@ export class StepCounts {
   }
 
   /** Called before the step, since the timer is no longer in the record after it. */
-  noteTimer(command: Command, before: ActorInstance | undefined): void {
+  noteBefore(command: Command, before: ActorInstance | undefined): void {
+    this.#hadFailed = before?.record.status === 'error'
     this.#dueAt =
       command.kind === 'timer'
         ? before?.record.timers.find(timer => timer.number === command.timer)?.dueAt
@@ -43,6 +47,11 @@ export class StepCounts {
     this.#count(command, outcome)
     if (stepResult.kind === 'applied' && stepResult.unreceivedCount)
       this.unreceived.push({ type: typeOf(command.target), count: stepResult.unreceivedCount })
+    if (stepResult.kind === 'applied' && stepResult.instance.record.status === 'error') {
+      const { child, incarnation, position } = stepResult.instance.record
+      if (child === undefined && (!this.#hadFailed || incarnation === position))
+        this.failed.push(typeOf(command.target))
+    }
     // A timer whose step has failed before is parked and has no due time any more.
     if (stepResult.kind !== 'applied' || this.#dueAt === undefined || !Number.isFinite(this.#dueAt)) return
     this.#lateMs.push(stepResult.entry.at - this.#dueAt)

@@ -1,7 +1,7 @@
 /** What operations look up about one actor and its children in the journal's lists. */
 
 import { type Address, idOf } from '../../../actors/model/address.js'
-import type { Journal, ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
+import type { Journal, ListedActor, ListFilter, TimeSliced } from '../../../actors/ports/journal.js'
 
 interface Scanner {
   readonly journal: Journal
@@ -18,13 +18,23 @@ export async function listedRoot(address: Address, service: Scanner): Promise<Li
   return first?.address === address ? first : undefined
 }
 
-/** Children at any depth with an attempt that waits after a failure. */
-export async function retryingChildren(address: Address, service: Scanner): Promise<Address[]> {
+/** Children at any depth that are suspended, or have an attempt that waits after a failure. */
+export async function childrenToRetry(address: Address, service: Scanner): Promise<Address[]> {
+  const retrying = await childrenWith({ retrying: true }, address, service)
+  const stopped = await childrenWith({ quarantined: true }, address, service)
+  return [...new Set([...retrying, ...stopped.filter(child => isSuspendedAt(child, service))])]
+}
+
+export function isSuspendedAt(address: Address, { journal }: Scanner): boolean {
+  return journal.read(address)?.record.quarantine?.suspension !== undefined
+}
+
+async function childrenWith(filter: ListFilter, address: Address, service: Scanner): Promise<Address[]> {
   const { type, key: prefix } = idOf(address)
   const below = `${address}/`
   const found: Address[] = []
   for (let limit = 1; ; limit = PAGE_CHILDREN) {
-    const query = { type, prefix, retrying: true, after: found.at(-1) ?? below, limit }
+    const query = { type, prefix, ...filter, after: found.at(-1) ?? below, limit }
     const page = await service.scan(service.journal.listing(query))
     const children = page.map(actor => actor.address).filter(child => child.startsWith(below))
     found.push(...children)

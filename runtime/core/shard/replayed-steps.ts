@@ -47,15 +47,16 @@ export interface ReplayedStep {
 /** The actor is left as it is. */
 export class NotResumable extends PerdureError {
   readonly reason: string
+  /** The names of the steps that began after the failure, if it is left for those. */
+  readonly steps: readonly string[]
 
-  constructor(actorId: Address, reason: string) {
-    super(
-      'NotHandled',
-      `${actorId} was not retried: ${reason}. Read its history, and choose an entry for 'reset'`,
-      {
-        actorId,
-      },
-    )
+  constructor(actorId: Address, reason: string, steps: readonly string[] = []) {
+    const advice =
+      steps.length === 0
+        ? "Read its history, and choose an entry for 'reset'"
+        : `If ${steps.map(name => `'${name}'`).join(' and ')} undid nothing, retry with the option 'harmless'`
+    super('NotHandled', `${actorId} was not retried: ${reason}. ${advice}`, { actorId })
+    this.steps = steps
     this.reason = reason
   }
 }

@@ -1,8 +1,9 @@
-/** Puts a wait into words. They quote no error, input or state, which a reader gets from the actor itself. */
+/** Puts a wait into words. They quote no input or state, which a reader gets from the actor itself. */
 
 import { timeInSentence, type UnservedQueue, type Wait } from '../../../actors/contract/waits.js'
 
 const NAMES_MAX = 4
+const MESSAGE_CHARS_MAX = 200
 
 export function sentenceOf(wait: Wait): string {
   return `${wait.path.join(' › ')} ${predicateOf(wait)}`.trimStart()
@@ -73,8 +74,13 @@ function predicateOf(wait: Wait): string {
     case 'idle':
       return 'waits for an event'
     case 'ended':
-      return 'has ended'
+      return wait.failure === undefined ? 'has ended' : failureText(wait.failure, names[0])
   }
+}
+
+function failureText({ name, message }: NonNullable<Wait['failure']>, step: string | undefined): string {
+  const line = message.slice(0, MESSAGE_CHARS_MAX).split('\n', 1)[0]
+  return `has failed${step === undefined ? '' : ` in ${step}`} with ${name}: ${line}`
 }
 
 function behind({ ahead, key }: Wait): string {

@@ -3,11 +3,12 @@ import type { Input } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
 import { isRetrying } from '../../../actors/model/record.js'
+import { holdsTermination } from '../../../actors/model/revision.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { ConditionNotMetError, rememberedCommand } from '../../core/engine/index.js'
 import { endCommand, messageCommand } from '../../core/handle/admission.js'
 import type { Recipient } from '../../core/handle/service.js'
-import { listedRoot, retryingChildren } from '../../core/shard/listed-actors.js'
+import { childrenToRetry, isSuspendedAt, listedRoot } from '../../core/shard/listed-actors.js'
 import type { Retries } from '../../core/shard/retry/retries.js'
 import type { OwnerRevisions } from '../../core/shard/revisions.js'
 import type { ShardService } from '../../core/shard/shard-service.js'
@@ -19,17 +20,31 @@ export async function appliedIf(
   retries: Retries,
   request: Input<'applyIf'>,
 ): Promise<BatchOutcome> {
-  const { problem } = request
+  const { problem, order: operation } = request
+  const harmless = 'retry' in operation && operation.retry !== true ? operation.retry.harmless : undefined
   try {
     if (problem !== undefined)
-      return await retriedMember({ ...request, problem }, service, retries, recipient)
+      return await retriedMember({ ...request, problem, harmless }, service, retries, recipient)
     const { address, id, caller } = request
-    const { retrying, withChildren } = request.onlyIf
+    if ('retry' in operation && request.onlyIf.status === 'error') {
+      if (rememberedCommand(service, address, id) !== undefined) return 'applied'
+      const record = service.journal.read(address)?.record
+      if (record === undefined) return 'missing'
+      if (record.status !== 'error' || holdsTermination(record)) return 'skipped'
+      await retries.resume({ ...request, harmless })
+      return 'applied'
+    }
+    const { retrying, ...others } = request.onlyIf
+    const { withChildren } = others
     const onlyIf =
-      withChildren && retrying !== undefined ? await stepCondition(request, service) : request.onlyIf
+      'retry' in operation && isSuspendedAt(address, service)
+        ? others
+        : withChildren && retrying !== undefined
+          ? await stepCondition(request, service)
+          : request.onlyIf
     if (!(await isHandled(recipient(), service.revisions, { ...request, onlyIf }))) return 'unhandled'
     if (withChildren && 'retry' in request.order)
-      for (const child of await retryingChildren(address, service))
+      for (const child of await childrenToRetry(address, service))
         await service.submit(retryCommand(child, id, caller))
     return 'applied'
   } catch (error) {

@@ -21,6 +21,7 @@ import {
 import { required } from '../../../actors/util/invariant.js'
 import { workflow } from '../../../machines/define/workflow.js'
 import { activity } from '../../../machines/invoke/activity.js'
+import { isStepNames } from '../../core/shard/retry/retries.js'
 
 /** The prefix avoids accidental collisions with user types. */
 export const BATCH_TYPE = 'perdure:batch'
@@ -36,11 +37,13 @@ const isEvent: Check = event =>
   typeof (event as { type?: unknown } | null)?.type === 'string'
     ? undefined
     : "must be an event with a 'type'"
+const isRetry: Check = retry =>
+  (typeof retry === 'object' ? hasFields({ harmless: isStepNames }) : isOneOf(true))(retry)
 const operations = {
   send: isEvent,
   cancel: isString,
   terminate: isString,
-  retry: isOneOf(true),
+  retry: isRetry,
   upgrade: isOneOf(true),
 }
 
@@ -99,7 +102,7 @@ export function batchActor(access: () => BatchAccess) {
     types: { context: {} as BatchContext },
     context: { matched: 0, applied: 0, failed: 0 } as BatchContext,
     actors: {
-      find: activity<FindReply, FindRequest>(({ input }) => access().find(input), {
+      find: activity<FindReply, FindRequest>(({ input, actor }) => access().find(input, actor.key), {
         retry: { attempts: 1_000, nonRetryable: ['NotFound', 'InvalidEvent'] },
       }),
       apply: activity<ApplyReply, ApplyRequest>(
@@ -153,6 +156,19 @@ export function queryOf({ query, order: operation }: BatchInput): BatchQuery {
   return 'retry' in operation ? { retrying: true, ...query } : query
 }
 
+/** What a query with its defaults selects. The defaults are recorded in the steps of batches, so they cannot change themselves. */
+export function selectionOf(query: BatchQuery, operation: BatchOperation | undefined): BatchQuery {
+  const { retrying: _, ...others } = query
+  return operation !== undefined && 'retry' in operation && query.status === 'error' ? others : query
+}
+
+/** A retry also takes suspended actors, unless its query rules that out. Lists have them among the quarantined actors. */
+export function suspendedQueryOf({ query, order: operation }: BatchInput): BatchQuery | undefined {
+  const { retrying, quarantined = true, status = 'active' } = query
+  const isWanted = 'retry' in operation && retrying === undefined && quarantined && status === 'active'
+  return isWanted ? { ...query, quarantined, retrying: false } : undefined
+}
+
 function countsOf({ matched, applied, skipped, failed }: StoredCounts): BatchCounts {
   return { matched, applied, ...(skipped !== undefined && { skipped }), failed } as BatchCounts
 }
@@ -162,11 +178,11 @@ export interface BatchQuery {
   readonly type: string
   readonly state?: string
   readonly tag?: string
-  /** Default: `active`, since ended actors accept no operations. */
+  /** Default: `active`. With `error`, a retry resumes the actors, and a termination dismisses them from the problems. */
   readonly status?: ActorStatus
   readonly version?: string
   readonly quarantined?: boolean
-  /** Defaults to true for a `retry` operation. */
+  /** Defaults to true for a `retry` of active actors. */
   readonly retrying?: boolean
   /** `retrying` and `retry` also cover children, and `retrying` further attempts that run or are queued. */
   readonly withChildren?: boolean
@@ -245,7 +261,7 @@ export interface ApplyReply {
 
 /** The operations that a batch needs from the runtime. */
 export interface BatchAccess {
-  find(request: FindRequest): Promise<FindReply>
+  find(request: FindRequest, batch: string): Promise<FindReply>
   /** Throws for a retry while actors are unreachable. In the last attempt they count as failed instead. */
   apply(
     request: ApplyRequest,

@@ -28,9 +28,12 @@ import {
   BATCH_TYPE,
   type BatchAccess,
   type BatchActor,
+  type BatchInput,
   type BatchOperation,
   type BatchQuery,
   batchActor,
+  selectionOf,
+  suspendedQueryOf,
 } from './batch-workflow.js'
 import { appliedUnchecked, startedWith } from './legacy.js'
 
@@ -140,12 +143,19 @@ export function batchAccess({
   format = () => CURRENT_FORMAT,
 }: OwnClient): BatchAccess {
   return {
-    async find({ query, now, after, limit }) {
+    async find({ query, now, after, limit }, batch) {
       // Throws for an unknown type, which would otherwise look like a successful empty batch.
-      bindings.current(query.type)
+      const { edition } = bindings.current(query.type)
       if (query.problem !== undefined)
         return { actors: await addressesIn(query.problem, query.type, api, after, limit) }
-      const actors = await service.addresses(filterOf(query, now), after, limit)
+      const start = query.retrying ? (await firstEntry(service, batch))?.command : undefined
+      const input = start?.kind === 'start' ? (start.input as BatchInput) : undefined
+      const suspended = input && edition === 2 ? suspendedQueryOf(input) : undefined
+      const queries = [selectionOf(query, input?.order), ...(suspended ? [suspended] : [])]
+      const pages = await Promise.all(
+        queries.map(part => service.addresses(filterOf(part, now), after, limit)),
+      )
+      const actors = mergedPage(pages).slice(0, limit)
       return format() >= FORMAT_OF.conditions ? { actors } : actors
     },
     async apply({ batch, actors, order: operation, onlyIf }, { isRepeat, isLast, signal }) {
@@ -154,7 +164,7 @@ export function batchAccess({
       const condition =
         onlyIf ??
         (format() >= FORMAT_OF.conditions ? startedWith(await firstEntry(service, batch)) : undefined)
-      const filter = condition && filterOf(condition.query, condition.now)
+      const filter = condition && filterOf(selectionOf(condition.query, operation), condition.now)
       const caller = filter && (await callerOfBatch(service, batch, operation))
       const problem = condition?.query.problem
       const outcomes = await Promise.all(
@@ -182,6 +192,12 @@ export function batchAccess({
       return replyOf(outcomes, filter !== undefined)
     },
   }
+}
+
+/** Ends where the first of the pages ends, since its next page may have addresses before those of the others. */
+function mergedPage(pages: readonly (readonly Address[])[]): Address[] {
+  const [end = ''] = pages.flatMap(page => page.at(-1) ?? []).sort()
+  return [...new Set(pages.flat())].filter(address => address <= end).sort()
 }
 
 function filterOf(query: BatchQuery, now: number): ListFilter {
@@ -240,9 +256,13 @@ function countedAs(
   }
 }
 
-/** Quarantine is not transient: it lasts until an operator releases the actor. */
+/** A quarantine or a suspension is not transient: it lasts until an operator or a deploy ends it. */
 function isTransient(error: unknown): boolean {
-  return error instanceof PerdureError && error.retryable && error.details?.quarantined === undefined
+  return (
+    error instanceof PerdureError &&
+    error.retryable &&
+    (error.details?.quarantined ?? error.details?.suspended) === undefined
+  )
 }
 
 /** @throws the first transient error, so that the page is retried */
@@ -261,12 +281,12 @@ function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
   }
 }
 
-/** What a batch does to each actor: send it an event, cancel or terminate it with a reason, retry its failed activities now, or upgrade it. */
+/** What a batch does to each actor: send it an event, cancel or terminate it with a reason, retry it, or upgrade it. */
 export type BatchOperationFor<L extends AnyActorLogic> =
   | { readonly send: Sendable<EventFromLogic<L>> }
   | { readonly cancel: string }
   | { readonly terminate: string }
-  | { readonly retry: true }
+  | { readonly retry: true | { readonly harmless: readonly string[] } }
   | { readonly upgrade: true }
 
 /** The context of `getSnapshot()` has the progress of the batch, and `output()` its result: `{ matched, applied, skipped, failed }`. */

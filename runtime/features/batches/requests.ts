@@ -15,10 +15,11 @@ export const batchRequests: BuiltInType = {
   async effectOf({ address, input, event }, api) {
     const [verb, ...others] = Object.keys(Object(input.order))
     if (event !== undefined || verb === undefined || others.length > 0) return undefined
-    const { type, problem } = Object(input.query)
+    const { type, problem, status } = Object(input.query)
+    const ofRetry = problem !== undefined ? ['reset', 'retryDeadLetter'] : status === 'error' ? ['reset'] : []
     return {
       verb,
-      alsoVerbs: verb === 'retry' && problem !== undefined ? ['reset', 'retryDeadLetter'] : [],
+      alsoVerbs: verb === 'retry' ? ofRetry : [],
       role: verb === 'send' ? 'act' : 'operate',
       types: [type, ...(await batchRequests.subjectsOf(address, api))],
     }

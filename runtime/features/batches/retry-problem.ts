@@ -22,6 +22,7 @@ interface Retry {
   readonly id: string
   readonly address: Address
   readonly caller?: Caller | undefined
+  readonly harmless: readonly string[] | undefined
 }
 
 /** @param recipient is not asked for dead letters, whose type may be unknown, nor for children */
@@ -78,7 +79,7 @@ async function redrive(
 }
 
 async function resumed(
-  { id, address, caller }: Retry,
+  { id, address, caller, harmless }: Retry,
   isMember: boolean,
   service: ShardService,
   retries: Retries,
@@ -86,7 +87,7 @@ async function resumed(
 ): Promise<BatchOutcome> {
   const done = rememberedCommand(service, address, id)
   if (done !== undefined) await completeReleasedRetry({ id, caller }, done.seq, service, recipient())
-  else if (isMember) await retries.resume(address, id, caller)
+  else if (isMember) await retries.resume({ address, id, caller, harmless })
   else return 'missing'
   return 'applied'
 }

@@ -61,6 +61,8 @@ export interface Started {
   readonly last?: string
   /** The actor to wait for. */
   readonly active?: ActorId
+  /** The active actor for which ticks were skipped. */
+  readonly skippedFor?: ActorId
   /** Earlier types of which no actor is active any more. */
   readonly endedTypes?: readonly string[]
   /** A tick that was neither started nor skipped, because it waits for `active`. */
@@ -164,7 +166,7 @@ class Starter {
     const skipped = ticks.length - this.#existing.size
     return active.key === exclusive.waitsFor
       ? { ...before, after: end, skipped: skipped - 1, active, deferred: tick.at }
-      : { ...before, after: end, skipped }
+      : { ...before, after: end, skipped, skippedFor: active }
   }
 
   /** An active actor of the schedule; the one of `waitsFor` only if there is no other. */

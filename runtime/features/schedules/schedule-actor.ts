@@ -22,6 +22,7 @@ import { scheduleActivities } from './activities.js'
 import { format4Machine } from './legacy-machine.js'
 import { converted, firstConvertedStep } from './legacy-state.js'
 import { ScheduleStep, type ScheduleValue, WATCH } from './schedule-step.js'
+import { trackSkippedTicks } from './skipped-ticks.js'
 import { assertPattern, type Pattern } from './ticks.js'
 import type { RunsContext, ScheduleAccess, ScheduleContext, SchedulePlan } from './types.js'
 
@@ -104,7 +105,9 @@ function scheduleLogic(machine: ActorLogic, access: () => ScheduleAccess): Actor
           snapshot.context as RunsContext,
           context.at,
         )
-        return finished(step, step.take(stimulus))
+        const handled = step.take(stimulus)
+        const report = trackSkippedTicks(step, stimulus, context)
+        return { ...finished(step, handled), ...report }
       }
       return finished(...firstConvertedStep(snapshot, stimulus, context))
     },

@@ -48,9 +48,13 @@ export class ScheduleStep {
     this.#now = now
   }
 
+  get isStopped(): boolean {
+    return this.#clock === 'paused' || this.#clock === 'removed'
+  }
+
   /** Plans the ticks up to now, if the clock runs. */
   replan(): void {
-    if (this.#clock === 'paused' || this.#clock === 'removed') return
+    if (this.isStopped) return
     this.#clock = 'planning'
     this.#mustPlan = true
   }

@@ -84,6 +84,8 @@ export interface RunsContext extends ScheduleContext {
   readonly lastBackfilled?: string
   /** The time in the key of the last trigger. */
   readonly triggeredAt?: number
+  /** The number of ticks that were skipped in a row. */
+  readonly skipping?: number
 }
 
 export type ScheduleEvent =

@@ -27,6 +27,7 @@ import { cancelCommand, quarantineCommand, releaseCommand, terminateCommand } fr
 import { pauseCommand, resumeCommand } from './commands/pause.js'
 import { permissionsCommand } from './commands/permissions.js'
 import { problemsCommand } from './commands/problems.js'
+import { retryCommand } from './commands/retry.js'
 import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
 import { runCommand } from './commands/run.js'
 import { scheduleCommand } from './commands/schedule.js'
@@ -53,6 +54,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     beatCommand(),
     cancelCommand(),
     terminateCommand(),
+    retryCommand(),
     resetCommand(),
     forkCommand(),
     upgradeCommand(),

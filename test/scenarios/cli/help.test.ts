@@ -17,6 +17,7 @@ const commands = [
     'beat',
     'cancel',
     'terminate',
+    'retry',
     'reset',
     'fork',
     'upgrade',

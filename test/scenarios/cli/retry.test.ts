@@ -1,4 +1,4 @@
-/** `perdure problems retry` against a running runtime. */
+/** Retries and their previews on the command line, against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect, createRuntime, workflow } from '../../../runtime/index.js'
@@ -48,4 +48,20 @@ test('a preview says how many actors resume and why the others are left, and the
   assert.equal(code, 1)
   assert.match(stdout, /^3 matched, 1 applied, 2 failed; the last: order\/c was not retried/)
   assert.equal(await runtime.actor(order, 'a').output(), 'from another process')
+
+  const printed = async (...words: string[]) => (await perdure(path, ...words)).stdout
+  const failed = ['--status', 'error', '--preview']
+  assert.equal(
+    await printed('batch', 'terminate', 'order', 'why not', ...failed),
+    '2 would be matched\norder/b\norder/c\n',
+  )
+  assert.equal(
+    await printed('batch', 'retry', 'order', ...failed, '--harmless', 'act.2').then(
+      text => text.split('\n')[0],
+    ),
+    '2 would be resumed, 0 left',
+  )
+  assert.equal(await printed('retry', 'order/a'), 'order/a has nothing to retry: has ended\n')
+  assert.equal(await printed('retry', 'order/b', '--harmless', 'act'), 'order/b is resumed\n')
+  assert.match(await printed('problems', 'retry', id, '--harmless', 'act'), /^1 matched, 1 applied/)
 })

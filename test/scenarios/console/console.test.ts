@@ -12,6 +12,7 @@ import { builtInTasks } from './built-ins.js'
 import { connectionTasks } from './connection.js'
 import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
+import { repairTasks } from './repairs.js'
 import { selectionTasks } from './selection.js'
 import { servingTasks } from './serving.js'
 import { smallPageTasks } from './small-pages.js'
@@ -27,6 +28,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   find: findTasks,
 
   actor: actorTasks,
+  repairs: repairTasks,
   upgrade: upgradeTasks,
 
   types: typeTasks,

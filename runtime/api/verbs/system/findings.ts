@@ -6,7 +6,7 @@ import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Finding } from '../../../../actors/contract/system.js'
 import type { Pause, TypeView } from '../../../../actors/contract/views.js'
 import type { UnservedQueue } from '../../../../actors/contract/waits.js'
-import { isOfTasks, type ProblemGroup } from '../../../../actors/model/problem.js'
+import { isOfTasks, type ProblemGroup, SCHEDULE_TICKS } from '../../../../actors/model/problem.js'
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../../actors/ports/journal.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
@@ -126,12 +126,11 @@ export function retryingIn(problems: ActorFigures['problems'], listed: Found): F
   return { count, first: [...new Set(groups.map(({ example }) => example.address))] }
 }
 
-function taskFindings(groups: ActorFigures['problems']): Finding[] {
+function problemFindings(about: string, groups: ActorFigures['problems'], advice: string): Finding[] {
   if (groups.length === 0) return []
   const count = groups.reduce((sum, group) => sum + group.count, 0)
   const examples = groups.slice(0, NAMED_MAX).map(({ example }) => example.address)
-  const advice = "these workflows still run, and have not seen the error: 'perdure problems' shows it"
-  return [{ about: 'failed tasks', verdict: STORED_NAME.warning, found: named(count, examples), advice }]
+  return [{ about, verdict: STORED_NAME.warning, found: named(count, examples), advice }]
 }
 
 export function actorFindings(figures: ActorFigures): Finding[] {
@@ -168,7 +167,16 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       STORED_NAME.warning,
       "'perdure problems' groups them by cause; 'perdure get' shows the last error",
     ),
-    ...taskFindings(figures.problems.filter(isOfTasks)),
+    ...problemFindings(
+      'failed tasks',
+      figures.problems.filter(isOfTasks),
+      "these workflows still run, and have not seen the error: 'perdure problems' shows it",
+    ),
+    ...problemFindings(
+      'skipping schedules',
+      figures.problems.filter(({ activity }) => activity === SCHEDULE_TICKS),
+      "each skips its ticks until an earlier actor ends: 'perdure problems show' names it",
+    ),
     actors(
       'failed actors',
       failed,

@@ -9,6 +9,7 @@ import type { ActorRecord, Invocation, Task } from '../../../../actors/model/rec
 import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { failureIn } from '../../../../journal/index.js'
 import { readableState, readerOf, stateNames } from '../../../../machines/index.js'
 import {
   type Bindings,
@@ -17,6 +18,7 @@ import {
   sourceOf,
   taskSource,
 } from '../../../core/engine/index.js'
+import { entriesBackward } from '../../../core/shard/replayed-steps.js'
 import { stateLeaves } from '../../../core/views/views.js'
 
 export interface WaitDeps {
@@ -71,6 +73,17 @@ export function ownWaits(record: ActorRecord, deps: WaitDeps, linksMax: number):
   return { waits, otherwise: input, isEach: logic?.items !== undefined }
 }
 
+/** For an actor that has ended. */
+export function endingOf({ address, status, seq }: ActorRecord, deps: WaitDeps): Found {
+  if (status !== 'error') return { kind: 'ended' }
+  const { error, step } = failureIn(entriesBackward(address, seq, deps.journal()))
+  return {
+    kind: 'ended',
+    failure: { name: error.name, message: error.message },
+    ...(step && { names: [step] }),
+  }
+}
+
 /** For an actor without a record, whose start may be held. */
 export function heldWaits(address: Address, deps: WaitDeps): Found[] {
   return lettersOf(address, deps).flatMap(({ heldFor: code }) =>
@@ -114,14 +127,16 @@ function inputWait(record: ActorRecord, logic: ActorLogic | undefined): Found {
   return { kind: 'timer', until }
 }
 
-/** The events of the states that it is in; those of every state only if there are no others. */
+/** The events of the states that it is in, the deepest first; those of every state only if there are no others. */
 function machineEvents(state: Uint8Array, logic: ActorLogic | undefined): string[] {
   const events = logic && stateNames(logic)?.events
   if (logic === undefined || events === undefined) return []
   const leaves = stateLeaves(logic.snapshot(logic.decode(state)).value)
   const isIn = (path: string) => leaves.some(leaf => `${leaf}.`.startsWith(`${path}.`))
   const named = [...events].filter(([type]) => !type.startsWith('xstate.'))
-  const own = named.filter(([, paths]) => paths.some(isIn))
+  const depthOf = (paths: readonly string[]) =>
+    Math.max(...paths.filter(isIn).map(path => path.split('.').length))
+  const own = named.filter(([, paths]) => paths.some(isIn)).sort(([, a], [, b]) => depthOf(b) - depthOf(a))
   return (own.length > 0 ? own : named.filter(([, paths]) => paths.length === 0)).map(([type]) => type)
 }
 

@@ -6,7 +6,7 @@ import type { ActorRecord, Child } from '../../../../actors/model/record.js'
 import type { TimeSliced } from '../../../../actors/ports/journal.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { ListingDeps } from '../listing.js'
-import { type Found, heldWaits, ownWaits, type WaitDeps } from './own-waits.js'
+import { endingOf, type Found, heldWaits, ownWaits, type WaitDeps } from './own-waits.js'
 
 /** Records that are read for one actor, and for all actors of a request. */
 const ACTOR_RECORDS_MAX = 200
@@ -62,7 +62,7 @@ class Tree {
     })
     const record = this.#deps.journal().read(actor)?.record
     if (record === undefined) return heldWaits(actor, this.#deps).map(located)
-    if (record.status !== 'active') return path.length > 0 ? [] : [located({ kind: 'ended' })]
+    if (record.status !== 'active') return path.length > 0 ? [] : [located(endingOf(record, this.#deps))]
     const own = ownWaits(record, this.#deps, OPEN_WAITS_MAX + 1)
     const waits = own.waits.map(located)
     for (const { id, src } of yield* this.#childrenOf(record)) {

@@ -131,7 +131,8 @@ export class Draft {
     this.thrown = thrown
     this.code = code
     this.unreceived = unreceived
-    if (code !== undefined && failedTask !== record.failedTask) this.setFailedTask(failedTask)
+    if ((code !== undefined || 'failedTask' in step) && failedTask !== record.failedTask)
+      this.setFailedTask(failedTask)
     if (state !== this.state) {
       this.state = state
       this.#weight -= lengthMaxOf(record.state)

@@ -160,11 +160,6 @@ export function releaseUndelivered(draft: Draft, { status, undelivered: held = [
   draft.released = [...held.filter(isReleased), ...draft.released]
 }
 
-/** Whether the actor received a termination after it had ended. */
-export function holdsTermination({ undelivered = [] }: ActorRecord): boolean {
-  return undelivered.some(isTermination)
-}
-
 function isTermination(command: Command): boolean {
   return endRequestIn(command)?.type === 'terminate'
 }

@@ -11,19 +11,25 @@ import { type ActorRecord, type Invocation, invocationIn } from '../../../../act
 import type { Waiter } from '../../../../actors/model/revision.js'
 import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
-import { type ActorInstance, sourceOf, taskSource } from '../../engine/index.js'
+import type { ActorInstance } from '../../engine/index.js'
 import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 
 /**
  * The index of the step that began the failure of an actor. That is where it got the error that it ended with, the earliest
  * such step that can be undone. If it got no such error, it is the last step that did more than wait for stopped work.
  */
-export function failingStep(steps: readonly ReplayedStep[], ended: ActorInstance): number {
+export function failingStep(
+  steps: readonly ReplayedStep[],
+  ended: ActorInstance,
+  harmless: readonly string[],
+): number {
   const causes = causesOf(toErrorValue(ended.binding.logic.snapshot(ended.state).error))
   const isCause = ({ name, message }: ErrorValue) =>
     causes.some(cause => cause.name === name && cause.message === message)
   const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
-  const undoable = matching.find(index => whyNotUndone(steps.slice(index), ended.record) === undefined)
+  const undoable = matching.find(
+    index => whyNotUndone(steps.slice(index), ended.record, harmless) === undefined,
+  )
   return undoable ?? matching.at(-1) ?? throwingStep(steps, ended.record)
 }
 
@@ -123,16 +129,22 @@ export function isUndoneStop(command: Command, waiter: Waiter | undefined): bool
   return commandId.startsWith(prefix) && Number.parseInt(commandId.slice(prefix.length), 10) > waiter.seq
 }
 
-/** @param undone the step that the failure reached the actor in, and those up to its end */
-export function whyNotUndone(undone: readonly ReplayedStep[], ended: ActorRecord): string | undefined {
-  const epoch = undone[0]!.before?.record.epoch ?? Number.POSITIVE_INFINITY
-  const later = undone.slice(1)
-  const success = later.find(step => isSuccess(step, epoch))
+/**
+ * @param undone the step that the failure reached the actor in, and those up to its end
+ * @param harmless the names or ids of the calls that an operator has declared harmless
+ */
+export function whyNotUndone(
+  undone: readonly ReplayedStep[],
+  ended: ActorRecord,
+  harmless: readonly string[],
+): string | undefined {
+  const calls = callsAfterFailure(undone, ended, harmless)
+  const success = calls.find(({ succeededIn }) => succeededIn !== undefined)
   if (success !== undefined)
-    return `'${resultIn(success)!.token.id}' had succeeded after the failure, in entry ${success.entry.seq}`
-  if (ended.epoch > epoch) {
-    const begun = later.map(resultIn).find(result => result !== undefined && result.token.epoch > epoch)
-    return `${begun ? `'${begun.token.id}'` : 'a step'} began after the failure, and may have taken effect`
+    return `'${success.id}' had succeeded after the failure, in entry ${success.succeededIn}`
+  if (calls.length > 0) {
+    const named = calls.find(({ id }) => id !== undefined)
+    return `${named ? `'${named.id}'` : 'a step'} began after the failure, and may have taken effect`
   }
   const sender = undone.find(({ sent }) => sent !== undefined)
   if (sender !== undefined) return `${sender.sent} after the failure, in entry ${sender.entry.seq}`
@@ -155,12 +167,35 @@ function repliedCall(earlier: Uint8Array | undefined, later: Uint8Array): string
   return undefined
 }
 
-/** Children and started actors that ran at the failure are judged by their own histories. @param epoch the last one before the failure */
-function isSuccess(step: ReplayedStep, epoch: number): boolean {
-  const result = resultIn(step)
-  if (result?.outcome.status !== 'done') return false
-  if (result.token.epoch > epoch) return true
-  const invocation = invocationOf(step)
-  if (invocation === undefined || invocation.tasks.length === 0) return false
-  return taskSource(sourceOf(step.before!.binding.logic, invocation))?.kind !== 'start'
+/** It has no id if it got no result, and changed code may make another call in its place. */
+interface LaterCall {
+  readonly id?: string
+  readonly name?: string
+  /** The entry with its first successful result. */
+  readonly succeededIn?: number | undefined
+}
+
+/** The invocations and children that began after the failure, except the harmless ones. Each may be a compensation. */
+export function callsAfterFailure(
+  undone: readonly ReplayedStep[],
+  ended: ActorRecord,
+  harmless: readonly string[],
+): LaterCall[] {
+  const calls = new Map<number, LaterCall>()
+  const lastEpoch = undone[0]!.before?.record.epoch ?? ended.epoch
+  for (let epoch = lastEpoch + 1; epoch <= ended.epoch; epoch++) calls.set(epoch, {})
+  let isAsRecorded = true
+  for (const step of undone) {
+    isAsRecorded &&= !step.hasOtherEffects && !step.differs
+    const { invocations = [], children = [] } = (isAsRecorded && step.after?.record) || {}
+    for (const { id, src, epoch } of [...invocations, ...children])
+      if (calls.has(epoch)) calls.set(epoch, { id, name: src, ...calls.get(epoch) })
+    const result = resultIn(step)
+    const call = result && calls.get(result.token.epoch)
+    if (result === undefined || call === undefined) continue
+    const { id, epoch } = result.token
+    const succeededIn = call.succeededIn ?? (result.outcome.status === 'done' ? step.entry.seq : undefined)
+    calls.set(epoch, { id, name: call.id === id ? call.name : id.replace(/\.\d+$/, ''), succeededIn })
+  }
+  return [...calls.values()].filter(({ id, name }) => !harmless.some(given => given === name || given === id))
 }

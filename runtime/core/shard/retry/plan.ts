@@ -10,11 +10,11 @@ import {
   plainInvocations,
   plainRecord,
 } from '../../../../actors/model/record.js'
-import type { ResumePoint, Waiter } from '../../../../actors/model/revision.js'
+import { holdsTermination, type ResumePoint, type Waiter } from '../../../../actors/model/revision.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
-import { type ActorInstance, applyCommand, DELAYED, holdsTermination } from '../../engine/index.js'
+import { type ActorInstance, applyCommand, DELAYED } from '../../engine/index.js'
 import {
   entriesBackward,
   type History,
@@ -25,6 +25,7 @@ import {
 } from '../replayed-steps.js'
 import { planCompensations } from './compensations.js'
 import {
+  callsAfterFailure,
   endsStoppedWork,
   failedItemsOf,
   failingStep,
@@ -33,6 +34,7 @@ import {
   resultIn,
   whyNotUndone,
 } from './failure.js'
+import { withParallelResults } from './parallel-results.js'
 import { undoneSteps } from './undone-steps.js'
 import { type RepeatedCall, resumedInvocation } from './unfinished-tasks.js'
 
@@ -52,6 +54,7 @@ export async function planOf(
   waiter: Waiter | undefined,
   now: number,
   history: History,
+  harmless: readonly string[],
 ): Promise<Plan> {
   const { record, binding, state } = ended
   const leave = (why: string) => new NotResumable(record.address, why)
@@ -64,7 +67,7 @@ export async function planOf(
   }
   const steps = await lastSteps(record, history)
   const stop = steps.findIndex(({ entry }) => isUndoneStop(entry.command, waiter))
-  const failure = record.status === 'error' ? failingStep(steps, ended) : -1
+  const failure = record.status === 'error' ? failingStep(steps, ended, harmless) : -1
   const hasFailedItems = record.status === 'done' && binding.logic.items?.failed(state).length
   const indexes = [stop, failure, hasFailedItems ? steps.length - 1 : -1].filter(index => index !== -1)
   if (indexes.length === 0) {
@@ -72,14 +75,16 @@ export async function planOf(
     return { point: pointOf(record), children: [], started: [], calls: [], published: [] }
   }
   const index = Math.min(...indexes)
-  const undone = await undoneSteps(steps, index, ended, history)
-  const why =
-    whyNoPoint(undone[0]!, waiter) ??
-    whyNotUndone(undone, record) ??
-    missedEvent(record, undone, waiter, history)
+  const { undone, results } = withParallelResults(await undoneSteps(steps, index, ended, history))
+  const why = whyNoPoint(undone[0]!, waiter) ?? missedEvent(record, undone, waiter, history)
   if (why !== undefined) throw leave(why)
+  const effect = whyNotUndone(undone, record, harmless)
+  if (effect !== undefined) {
+    const names = callsAfterFailure(undone, record, harmless).flatMap(({ name }) => name ?? [])
+    throw new NotResumable(record.address, effect, [...new Set(names)])
+  }
   const repeated = index === failure ? commandToRepeat([...steps.slice(0, index), ...undone], index) : []
-  const commands = [...repeated, ...acceptedIn(undone.slice(1), waiter, now)].filter(
+  const commands = [...repeated, ...acceptedIn(undone.slice(1), results, waiter, now)].filter(
     command => !isCall(command),
   )
   const again = publishedAgain(undone, commands) ?? failsAgain(undone[0]!, commands, history)
@@ -264,6 +269,8 @@ function failsAgain(
       { ...command, sender: entry.address },
       { ...deps, position: entry.position + index },
     )
+    if (tried.kind === 'dropped' && command.kind === 'result')
+      return `'${command.token.id}' had succeeded, and its code no longer waits for that`
     instance = tried.kind === 'applied' ? tried.instance : undefined
     const thrown = tried.kind === 'applied' ? tried.thrown : undefined
     if (instance !== undefined && instance.record.status !== 'error' && thrown === undefined) continue
@@ -295,9 +302,15 @@ function hasFailedItems(step: ReplayedStep): boolean {
   return hasFailedTask || failedItemsOf(step).length > 0
 }
 
-/** The events and requests to end that the actor got while it was failing. */
-function acceptedIn(steps: readonly ReplayedStep[], waiter: Waiter | undefined, now: number): Command[] {
+/** The events, requests to end and `results` that the actor got while it was failing. */
+function acceptedIn(
+  steps: readonly ReplayedStep[],
+  results: ReadonlySet<Command>,
+  waiter: Waiter | undefined,
+  now: number,
+): Command[] {
   return steps.flatMap(({ entry: { command, outcome, at } }): Command[] => {
+    if (results.has(command)) return [command]
     if (outcome !== 'applied') return []
     if (command.kind === 'message' && command.delayMs !== undefined)
       return [withoutAsk({ ...command, delayMs: Math.max(0, at + command.delayMs - now) })]

@@ -8,11 +8,12 @@ import type { Api, Input } from '../../../../actors/contract/contract.js'
 import type { RetryPreview } from '../../../../actors/contract/problems.js'
 import { NotStartedError, PerdureError, UnavailableError } from '../../../../actors/errors/errors.js'
 import { type Address, rootOf } from '../../../../actors/model/address.js'
-import type { Caller } from '../../../../actors/model/caller.js'
-import type { Operation } from '../../../../actors/model/command.js'
+import type { Command, Operation } from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { TICKS_SKIPPED } from '../../../../actors/model/problem.js'
 import { type ActorRecord, endOf } from '../../../../actors/model/record.js'
 import type { ResumePoint, Waiter } from '../../../../actors/model/revision.js'
+import type { Check } from '../../../../actors/options/field-checks.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { type ActorInstance, awaitSchemas } from '../../engine/index.js'
 import type { ActorService } from '../../handle/service.js'
@@ -37,6 +38,16 @@ interface Tree {
   readonly calls: Map<string, RepeatedCall>
   /** Types of the events that any of them has published since the failure. */
   readonly published: Set<string>
+  readonly harmless: Harmless
+}
+
+/** The steps that may have run after the failure, by an operator's decision. */
+type Harmless = readonly string[] | undefined
+
+interface ResumeRequest extends Pick<Command, 'caller' | 'onlyIf'> {
+  readonly address: Address
+  readonly id: string
+  readonly harmless?: Harmless
 }
 
 export class Retries {
@@ -47,20 +58,21 @@ export class Retries {
   }
 
   /** Whether a retry would resume the actor now. Changes nothing. */
-  preview(address: Address): Promise<RetryPreview> {
-    return previewOf(() => this.#checked(address, undefined))
+  preview({ address, harmless }: Input<'previewRetry'>): Promise<RetryPreview> {
+    return previewOf(() => this.#checked(address, undefined, harmless))
   }
 
   /** @throws PerdureError `NotHandled` with the reason if the actor is left as it is */
-  async resume(address: Address, id: string, caller: Caller | undefined): Promise<void> {
-    const tree = await this.#checked(address, undefined)
+  async resume({ address, id, caller, harmless, onlyIf }: ResumeRequest): Promise<void> {
+    const tree = await this.#checked(address, undefined, harmless)
     const [{ record, point }, ...children] = tree.actors as [Tree['actors'][number], ...Tree['actors']]
     await this.#prepare({ ...tree, actors: children })
+    const reason =
+      caller === undefined || caller.via === 'batch' ? `retried by ${id}` : caller.reason || 'retried'
     const operation: Operation = {
       type: 'reset',
       toSeq: point.seq,
-      reason:
-        caller === undefined || caller.via === 'batch' ? `retried by ${id}` : caller.reason || 'retried',
+      reason: harmless?.length ? `${reason} (harmless: ${harmless.join(', ')})` : reason,
       rerun: true,
       incarnation: record.incarnation,
       version: point.version,
@@ -73,15 +85,15 @@ export class Retries {
       commandId: id,
       target: address,
       order: operation,
-      ...defined({ caller }),
+      ...defined({ caller, onlyIf }),
     })
   }
 
   /** For an actor that was started by one that is being retried, possibly in another shard. */
-  prepareStarted({ address, waiter, isPreview }: Input<'prepareResume'>): Promise<RetryPreview> {
+  prepareStarted({ address, waiter, isPreview, harmless }: Input<'prepareResume'>): Promise<RetryPreview> {
     return previewOf(async () => {
-      if (isPreview === true) return this.#checked(address, waiter)
-      const tree = await this.#planned(address, waiter)
+      if (isPreview === true) return this.#checked(address, waiter, harmless)
+      const tree = await this.#planned(address, waiter, harmless)
       await this.#prepare(tree)
       // The message of its starter resumes it, and cannot wait for a schema.
       const { bindings } = this.#deps.history()
@@ -91,8 +103,8 @@ export class Retries {
     })
   }
 
-  async #checked(address: Address, waiter: Waiter | undefined): Promise<Tree> {
-    const tree = await this.#planned(address, waiter)
+  async #checked(address: Address, waiter: Waiter | undefined, harmless: Harmless): Promise<Tree> {
+    const tree = await this.#planned(address, waiter, harmless)
     for (const call of tree.calls.values())
       if (await this.#isErased(call))
         throw new NotResumable(
@@ -136,23 +148,32 @@ export class Retries {
       )
   }
 
-  async #askOwners({ started, published }: Tree, isPreview: boolean): Promise<void> {
+  async #askOwners({ started, published, harmless }: Tree, isPreview: boolean): Promise<void> {
     for (const { address, waiter } of started) {
-      const preview = await this.#deps.owners().prepareResume({ address, waiter, isPreview })
+      const preview = await this.#deps
+        .owners()
+        .prepareResume({ address, waiter, isPreview, ...defined({ harmless }) })
       if (preview.reason !== undefined)
-        throw new NotResumable(rootOf(waiter.address), `${address} cannot be resumed: ${preview.reason}`)
+        throw new NotResumable(
+          rootOf(waiter.address),
+          `${address} cannot be resumed: ${preview.reason}`,
+          preview.steps,
+        )
       for (const type of preview.published ?? []) published.add(type)
     }
   }
 
-  async #planned(root: Address, rootWaiter: Waiter | undefined): Promise<Tree> {
+  async #planned(root: Address, rootWaiter: Waiter | undefined, harmless: Harmless): Promise<Tree> {
+    const invalid = harmless === undefined ? undefined : isStepNames(harmless)
+    if (invalid !== undefined)
+      throw new PerdureError('InvalidEvent', `'harmless' ${invalid}`, { actorId: root })
     if (this.#deps.format() < FORMAT_OF.resume)
       throw new UnavailableError(
         'it cannot be retried until all members of the cluster are upgraded',
         root,
         false,
       )
-    const tree: Tree = { actors: [], started: [], calls: new Map(), published: new Set() }
+    const tree: Tree = { actors: [], started: [], calls: new Map(), published: new Set(), harmless }
     const toPlan = [{ address: root, waiter: rootWaiter }]
     for (const { address, waiter } of toPlan)
       try {
@@ -167,6 +188,7 @@ export class Retries {
           waiter,
           this.#deps.service.clock.now(),
           history,
+          harmless ?? [],
         )
         const self = { address, incarnation: record.incarnation, seq: point.seq }
         tree.actors.push({ record, point })
@@ -176,13 +198,22 @@ export class Retries {
         for (const actor of started) tree.started.push({ address: actor, waiter: self })
       } catch (error) {
         if (!(error instanceof NotResumable) || address === root) throw error
-        throw new NotResumable(root, `in its child '${address.slice(root.length + 1)}', ${error.reason}`)
+        throw new NotResumable(
+          root,
+          `in its child '${address.slice(root.length + 1)}', ${error.reason}`,
+          error.steps,
+        )
       }
     return tree
   }
 }
 
 const PREPARED_AT_ONCE = 50
+
+export const isStepNames: Check = names =>
+  Array.isArray(names) && names.every(name => typeof name === 'string')
+    ? undefined
+    : "must be an array of the names of steps, such as ['markFailed']"
 
 function keepEarliest(calls: Tree['calls'], call: RepeatedCall): void {
   const called = `${call.type}/${call.key}`
@@ -198,6 +229,8 @@ function whyNotWaitedFor(
     const isOwn = token?.actor === waiter.address && token.incarnation === waiter.incarnation
     return isOwn ? undefined : `it was not started by ${waiter.address}`
   }
+  if (failedTask?.name === TICKS_SKIPPED)
+    return 'a schedule goes on by itself once its active actor has ended'
   if (failedTask !== undefined)
     return 'it is still running, and a background task that has failed cannot be resumed'
   if (status !== 'error') return 'it has not failed'
@@ -215,7 +248,8 @@ async function previewOf(plan: () => Promise<Tree>): Promise<RetryPreview> {
     const { published } = await plan()
     return { resumes: true, ...(published.size > 0 && { published: [...published] }) }
   } catch (error) {
-    if (error instanceof NotResumable) return { resumes: false, reason: error.reason }
+    if (error instanceof NotResumable)
+      return { resumes: false, reason: error.reason, ...(error.steps.length > 0 && { steps: error.steps }) }
     if (!(error instanceof PerdureError) || error.retryable || error instanceof NotStartedError) throw error
     return { resumes: false, reason: error.message }
   }

@@ -2,13 +2,15 @@
  * Gives the steps that a retry undoes, with the state before them. No history stores that state, so today's code rebuilds it from the
  * nearest stored record.
  *
- * Invariant: the rebuilt state is the one that the actor had. If changed code leads to another, the actor is left.
+ * Invariant: the rebuilt state is the one that the actor had. If changed code leads to another, the actor is left. Only the
+ * input of the failed call may differ.
  */
 
 import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { Invocation } from '../../../../actors/model/record.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { inputHash, machineWithContextOf } from '../../../../machines/index.js'
-import { type ActorInstance, revive } from '../../engine/index.js'
+import { type ActorInstance, revive, sourceOf } from '../../engine/index.js'
 import { ChangedCalls } from '../changed-calls.js'
 import {
   firstToReplay,
@@ -18,6 +20,8 @@ import {
   replacesState,
   stepsBetween,
 } from '../replayed-steps.js'
+import { invocationOf, resultIn } from './failure.js'
+import { UNKNOWN_OUTCOMES } from './unfinished-tasks.js'
 
 /** @param index of the first of `steps` to undo. @throws NotResumable */
 export async function undoneSteps(
@@ -46,15 +50,38 @@ export async function undoneSteps(
   const leave = (why: string) => new NotResumable(record.address, `its code ${why}`)
   if (differing !== undefined) throw leave(`does not do what entry ${differing} has recorded`)
   const rebuilt = undone[0]!.before!
-  const why = otherCall(rebuilt, ended, calls)
+  const why = otherCall(rebuilt, ended, calls, correctableCall(undone[0]!, calls))
   if (why !== undefined) throw leave(why)
   const restored = withOwnContext(undone, ended)
   if (restored === undefined) throw leave('now leads to another state than the one in which it ended')
   return undone.with(0, { ...undone[0]!, before: restored })
 }
 
-function otherCall(rebuilt: ActorInstance, ended: ActorInstance, calls: ChangedCalls): string | undefined {
-  const step = rebuilt.binding.logic.calls?.changed(rebuilt.state, ended.state, () => true)
+/**
+ * The failed call, if it may get a corrected input. It keeps its idempotency key, so it must be the same call: where an item of a list
+ * or an earlier call has changed too, calls may have swapped places. After a timeout it may have taken effect with the old input.
+ */
+function correctableCall(step: ReplayedStep, calls: ChangedCalls): Invocation | undefined {
+  const [result, invocation] = [resultIn(step), invocationOf(step)]
+  if (result?.outcome.status !== 'error' || invocation?.id !== result.token.id) return undefined
+  const { logic, edition } = step.before!.binding
+  // In a machine the id of a call does not name its activity, and `defineActor` promises that no other call gets its key.
+  if (logic.reader === undefined && edition !== 2) return undefined
+  const { error, ends } = result.outcome
+  const isRejected = ends === undefined && !UNKNOWN_OUTCOMES.has(error.code)
+  const isOnlyChange = calls.others.every(({ epoch }) => epoch === invocation.epoch)
+  return isRejected && isOnlyChange && sourceOf(logic, invocation)?.kind === 'activity'
+    ? invocation
+    : undefined
+}
+
+function otherCall(
+  rebuilt: ActorInstance,
+  ended: ActorInstance,
+  calls: ChangedCalls,
+  correctable: Invocation | undefined,
+): string | undefined {
+  const step = rebuilt.binding.logic.calls?.changed(rebuilt.state, ended.state, id => id !== correctable?.id)
   if (step !== undefined)
     return `now gives the step '${step}' another input than its history has, or that step is new`
   if (calls.misdirected !== undefined) return `now gives the result of '${calls.misdirected}' to another call`
@@ -63,7 +90,7 @@ function otherCall(rebuilt: ActorInstance, ended: ActorInstance, calls: ChangedC
   // A workflow has compared the inputs of all its calls.
   const suspects =
     rebuilt.binding.logic.reader === undefined ? [...calls.others, ...calls.unkeyed] : calls.others
-  const other = suspects.find(({ epoch }) => running.has(epoch))
+  const other = suspects.find(({ epoch }) => running.has(epoch) && epoch !== correctable?.epoch)
   if (other !== undefined)
     return `now makes the call '${other.id}' in entry ${other.seq}, where its history has another call or input`
   const timer = timers.find(

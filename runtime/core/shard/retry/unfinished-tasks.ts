@@ -26,7 +26,7 @@ import {
 import { invocationOf, resultIn } from './failure.js'
 
 /** Errors after which nobody knows whether the task has taken effect. */
-const UNKNOWN_OUTCOMES: ReadonlySet<string | undefined> = new Set([
+export const UNKNOWN_OUTCOMES: ReadonlySet<string | undefined> = new Set([
   'OutcomeUnknown',
   'Timeout',
   'Stopped',

@@ -1,6 +1,7 @@
 /** `perdure batch`: applies one operation to all matching actors. */
 import { Command } from 'commander'
 import type { Api } from '../../../../actors/contract/contract.js'
+import { retrySummary } from '../../../../actors/contract/retry-summary.js'
 import type { ActorView } from '../../../../actors/contract/views.js'
 import { PerdureError, StepFailedError } from '../../../../actors/errors/errors.js'
 import { addressOf } from '../../../../actors/model/address.js'
@@ -11,6 +12,9 @@ import {
   type BatchContext,
   type BatchInput,
   type BatchOperation,
+  queryOf,
+  selectionOf,
+  suspendedQueryOf,
 } from '../../../features/batches/batch-workflow.js'
 import { BATCH_START_ID, isBuiltInProblem } from '../../../features/batches/client.js'
 import { eventOf, nonEmpty, payload } from '../input/arguments.js'
@@ -20,14 +24,17 @@ import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { withApi, withSourceOptions } from '../sources/source.js'
+import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
 
-interface Flags extends SourceFlags, FilterFlags {
+interface Flags extends RetryFlags, FilterFlags {
+  readonly preview?: boolean
   readonly id?: string
 }
 
 /** Interval between progress lines. */
 const PROGRESS_MS = 1_000
+const PREVIEWED_ACTORS = 10
 
 export function batchCommand(): Command {
   const command = new Command('batch')
@@ -64,9 +71,13 @@ export function batchCommand(): Command {
         .action((type, reason, flags) => run(type, { terminate: reason }, flags)),
     )
     .addCommand(
-      subcommand('retry', 'Retry the failed activities of each matching actor now.', '--in charging').action(
-        (type, flags) => run(type, { retry: true }, flags),
-      ),
+      subcommand(
+        'retry',
+        'Retry each matching actor now. With --status error, resume the failed ones.',
+        '--in charging',
+      )
+        .addOption(harmlessOption())
+        .action((type, flags) => run(type, retryOperation(flags), flags)),
     )
     .addCommand(
       subcommand(
@@ -83,7 +94,10 @@ export function batchCommand(): Command {
 
 /** @param example what follows the type */
 function subcommand(name: string, description: string, example: string): Command {
-  const command = new Command(name).description(description).argument('<type>', 'the actor type')
+  const command = new Command(name)
+    .description(description)
+    .argument('<type>', 'the actor type')
+    .option('--preview', 'only show the actors that match, and change nothing')
   return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
     `batch ${name} order ${example}`,
   ])
@@ -94,7 +108,38 @@ export function withIdOption(command: Command): Command {
 }
 
 function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
-  return runBatch({ query: { ...defined(filterOf(flags)), type }, order: operation }, flags)
+  return (flags.preview ? previewBatch : runBatch)(
+    { query: { ...defined(filterOf(flags)), type }, order: operation },
+    flags,
+  )
+}
+
+/** For a retry of failed actors it says how many would be resumed. */
+async function previewBatch(input: BatchInput, flags: Flags): Promise<void> {
+  const filter = { status: 'active' as const, ...selectionOf(queryOf(input), input.order) }
+  await withApi(flags, async api => {
+    const problem = await invalidFilterReason(api, filter)
+    if (problem !== undefined) {
+      process.exitCode = exitCodes.no
+      return printError(problem)
+    }
+    const pageOf = async (page: { after?: string; limit: number }) =>
+      (await api.list({ ...filter, ...page })).map(({ id }) => ({ address: id }))
+    if ('retry' in input.order && filter.status === 'error') {
+      const preview = (address: string) => api.previewRetry({ address, harmless: flags.harmless })
+      return printRetrySummary(await retrySummary(pageOf, preview), flags)
+    }
+    const matched = await api.count(filter)
+    const first = (await pageOf({ limit: PREVIEWED_ACTORS })).map(({ address }) => address)
+    const suspended = suspendedQueryOf(input)
+    const quarantined = suspended && (await api.count(suspended))
+    if (flags.json) return printJson({ matched, first, quarantined })
+    printLine(`${matched} would be matched`)
+    for (const address of first) printLine(address)
+    if (matched > first.length) printLine(`and ${matched - first.length} more`)
+    if (quarantined)
+      printLine(`${quarantined} more are suspended or quarantined: the suspended ones would be retried too`)
+  })
 }
 
 /** Starts the batch unless it exists, and prints its progress and result. */

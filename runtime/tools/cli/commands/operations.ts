@@ -30,7 +30,9 @@ async function cancel(actor: Address, reason: string, flags: SourceFlags): Promi
 export function terminateCommand(): Command {
   const command = new Command('terminate')
     .summary('end an actor immediately')
-    .description('End an actor immediately, with its activities, timers and children. Its history stays.')
+    .description(
+      'End an actor immediately, with its activities, timers and children. Its history stays. A failed actor is dismissed from the problems.',
+    )
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('<reason>', 'recorded in its history', nonEmpty)
     .action(terminate)

@@ -6,7 +6,12 @@ import type { ProblemMember, ProblemView } from '../../../../actors/contract/pro
 import { retrySummary } from '../../../../actors/contract/retry-summary.js'
 import { InvalidEventError, PerdureError } from '../../../../actors/errors/errors.js'
 import { addressOf, typeOf } from '../../../../actors/model/address.js'
-import { isOfTasks, kindOfProblem, memberPositionOf } from '../../../../actors/model/problem.js'
+import {
+  isOfTasks,
+  kindOfProblem,
+  memberPositionOf,
+  SCHEDULE_TICKS,
+} from '../../../../actors/model/problem.js'
 import { ownFramesFirst } from '../../../core/util/stack-frames.js'
 import { stuckGroupText } from '../../../core/views/stuck-group.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
@@ -23,13 +28,14 @@ import {
   printText,
 } from '../output/output.js'
 import { formatTime } from '../output/text.js'
-import { all, pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+import { all, pagesOf, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
+import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
 
 /** Default number of members. */
 const defaultRows = 20
 
-interface Flags extends SourceFlags {
+interface Flags extends RetryFlags {
   readonly type?: string
   readonly id?: string
   readonly limit?: number
@@ -55,6 +61,7 @@ export function problemsCommand(): Command {
         'attempt, dead letters are applied again, and failed actors continue where they failed, unless they did more after that.',
     )
     .argument('<problem>', "the problem's id")
+    .addOption(harmlessOption())
     .option('--preview', 'for failed actors: only say how many would be resumed, and why the others are left')
     .action((problem: string, flags: Flags) => (flags.preview ? previewRetry : retryProblem)(problem, flags))
   const id = 'retrying-3fa85f645717-9c1d22e07b4a'
@@ -137,7 +144,14 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
 function problemText(problem: ProblemView): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
   return formatFields([
-    ['kind', isOfTasks(problem) ? 'failed task of a running workflow' : KINDS[kind]],
+    [
+      'kind',
+      isOfTasks(problem)
+        ? 'failed task of a running workflow'
+        : activity === SCHEDULE_TICKS
+          ? 'skipping schedule'
+          : KINDS[kind],
+    ],
     ['type', type],
     [kind === 'deadLetter' ? 'event' : 'activity', activity],
     ['cause', causeText(problem)],
@@ -158,7 +172,7 @@ async function retryProblem(problem: string, flags: Flags): Promise<void> {
       ? (start.command.input as BatchInput).query.type
       : typeOfProblem(api, problem)
   })
-  await runBatch({ query: { type, problem }, order: { retry: true } }, flags)
+  await runBatch({ query: { type, problem }, order: retryOperation(flags) }, flags)
 }
 
 async function previewRetry(problem: string, flags: Flags): Promise<void> {
@@ -168,16 +182,14 @@ async function previewRetry(problem: string, flags: Flags): Promise<void> {
       'a problem of failed actors for --preview',
       'one whose members are all retried',
     )
-  const { resumed, left, reasons, published } = await withApi(flags, async api => {
+  const summary = await withApi(flags, async api => {
     await typeOfProblem(api, problem)
-    return retrySummary(api, problem)
+    return retrySummary(
+      page => api.problemMembers({ id: problem, ...page }),
+      address => api.previewRetry({ address, harmless: flags.harmless }),
+    )
   })
-  if (flags.json) return printJson({ resumed, left, reasons, published: Object.fromEntries(published) })
-  printLine(`${resumed} would be resumed, ${left} left`)
-  for (const [type, count] of published)
-    printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
-  if (left === 0) return
-  printTable(reasons, { left: row => row.count, ...fields('example', 'reason') }, ['left'])
+  printRetrySummary(summary, flags)
 }
 
 /** @throws PerdureError `NotFound` */

@@ -110,7 +110,10 @@ for (const type of ['lease', 'tenancy'])
     assert.deepEqual(await listed(), ['failed (task) TypeError 1'])
     const { id, example } = (await api().problems({})).problems[0]!
     assert.deepEqual(example.error, { name: 'TypeError', message: 'no plan' })
-    const { left, reasons } = await retrySummary(api(), id)
+    const { left, reasons } = await retrySummary(
+      page => api().problemMembers({ id, ...page }),
+      address => api().previewRetry({ address }),
+    )
     assert.equal(left, 1)
     assert.match(reasons[0]!.reason, /still running/)
     assert.deepEqual(await retryFailed(rt, type), { applied: 0, failed: 1 })

@@ -1,4 +1,5 @@
 /** The operations on a whole actor, each behind a confirmation that says what will happen. */
+import { signal } from '@preact/signals'
 import type { ActorView } from '../../../../../actors/contract/views.js'
 import { parentOf, typeOf } from '../../../../../actors/model/address.js'
 import { call, newId } from '../../api/client.js'
@@ -7,6 +8,8 @@ import { href, navigate } from '../../links.js'
 import { Button } from '../../ui/controls.js'
 import { confirm } from '../../ui/dialog.js'
 import { addressText, plural } from '../../ui/text.js'
+import { CancelEffect } from '../cancel-effect.js'
+import { type Harmless, RetryPreview } from '../problems/retry-preview.js'
 import { UpgradeOfActor } from '../upgrade-preview.js'
 
 export function Operations({ actor, newest }: { actor: ActorView; newest: string | undefined }) {
@@ -30,7 +33,7 @@ export function Operations({ actor, newest }: { actor: ActorView; newest: string
           Cancel
         </Button>
       )}
-      {isActive && (
+      {(isActive || actor.status === 'error') && (
         <Button verb="terminate" variant="danger" onClick={() => terminate(actor)}>
           Terminate
         </Button>
@@ -72,16 +75,40 @@ function cancel(actor: ActorView): void {
   const id = newId()
   confirm({
     title: `Cancel ${addressText(address)}?`,
-    body: (
-      <p>
-        The actor is asked to end, and runs its clean-up first: the <code>finally</code> blocks of a workflow,
-        or what a machine does on its <code>cancelEvent</code>. One without a clean-up ends at once.
-      </p>
-    ),
+    body: <CancelEffect type={typeOf(address)} actor={actor} />,
     action: 'Cancel the actor',
     reason: 'required',
     run: reason => assertSame(actor).then(() => call('cancel', { address, id, reason })),
     done: 'The actor was asked to end.',
+  })
+}
+
+export function resume(actor: ActorView): void {
+  const address = actor.id
+  const commandId = newId()
+  const harmless: Harmless = signal()
+  confirm({
+    title: `Retry ${addressText(address)}?`,
+    body: (
+      <>
+        <p>
+          The actor continues where it failed, under the same idempotency keys. Nothing that succeeded is
+          repeated.
+        </p>
+        <RetryPreview
+          id={address}
+          pageOf={async ({ after }) => (after ? [] : [{ address }])}
+          harmless={harmless}
+        />
+      </>
+    ),
+    action: 'Retry',
+    reason: 'optional',
+    run: reason =>
+      assertSame(actor).then(() =>
+        call('retry', { address, commandId, reason, resume: true, harmless: harmless.value }),
+      ),
+    done: 'The actor is resumed.',
   })
 }
 
@@ -90,12 +117,18 @@ function terminate(actor: ActorView): void {
   const work = workOf(actor)
   confirm({
     title: `Terminate ${addressText(actor.id)}?`,
-    body: (
-      <p>
-        The actor ends at once in its current state, and no clean-up runs.{work && ` This stops its ${work}.`}{' '}
-        Its state and history are kept.
-      </p>
-    ),
+    body:
+      actor.status === 'error' ? (
+        <p>
+          The failed actor is dismissed from Problems, and can no longer be retried. Its state and history are
+          kept.
+        </p>
+      ) : (
+        <p>
+          The actor ends at once in its current state, and no clean-up runs.
+          {work && ` This stops its ${work}.`} Its state and history are kept.
+        </p>
+      ),
     action: 'Terminate',
     isDangerous: true,
     reason: 'required',

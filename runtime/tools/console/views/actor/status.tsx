@@ -15,7 +15,7 @@ import { ActionError } from '../../ui/states.js'
 import { ActorLink, Ago, Countdown, formatCount, plural, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { usePast } from './entry.js'
-import { release } from './operations.js'
+import { release, resume } from './operations.js'
 import { RevisionDialog } from './revision.js'
 import { timerName } from './rows.js'
 import type { Draft } from './send.js'
@@ -75,7 +75,7 @@ export function Status({ actor, rows, events, onSend, summary, children: first }
     <ul class="card status" aria-label={status === 'active' ? 'What it waits for' : 'How it ended'}>
       {status === 'active' && summary}
       {status !== 'active' && <Ending actor={actor} end={rows.findLast(({ kind }) => kind === 'end')} />}
-      {quarantine && <Quarantined actor={actor} />}
+      {quarantine && (quarantine.error ? <Suspended actor={actor} /> : <Quarantined actor={actor} />)}
       {status === 'active' && cancelled !== undefined && (
         <Line
           tone="warning"
@@ -110,6 +110,37 @@ export function Status({ actor, rows, events, onSend, summary, children: first }
         <Line icon="list" title={`${formatCount(hidden)} more steps and timers are in the timeline.`} />
       )}
     </ul>
+  )
+}
+
+function Suspended({ actor }: { actor: ActorView }) {
+  const { error, since, held } = actor.quarantine!
+  const commands = useCommands()
+  const retry = useAction(() =>
+    commands.call('retry', { address: actor.id }).then(() => toast('The actor continues.')),
+  )
+  const title = (
+    <>
+      <strong>Suspended</strong> <Ago at={since} />
+      {held > 0 && <span class="muted"> · holds {plural(held, 'command')}</span>}
+    </>
+  )
+  const actions = (
+    <Button
+      verb="retry"
+      variant="primary"
+      icon="retry"
+      isPending={retry.isPending}
+      onClick={() => retry.run()}
+    >
+      Retry
+    </Button>
+  )
+  return (
+    <Line tone="danger" icon="pause" title={title} actions={actions}>
+      <Thrown error={error!} />
+      <ActionError error={retry.error} />
+    </Line>
   )
 }
 
@@ -299,10 +330,17 @@ function Ending({ actor, end }: { actor: ActorView; end: TimelineRow | undefined
         title={title}
       />
     )
-  const actions = before && (
-    <Button verb="reset" icon="undo" onClick={() => setAsked(true)}>
-      Reset to before the failure
-    </Button>
+  const actions = parentOf(actor.id) === undefined && (
+    <>
+      <Button verb="retry" variant="primary" icon="retry" onClick={() => resume(actor)}>
+        Retry
+      </Button>
+      {before && (
+        <Button verb="reset" icon="undo" onClick={() => setAsked(true)}>
+          Reset to before the failure
+        </Button>
+      )}
+    </>
   )
   return (
     <Line tone="danger" icon="alert" title={title} actions={actions}>

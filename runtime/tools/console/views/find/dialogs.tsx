@@ -1,6 +1,8 @@
 /** The dialog that starts a batch on the actors that were found. */
+import { useSignal } from '@preact/signals'
 import { useState } from 'preact/hooks'
 import type { BatchOperation } from '../../../../../actors/model/command.js'
+import { call } from '../../api/client.js'
 import { useQuery } from '../../api/queries.js'
 import { batchStarter } from '../../batches/batches.js'
 import { SchemaForm } from '../../form/schema-form.js'
@@ -9,11 +11,17 @@ import { ActionForm, Dialog, TextField } from '../../ui/dialog.js'
 import { Labeled, Select, useTypeNames } from '../../ui/select.js'
 import { Loaded, Notice } from '../../ui/states.js'
 import { formatCount, plural } from '../../ui/text.js'
+import { CancelEffect } from '../cancel-effect.js'
+import { KINDS } from '../problems/kinds.js'
+import { type Harmless, RetryPreview, retryOperation } from '../problems/retry-preview.js'
 import { UpgradeOfBatch } from '../upgrade-preview.js'
 import type { Filter } from './search.js'
 
 const OPERATIONS = {
-  retry: { label: 'Retry', effect: 'The next attempt of each failed activity starts now.' },
+  retry: {
+    label: 'Retry',
+    effect: 'The next attempt of each failed activity starts now, and suspended actors try their step again.',
+  },
   send: {
     label: 'Send an event',
     effect: 'Each gets the event once. Those whose state does not handle it count as failed.',
@@ -26,13 +34,19 @@ const OPERATIONS = {
   cancel: {
     // Not 'Cancel', which is the button that closes the dialog.
     label: 'Cancel actors',
-    effect: 'Each runs its clean-up, such as its finally blocks, and then ends. This cannot be undone.',
+    effect: 'Each is asked to end. This cannot be undone.',
   },
   terminate: {
     label: 'Terminate',
     effect:
       'Each ends at once with its activities and children, and runs no clean-up. This cannot be undone.',
   },
+}
+
+/** The operations that a failed actor takes. */
+const ON_FAILED: Partial<Record<Operation, string>> = {
+  retry: KINDS.failed.effect,
+  terminate: 'Each is dismissed from Problems, and can no longer be retried.',
 }
 
 type Operation = keyof typeof OPERATIONS
@@ -49,14 +63,15 @@ interface BatchDialogProps {
 }
 
 export function BatchDialog({ filter, firstType, onClose }: BatchDialogProps) {
-  const [operation, setOperation] = useState<Operation>(filter.retrying ? 'retry' : 'send')
+  const isFailed = filter.status === 'error'
+  const [operation, setOperation] = useState<Operation>(filter.retrying || isFailed ? 'retry' : 'send')
   const [type, setType] = useState(firstType)
   const types = useTypeNames()
   const query = {
     ...filter,
     type,
     status: filter.status ?? 'active',
-    ...(operation === 'retry' && { retrying: true }),
+    ...(operation === 'retry' && !isFailed && !filter.quarantined && { retrying: true }),
     ...((operation === 'retry' || filter.retrying) && { withChildren: true }),
   }
   return (
@@ -92,19 +107,25 @@ interface BatchFormProps extends Omit<FormProps, 'run'> {
 function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
   const [start] = useState(batchStarter)
   const { type, status } = query
-  const { effect } = OPERATIONS[operation]
-  const kind = operation === 'retry' ? 'retrying' : 'active'
+  const harmless: Harmless = useSignal()
+  const onFailed = status === 'error' ? ON_FAILED[operation] : undefined
+  const effect = onFailed ?? OPERATIONS[operation].effect
+  const kind = onFailed ? 'failed' : operation === 'retry' && !query.quarantined ? 'retrying' : 'active'
   const run = async (chosen: BatchOperation, reason?: string) => {
     const what = 'send' in chosen ? `Send ${chosen.send.type} to` : verbOf(operation)
-    await start(`${what} ${plural(count, 'actor')} of ${type}`, count, { query, order: chosen }, reason)
+    await start(
+      `${what} ${plural(count, 'actor')} of ${type}`,
+      count,
+      { query, order: 'retry' in chosen ? retryOperation(harmless) : chosen },
+      reason,
+    )
     onClose()
   }
-  if (count === 0 || status !== 'active')
+  if (count === 0 || (status !== 'active' && !onFailed))
     return (
       <>
         <Notice tone="neutral">
           None of the actors found is {kind}. Change the search or the operation.
-          {status === 'error' && ' Failed actors can be retried in Problems.'}
         </Notice>
         <div class="dialog-actions">
           <Button onClick={onClose}>Back</Button>
@@ -117,6 +138,16 @@ function BatchForm({ query, operation, count, onClose }: BatchFormProps) {
         <strong>{plural(count, `${kind} actor`)}</strong> {count === 1 ? 'matches' : 'match'} now. {effect}
       </p>
       <p class="muted small">Each is checked against the search again when its turn comes.</p>
+      {operation === 'retry' && onFailed && (
+        <RetryPreview
+          id={JSON.stringify(query)}
+          harmless={harmless}
+          pageOf={async (page, signal) =>
+            (await call('list', { ...query, ...page }, signal)).map(({ id }) => ({ address: id }))
+          }
+        />
+      )}
+      {operation === 'cancel' && <CancelEffect type={type} version={query.version} />}
       {operation === 'upgrade' && <UpgradeOfBatch {...{ query, count }} />}
       {operation === 'send' ? (
         <EventForm {...{ type, count, run, onClose }} />

@@ -175,7 +175,12 @@ async function completionsOf(
         prefix: word.text.startsWith(`${type}/`) ? prefix.slice(type.length + 1) : prefix,
         limit: 5,
       }),
-      ...names.slice(0, ATTRIBUTES_MAX).map(name => valuesOf(type, name, 3)),
+      // The values of a redacted attribute are refused.
+      ...names
+        .slice(0, ATTRIBUTES_MAX)
+        .map(name =>
+          valuesOf(type, name, 3).catch(error => (error.status === 403 ? [] : Promise.reject(error))),
+        ),
     ])
     return [
       ...attributes,

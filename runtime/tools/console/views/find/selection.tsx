@@ -8,6 +8,7 @@ import { useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'
 import { Dialog, toast } from '../../ui/dialog.js'
 import { addressText, formatCount, plural, Text } from '../../ui/text.js'
+import { CancelEffect } from '../cancel-effect.js'
 import { EventForm, ReasonForm } from './dialogs.js'
 
 const isActive = ({ status }: ListedView) => status === 'active'
@@ -16,9 +17,11 @@ const OPERATIONS = {
   retry: {
     label: 'Retry',
     done: 'Retried',
-    effect: 'Failed activities start their next attempt now, and failed actors resume where they failed.',
+    effect:
+      'Failed activities start their next attempt now, suspended actors try their step again, and failed actors resume where they failed.',
     needs: 'retrying or failed',
-    appliesTo: ({ retrying, status }: ListedView) => retrying === true || status === 'error',
+    appliesTo: ({ retrying, quarantined, status }: ListedView) =>
+      retrying === true || quarantined === true || status === 'error',
   },
   send: {
     label: 'Send event',
@@ -30,7 +33,7 @@ const OPERATIONS = {
   cancel: {
     label: 'Cancel',
     done: 'Canceled',
-    effect: 'Each runs its clean-up and then ends. This cannot be undone.',
+    effect: 'Each is asked to end. This cannot be undone.',
     needs: 'active',
     appliesTo: isActive,
   },
@@ -131,6 +134,8 @@ function SelectionDialog({ operation, selection, commands, onClose }: DialogProp
       <p>
         {effect} {others > 0 && `Left out, since not ${needs}: ${plural(others, 'actor')}.`}
       </p>
+      {operation === 'cancel' &&
+        [...new Set(left.map(({ id }) => typeOf(id)))].map(type => <CancelEffect key={type} type={type} />)}
       <ul class="find-targets small" tabIndex={0} aria-label="Actors">
         {left.map(({ id, status }) => (
           <li key={id}>
@@ -161,7 +166,7 @@ function ResumeNote({ address }: { address: string }) {
 
 async function apply(
   commands: Commands,
-  { id: address, status, at }: ListedView,
+  { id: address, status, at, quarantined }: ListedView,
   operation: BatchOperation,
   reason: string | undefined,
 ): Promise<unknown> {
@@ -169,6 +174,7 @@ async function apply(
   if ('send' in operation) return commands.send(address, operation.send)
   if ('cancel' in operation) return commands.call('cancel', { address, reason: operation.cancel })
   const { begun } = await commands.call('retry', { address, reason, resume: status === 'error' || undefined })
+  if (quarantined && begun === 0) throw new Error('it is not suspended: release it if it is quarantined')
   // A member of an earlier release does not know `resume`.
   if (status === 'error' && begun === 0) throw new Error('it was not resumed: retry it in Problems')
   return undefined

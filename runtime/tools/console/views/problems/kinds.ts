@@ -43,3 +43,6 @@ export type Kind = keyof typeof KINDS
 
 /** As `BACKGROUND_TASK` in actors/model/problem.ts, which a browser cannot load. */
 export const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'
+
+/** As `SCHEDULE_TICKS` there. */
+export const skipsTicks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(ticks)'

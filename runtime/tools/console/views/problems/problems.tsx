@@ -14,7 +14,7 @@ import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
-import { hasFailedTasks, KINDS, type Kind } from './kinds.js'
+import { hasFailedTasks, KINDS, type Kind, skipsTicks } from './kinds.js'
 import { RetryAll } from './retry-all.js'
 
 export function ProblemsView() {
@@ -133,7 +133,13 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </Text>
           </span>
           <span class="row muted">
-            <Badge tone={tone}>{hasFailedTasks(problem) ? 'Task failed, still running' : badge}</Badge>
+            <Badge tone={tone}>
+              {hasFailedTasks(problem)
+                ? 'Task failed, still running'
+                : skipsTicks(problem)
+                  ? 'Skips its ticks'
+                  : badge}
+            </Badge>
             <span class="mono">
               <Text>{type}</Text>
               {activity !== undefined && ' › '}
@@ -166,7 +172,7 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </dd>
           </div>
         </dl>
-        <RetryAll problem={problem} />
+        {!skipsTicks(problem) && <RetryAll problem={problem} />}
       </div>
       {isOpen && <ProblemDetails problem={problem} />}
     </li>

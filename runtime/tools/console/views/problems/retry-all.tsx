@@ -1,4 +1,5 @@
 /** "Retry all" of a problem: what it would do, and its button. */
+import { signal } from '@preact/signals'
 import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
 import { call, newId } from '../../api/client.js'
 import { positionOf } from '../../api/pages.js'
@@ -8,17 +9,35 @@ import { Button } from '../../ui/controls.js'
 import { confirm, toast } from '../../ui/dialog.js'
 import { messageOf } from '../../ui/states.js'
 import { formatCount, plural, Text } from '../../ui/text.js'
-import { hasFailedTasks, KINDS } from './kinds.js'
-import { RetryPreview } from './retry-preview.js'
+import { hasFailedTasks, KINDS, skipsTicks } from './kinds.js'
+import { type Harmless, RetryPreview, retryOperation } from './retry-preview.js'
 
 const TASK_EFFECT =
   'These workflows still run, and a failed background task cannot be resumed, so each is left as it is. Reset it to an entry before the failure, or cancel it.'
 
-export function RetryEffect({ problem, actorsMax }: { problem: ProblemView; actorsMax?: number }) {
+const TICKS_EFFECT =
+  'A schedule skips its ticks while an actor of it is active. Find out why that actor waits, or cancel it.'
+
+export function RetryEffect({
+  problem,
+  ...preview
+}: {
+  problem: ProblemView
+  actorsMax?: number
+  harmless?: Harmless
+}) {
+  const { id, type } = problem
+  if (skipsTicks(problem)) return <p class="muted">{TICKS_EFFECT}</p>
   return (
     <>
       <p class="muted">{hasFailedTasks(problem) ? TASK_EFFECT : KINDS[problem.kind].effect}</p>
-      {problem.kind === 'failed' && <RetryPreview problem={problem} actorsMax={actorsMax} />}
+      {problem.kind === 'failed' && (
+        <RetryPreview
+          id={id}
+          pageOf={(page, abort) => call('problemMembers', { id, type, ...page }, abort)}
+          {...preview}
+        />
+      )}
     </>
   )
 }
@@ -37,6 +56,7 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
   const { unit } = KINDS[kind]
   const start = batchStarter()
   const commandId = newId()
+  const harmless: Harmless = signal()
   const subject = activity === undefined ? type : `${type} › ${activity}`
   confirm({
     title: `Retry ${plural(count, unit)}?`,
@@ -53,7 +73,7 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
           </code>
           .
         </p>
-        <RetryEffect problem={problem} />
+        <RetryEffect problem={problem} harmless={harmless} />
         {!isBatch && <p>You may not start batches, so this page retries them one by one. Keep it open.</p>}
       </>
     ),
@@ -61,11 +81,11 @@ function retryAll(problem: ProblemView, isBatch: boolean): void {
     reason: 'optional',
     run: reason =>
       !isBatch
-        ? retryEach(problem, commandId, reason || undefined)
+        ? retryEach(problem, commandId, reason || undefined, harmless.value)
         : start(
             `Retry ${subject} after ${name}`,
             count,
-            { query: { type, problem: id }, order: { retry: true } },
+            { query: { type, problem: id }, order: retryOperation(harmless) },
             reason,
           ),
   })
@@ -76,6 +96,7 @@ async function retryEach(
   { id, type, kind }: ProblemView,
   commandId: string,
   reason: string | undefined,
+  harmless: Harmless['value'],
 ): Promise<void> {
   const members: ProblemMember[] = []
   for (;;) {
@@ -88,7 +109,7 @@ async function retryEach(
   for (const { address, letter } of members)
     try {
       if (letter === undefined)
-        await call('retry', { address, commandId, reason, resume: kind === 'failed' || undefined })
+        await call('retry', { address, commandId, reason, harmless, resume: kind === 'failed' || undefined })
       else await call('retryDeadLetter', { id: letter, reason })
     } catch (error) {
       failures.push(error)

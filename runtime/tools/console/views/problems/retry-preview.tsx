@@ -1,8 +1,9 @@
-/** What "Retry all" would do with the failed actors of a problem: how many it resumes, how many it leaves, and why. */
+/** What a retry would do with failed actors: how many it resumes, how many it leaves, and why. */
 
+import type { Signal } from '@preact/signals'
 import { useState } from 'preact/hooks'
-import type { ProblemView } from '../../../../../actors/contract/problems.js'
 import { retrySummary } from '../../../../../actors/contract/retry-summary.js'
+import type { BatchOperation } from '../../../../../actors/model/command.js'
 import { call } from '../../api/client.js'
 import { useLoaded } from '../../api/queries.js'
 import { Loaded } from '../../ui/states.js'
@@ -14,31 +15,37 @@ const REASONS_MAX = 5
 /** The smaller sample of an open group is kept up to date. */
 const SAMPLE_MS = 30_000
 
-export function RetryPreview({
-  problem: { id, type },
-  actorsMax = ACTORS_MAX,
-}: {
-  problem: ProblemView
-  actorsMax?: number | undefined
-}) {
+export type Harmless = Signal<readonly string[] | undefined>
+
+interface PreviewProps {
+  /** Identifies the actors of `pageOf`. */
+  readonly id: string
+  pageOf(
+    page: { after?: string; limit: number },
+    signal: AbortSignal,
+  ): Promise<readonly { address: string }[]>
+  /** The steps that the operator has marked. Without it, none can be marked. */
+  readonly harmless?: Harmless | undefined
+  readonly actorsMax?: number | undefined
+}
+
+export function RetryPreview({ id, pageOf, harmless, actorsMax = ACTORS_MAX }: PreviewProps) {
+  const marked = harmless?.value
   // Every dialog asks again, since the cause may have been fixed in between.
   const [openedAt] = useState(Date.now)
   const query = useLoaded(
-    ['retryPreview', id, actorsMax, openedAt],
+    ['retryPreview', id, actorsMax, openedAt, marked],
     signal =>
       retrySummary(
-        {
-          problemMembers: input => call('problemMembers', { ...input, type }, signal),
-          previewRetry: input => call('previewRetry', input, signal),
-        },
-        id,
+        page => pageOf(page, signal),
+        address => call('previewRetry', { address, harmless: marked }, signal),
         actorsMax,
       ),
-    { everyMs: actorsMax < ACTORS_MAX && SAMPLE_MS },
+    { everyMs: actorsMax < ACTORS_MAX && SAMPLE_MS, keepsPrevious: harmless !== undefined },
   )
   return (
     <Loaded query={query}>
-      {({ resumed, left, reasons, published, isPartial }) => (
+      {({ resumed, left, reasons, published, steps, isPartial }) => (
         <>
           <p>
             {isPartial && `Of the first ${formatCount(resumed + left)}, `}
@@ -60,8 +67,38 @@ export function RetryPreview({
               that no consumer has compensated for it.
             </p>
           ))}
+          {harmless && <HarmlessSteps steps={steps} harmless={harmless} />}
         </>
       )}
     </Loaded>
   )
+}
+
+function HarmlessSteps({ steps, harmless }: { steps: readonly string[]; harmless: Harmless }) {
+  const marked = harmless.value ?? []
+  const names = [...new Set([...steps, ...marked])].sort()
+  const toggle = (name: string) => {
+    harmless.value = marked.includes(name) ? marked.filter(other => other !== name) : [...marked, name]
+  }
+  if (names.length === 0) return null
+  return (
+    <div class="notice stack consent" data-tone="warning">
+      {names.map(name => (
+        <label key={name}>
+          <input type="checkbox" checked={marked.includes(name)} onChange={() => toggle(name)} />
+          <strong>
+            <Text>{`${name} is harmless`}</Text>
+          </strong>
+        </label>
+      ))}
+      <p>
+        Mark a step only if it undid nothing, like a notice. After a refund, a resumed order would ship
+        unpaid.
+      </p>
+    </div>
+  )
+}
+
+export function retryOperation({ value: harmless }: Harmless): BatchOperation {
+  return { retry: harmless === undefined ? true : { harmless } }
 }

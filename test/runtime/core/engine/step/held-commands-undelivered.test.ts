@@ -119,7 +119,8 @@ test('a cancellation of a failed actor takes effect before a retry runs anything
 test('an actor that was terminated after it failed is not retried, but can be reset', async t => {
   const { handle, retry } = await failedSubscription(t)
   await handle.terminate('refunded by hand')
-  assert.match((await retry()).reason!, /it was terminated after its end/)
+  assert.deepEqual(await retry(), { applied: 0, left: 0, reason: undefined })
+  await assert.rejects(handle.retry({ resume: true }), /it was terminated after its end/)
   await handle.reset({ toSeq: 1, reason: 'on second thought', rerun: true })
   assert.equal((await handle.waitFor('#NOTE')).status, 'active')
 })

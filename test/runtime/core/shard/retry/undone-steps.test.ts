@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor, each, ref, starts, workflow } from '../../../../../runtime/index.js'
+import { defineActor, defineWorkflow, each, ref, starts, workflow } from '../../../../../runtime/index.js'
 import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
 import { until } from '../../../../support/until.js'
 
@@ -348,4 +348,32 @@ for (const isCorrected of [true, false])
     await runtime.crash()
     assert.equal((await retryAll(runtime, plan)).applied, 1)
     assert.equal(await handle.output(), isCorrected ? 'did bill' : 'quit')
+  })
+
+for (const changedInput of [undefined, 'warn'] as const)
+  test(`the failed call may have a corrected input, but not that of another call (changedInput: ${changedInput})`, async t => {
+    const outside = new Outside()
+    let payees = ['ann', 'bbo']
+    const payout = defineWorkflow({
+      type: 'payout',
+      version: '1',
+      changedInput,
+      actors: { pay: outside.activity() },
+      *run({ pay }) {
+        for (const payee of payees) yield* pay(payee)
+      },
+    })
+    const runtime = runtimeFor(t, [payout], CHANGED)
+    const handle = runtime.actor(payout, 'may')
+    outside.down.add('bbo')
+    await handle.start(undefined, { until: 'done' })
+    payees = ['bob', 'ann']
+    await runtime.crash()
+    await assert.rejects(handle.retry(), /another (call or )?input/)
+    payees = ['ann', 'bob']
+    await runtime.crash()
+    assert.equal(await handle.retry(), 1)
+    await handle.output()
+    assert.deepEqual(outside.done, ['ann', 'bob'])
+    assert.deepEqual(outside.keysOf('bob'), outside.keysOf('bbo'))
   })

@@ -1,0 +1,38 @@
+/** Reports a schedule that keeps skipping its ticks: in the log, and as a problem until it starts an actor again or is paused. */
+
+import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
+import type { Step, StepContext, Stimulus } from '../../../actors/model/logic.js'
+import { TICKS_SKIPPED } from '../../../actors/model/problem.js'
+import type { Started } from './activities.js'
+import type { ScheduleStep } from './schedule-step.js'
+
+/** Fewer ticks in a row are what `overlap: 'skip'` is for. */
+const REPORTED_FROM = 3
+
+/** Updates `skipping` in a step that has taken the stimulus. Returns the fields of the step's result that report it. */
+export function trackSkippedTicks(
+  step: ScheduleStep,
+  stimulus: Stimulus,
+  context: StepContext,
+): Pick<Step<unknown>, 'failedTask' | 'logs'> {
+  const { skipping, ...rest } = step.context
+  const result: Partial<Started> =
+    stimulus.type === 'done' && stimulus.id === 'startTicks' ? (stimulus.output as Started) : {}
+  // A trigger also starts an actor beside an active one. Only a start that has found none has `endedTypes`.
+  if (result.endedTypes !== undefined || step.isStopped || rest.plan.overlap !== 'skip') {
+    if (skipping !== undefined) step.context = rest
+    return { failedTask: undefined }
+  }
+  const { skipped = 0, skippedFor: actor } = result
+  if (actor === undefined || !mayUse(context, FORMAT_OF.skippedTicks)) return {}
+  const count = (skipping ?? 0) + skipped
+  step.context = { ...rest, skipping: count }
+  if (count < REPORTED_FROM) return {}
+  const message = `the schedule '${rest.id}' has skipped ${count} ticks in a row, because '${actor.type}/${actor.key}' has not ended`
+  return {
+    failedTask: { name: TICKS_SKIPPED, message, at: context.at },
+    ...(count - skipped < REPORTED_FROM && {
+      logs: [{ level: 'warn', fields: { schedule: rest.id }, message }],
+    }),
+  }
+}

@@ -1,0 +1,70 @@
+/** `perdure retry`: continues one retrying, suspended or failed actor. Also has what the retries of many actors share. */
+import { Command, Option } from 'commander'
+import type { RetrySummary } from '../../../../actors/contract/retry-summary.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { BatchOperation } from '../../../../actors/model/command.js'
+import { address, nonEmpty } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { fields, printJson, printLine, printTable } from '../output/output.js'
+import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+export interface RetryFlags extends SourceFlags {
+  readonly harmless?: readonly string[]
+}
+
+export function retryCommand(): Command {
+  const command = new Command('retry')
+    .summary('continue a retrying, suspended or failed actor')
+    .description(
+      'Retry an actor and its children now. Failed activities begin their next attempt, a suspended actor tries its step again, ' +
+        'and a failed actor resumes where it failed, under the same idempotency keys. Exits with 1 if there is nothing to retry.',
+    )
+    .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
+    .addOption(harmlessOption())
+    .addOption(reasonOption())
+    .action(retry)
+  return withHelp(withSourceOptions(command), ['retry order/o-1', 'retry order/o-1 --harmless markFailed'])
+}
+
+async function retry(actor: Address, flags: RetryFlags & { readonly reason?: string }): Promise<void> {
+  const request = { address: actor, reason: flags.reason }
+  await withApi(flags, async api => {
+    const first = await api.retry(request)
+    const resumed = first.hasFailed === true
+    const { begun } = resumed
+      ? await api.retry({ ...request, resume: true, harmless: flags.harmless })
+      : first
+    if (begun === 0) process.exitCode = exitCodes.no
+    if (flags.json) printJson({ begun, resumed })
+    else if (begun > 0) printLine(`${actor} is ${resumed ? 'resumed' : 'retried'}`)
+    else
+      printLine(
+        `${actor} has nothing to retry: ${(await api.why({ address: actor }))?.sentence ?? 'it was deleted'}`,
+      )
+  })
+}
+
+export function harmlessOption(): Option {
+  return new Option(
+    '--harmless <step>',
+    'resume although this step ran after the failure; repeat it for several',
+  ).argParser((name, before: readonly string[] = []) => [...before, nonEmpty(name)])
+}
+
+export function retryOperation({ harmless }: RetryFlags): BatchOperation {
+  return { retry: harmless === undefined ? true : { harmless } }
+}
+
+export function printRetrySummary(
+  { resumed, left, reasons, published, steps }: RetrySummary,
+  flags: SourceFlags,
+): void {
+  if (flags.json)
+    return printJson({ resumed, left, reasons, published: Object.fromEntries(published), steps })
+  printLine(`${resumed} would be resumed, ${left} left`)
+  for (const [type, count] of published)
+    printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
+  if (left > 0) printTable(reasons, { left: row => row.count, ...fields('example', 'reason') }, ['left'])
+  for (const name of steps) printLine(`if '${name}' undid nothing, name it with --harmless`)
+}

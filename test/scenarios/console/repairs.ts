@@ -1,0 +1,111 @@
+/** An operator retries, dismisses and cancels actors, in a runtime of its own that redacts an attribute. */
+
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { createMachine } from 'xstate'
+import { createRuntime, defineMachine, defineWorkflow } from '../../../runtime/index.js'
+import { type Fixture, serve } from '../../support/console/fixture.js'
+import { Tab } from '../../support/console/tab.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { Outside } from '../../support/retry-fixture.js'
+import { until } from '../../support/until.js'
+
+const outside = new Outside()
+const bugs = new Set(['buggy'])
+const order = defineWorkflow({
+  type: 'order',
+  version: '1',
+  attributes: () => ({ card: '4242' }),
+  actors: { charge: outside.activity(), markFailed: outside.activity() },
+  *run({ charge, markFailed, key }) {
+    try {
+      yield* charge(key)
+    } catch (error) {
+      yield* markFailed('mark')
+      throw error
+    }
+    if (bugs.has(key)) throw new TypeError('the address has no city')
+  },
+})
+const machine = createMachine({
+  initial: 'paid',
+  states: { paid: { on: { CANCEL: 'refunded' } }, refunded: {} },
+})
+const ticket = defineMachine({ type: 'ticket', version: '1', machine })
+const booking = defineMachine({ type: 'booking', version: '1', machine, cancelEvent: { type: 'CANCEL' } })
+
+async function startShop(t: TestContext, { browser }: Fixture) {
+  const { path, remove } = temporaryDirectory()
+  const runtime = await createRuntime({
+    actors: [order, ticket, booking],
+    path,
+    redact: ['card'],
+    logger: { warn() {}, error() {} },
+  })
+  const [url, context] = [
+    await serve(t, runtime.console),
+    await browser.newContext({ reducedMotion: 'reduce' }),
+  ]
+  t.after(() => context.close().finally(() => runtime.stop().finally(remove)))
+  return { runtime, open: (t: TestContext, link: string) => Tab.open(t, context, `${url}/#/${link}`) }
+}
+
+export async function repairTasks(t: TestContext, fixture: Fixture): Promise<void> {
+  if (fixture.isCluster) return
+  const { runtime, open } = await startShop(t, fixture)
+  const failed = async (key: string) => {
+    outside.down.add(key)
+    await runtime.actor(order, key).start(undefined, { until: 'done' })
+    outside.repair()
+  }
+  const done = (key: string) =>
+    until(async () => (await runtime.actor(order, key).getSnapshot())?.status === 'done' || undefined)
+  for (const [key, link, button] of [
+    ['page', 'actors/order/page', 'Retry'],
+    ['problem', 'problems', 'Retry all'],
+    ['batch', 'find?type=order&status=error', /Run a batch/],
+  ] as const)
+    await t.test(`retry from the ${key}, with a harmless step`, async t => {
+      await failed(key)
+      const tab = await open(t, link)
+      await tab.click(button)
+      await tab.click(tab.page.getByLabel('markFailed is harmless'))
+      await tab.shows('1 actor will resume')
+      await tab.check(`repair-${key}`)
+      await tab.click(key === 'batch' ? 'Retry 1' : 'Retry')
+      await done(key)
+    })
+  await t.test('find a failed order by the beginning of its key, and dismiss it', async t => {
+    await failed('settled')
+    const tab = await open(t, 'find')
+    await tab.fill('Key or attributes', 'sett')
+    await tab.click(tab.page.getByRole('listbox').getByText('settled'))
+    await tab.click('Terminate')
+    await tab.fill('Reason', 'settled by hand')
+    await tab.check('repair-dismiss')
+    await tab.click('Terminate')
+    await tab.shows('The actor is terminated.')
+    await assert.rejects(runtime.actor(order, 'settled').retry(), /it was terminated/)
+  })
+  await t.test('retry a suspended order', async t => {
+    await runtime.actor(order, 'buggy').start()
+    const tab = await open(t, 'actors/order/buggy')
+    await tab.shows('the address has no city')
+    await tab.check('repair-suspended')
+    bugs.clear()
+    await tab.click('Retry')
+    await done('buggy')
+  })
+  for (const [definition, text] of [
+    [ticket, 'will not clean up'],
+    [booking, 'gets CANCEL, and cleans up'],
+  ] as const)
+    await t.test(`Cancel says that a ${definition.type} ${text}`, async t => {
+      await runtime.actor(definition, 'k').start(undefined)
+      const isBatch = definition === booking
+      const tab = await open(t, isBatch ? 'find?type=booking' : 'actors/ticket/k')
+      for (const button of isBatch ? [/Run a batch/, 'Cancel actors'] : ['Cancel']) await tab.click(button)
+      await tab.shows(text)
+      await tab.check(`repair-${definition.type}`)
+    })
+}
