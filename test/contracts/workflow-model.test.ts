@@ -11,9 +11,12 @@ import { generateProgram } from './workflow-model/programs.js'
 const SEEDS = isFull ? 500 : 40
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', () => {
-  const tally = { runs: 0, again: 0, input: 0 }
+  const tally = { runs: 0, again: 0, input: 0, bug: 0 }
   for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed, tally)
-  assert.ok(tally.again > 0 && tally.input > 0, `no run has met a mistake: ${JSON.stringify(tally)}`)
+  assert.ok(
+    tally.again > 0 && tally.input > 0 && tally.bug > 0,
+    `no run has met a mistake: ${JSON.stringify(tally)}`,
+  )
   assert.ok(!Object.values(met).includes(0), `no run has met an ending: ${JSON.stringify(met)}`)
 })
 

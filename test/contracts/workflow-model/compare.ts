@@ -41,6 +41,7 @@ export function compareSeed(seed: number, tally: Tally): void {
         )
       if (expected!.log.at(-1) === MISTAKES.again) tally.again++
       if (expected!.log.at(-1) === MISTAKES.input) tally.input++
+      if (expected!.log.at(-1) === MISTAKES.bug) tally.bug++
       if (expected!.actors.length === 0 || inputs.length === inputsMax) return inputs.length
       const input =
         overflowOf(product.full) ??
@@ -105,7 +106,7 @@ function sourcesOf(program: Program): string {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [seeds = 500, first = 1] = process.argv.slice(2).map(Number)
-  const tally = { runs: 0, again: 0, input: 0 }
+  const tally = { runs: 0, again: 0, input: 0, bug: 0 }
   const failed: number[] = []
   for (let seed = first; seed < first + seeds; seed++)
     try {
@@ -116,8 +117,8 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
       process.exitCode = 1
     }
   const verdict = failed.length === 0 ? 'no difference' : `failed seeds: ${failed.join(', ')}`
-  const { runs, again, input } = tally
+  const { runs, again, input, bug } = tally
   console.log(
-    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${JSON.stringify(met)}: ${verdict}`,
+    `${seeds} programs, ${runs} runs, ${again} repeated steps, ${input} changed inputs, ${bug} bugs, ${JSON.stringify(met)}: ${verdict}`,
   )
 }

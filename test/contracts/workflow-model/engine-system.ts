@@ -19,7 +19,16 @@ import {
 import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { timerCommand } from '../../../runtime/core/engine/step/timer-command.js'
-import { type AnyDefinition, activity, calls, starts, workflow } from '../../../runtime/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  calls,
+  defineWorkflow,
+  starts,
+  step,
+  undo,
+  workflow,
+} from '../../../runtime/index.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 
@@ -42,8 +51,9 @@ export function bindingsOf(root: Program, changed?: string): Bindings {
       const definition = define(child)
       Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
     }
-    const run = new Function(`return ${sourceOf(program, changed)}`)()
-    all.push(workflow({ type: program.name, version: '1', actors: actors as never, run }))
+    const run = new Function('step', 'undo', `return ${sourceOf(program, changed)}`)(step, undo)
+    const defineIt = program.edition === 2 ? defineWorkflow : workflow
+    all.push(defineIt({ type: program.name, version: '1', actors: actors as never, run }))
     return all.at(-1)!
   }
   define(root)
@@ -127,7 +137,7 @@ export class EngineSystem implements System {
     const { id, epoch } = activitiesOf(record)[activity]!
     const outcome =
       'error' in result
-        ? { status: 'error', error: { name: 'Error', message: result.error }, retry: false }
+        ? { status: 'error', error: { name: 'TypeError', message: result.error }, retry: false }
         : { status: 'done', output: result.output }
     const token = { actor: address, incarnation, id, epoch, task: 0, attempt: 1 }
     this.#handle({ kind: 'result', target: address, token, outcome })
@@ -230,8 +240,9 @@ export class EngineSystem implements System {
 
   #fail({ message, stack }: TracedErrorValue): void {
     const isAgain = /yielded a second time.*begin/.test(message)
-    assert.ok(isAgain || message.includes('another input'), stack)
-    this.#log.push(isAgain ? MISTAKES.again : MISTAKES.input)
+    const isBug = /^TypeError: e\d+$/.test(message)
+    assert.ok(isAgain || isBug || message.includes('another input'), stack)
+    this.#log.push(isAgain ? MISTAKES.again : isBug ? MISTAKES.bug : MISTAKES.input)
     this.#hasFailed = true
     this.#active.clear()
   }
@@ -242,7 +253,7 @@ function nameOf({ address, child }: ActorRecord): string {
 }
 
 function activitiesOf({ invocations }: ActorRecord) {
-  return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork')
+  return itemsOf(invocations).filter(({ src }) => src === 'work' || src === 'awaitedWork' || src === 'inline')
 }
 
 function callsOf({ calls = [] }: WorkflowData, numbers: ReadonlyMap<string, number>): string[] {

@@ -30,7 +30,11 @@ export interface System {
 }
 
 /** The last line of a log. The step that has it takes no effect, and no actor is looked at afterwards. */
-export const MISTAKES = { again: 'mistake: a step was yielded again', input: 'mistake: an input has changed' }
+export const MISTAKES = {
+  again: 'mistake: a step was yielded again',
+  input: 'mistake: an input has changed',
+  bug: 'mistake: a TypeError has left its thread',
+}
 
 class Mistake extends Error {}
 
@@ -96,6 +100,9 @@ export const met = {
   sparedCleanUps: 0,
   rejections: 0,
   repliesToActors: 0,
+  compensations: 0,
+  delayedCompensations: 0,
+  failedCompensations: 0,
 }
 
 /** The visible tasks. */
@@ -160,6 +167,8 @@ interface Wait {
   input?: string
   child?: Actor
   isCancelled?: boolean
+  /** For an activity that began after an `undo`: once it is stopped, only compensations wait for it. */
+  delaysUndo?: boolean
 }
 
 interface Group {
@@ -265,6 +274,11 @@ class Actor {
   #toUnwind: Thread[] = []
   /** The last error since the restart was called off, or else the result that has called it off. */
   #ownEnd: Completion | undefined
+  #undos: Block[] = []
+  /** Set when the compensations are due: how the actor ends after them, and whether one runs. */
+  #undoing: { end: Completion; isBusy: boolean } | undefined
+  /** The labels of the `TypeError`s that its own code has thrown. */
+  readonly #bugs = new Set<string>()
   #isCancelled = false
   #isFull = false
   #sparesCleanUps = false
@@ -350,7 +364,8 @@ class Actor {
     if (!this.#waits.includes(wait)) return
     this.#assertSameInputs()
     if (wait.isCancelled && isOfCleanUp && completion.type === 'throw') wait.thread.failure = completion.error
-    this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
+    if (wait.isCancelled && wait.delaysUndo) this.#waits = this.#waits.filter(other => other !== wait)
+    else this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
     this.#run()
   }
 
@@ -381,6 +396,8 @@ class Actor {
   }
 
   #beginRound(round: number): void {
+    this.#undos = []
+    this.#waits = []
     this.#failedTasks = []
     this.#inputs = new Set()
     this.#round = round
@@ -420,11 +437,25 @@ class Actor {
     while (this.#status === 'active') {
       const thread = this.#ready.shift()
       if (thread !== undefined) this.#turn(thread)
-      else if (!this.#deliver() && !this.#settleFailedTask()) break
+      else if (!this.#compensate() && !this.#deliver() && !this.#settleFailedTask()) break
       if (this.#status === 'active')
         for (const task of this.#toStop.splice(0)) if (!task.end) this.#stop(task)
     }
     this.#answerCallers()
+  }
+
+  /** Begins the next compensation, or ends the actor after the last. Returns whether either was due. */
+  #compensate(): boolean {
+    if (this.#undoing === undefined || this.#undoing.isBusy) return false
+    if (this.#waits.length > 0) {
+      met.delayedCompensations++
+      return false
+    }
+    const block = this.#undos.pop()
+    this.#undoing.isBusy = true
+    if (block === undefined) this.#end(this.#undoing.end)
+    else this.#thread({ kind: 'call', block }, undefined, {})
+    return true
   }
 
   #deliver(): boolean {
@@ -600,6 +631,12 @@ class Actor {
         if (!statement.isAwaited) return NORMAL
         return stopsAtStep(thread) ? stopHere(thread) : this.#awaitTask({ thread, task, wantsResult: false })
       }
+      case 'undo':
+        if (this.#undoing === undefined) this.#undos.push(statement.block)
+        return NORMAL
+      case 'bug':
+        this.#bugs.add(statement.label)
+        return { type: 'throw', error: statement.label }
       case 'throw':
         return { type: 'throw', error: statement.label }
       case 'return':
@@ -684,6 +721,7 @@ class Actor {
     if (operation.kind === 'activity') {
       wait.input = operation.label === this.#system.changed ? `${operation.label} changed` : operation.label
       this.#inputs.add(wait.input)
+      wait.delaysUndo = !operation.isAwaited && (this.#undos.length > 0 || this.#undoing !== undefined)
     }
     if (operation.kind === 'receive') for (const type of operation.types) thread.task?.types.add(type)
     if (operation.kind === 'callRoot') {
@@ -744,6 +782,10 @@ class Actor {
     this.#taskWaits = this.#taskWaits.filter(other => other !== wait)
     if (wait === undefined || 'task' in wait) return this.#schedule(thread, { type: 'stop' })
     if (wait.isCancelled) return
+    if (wait.delaysUndo) {
+      wait.isCancelled = true
+      return this.#schedule(thread, { type: 'stop' })
+    }
     const { operation } = wait
     this.#cancelChild(wait)
     wait.isCancelled =
@@ -772,6 +814,12 @@ class Actor {
       thread.kept = { value: given.value, events: [] }
     const own: Completion = finishing ? { type: 'stop' } : given
     thread.completion = thread.failure === undefined ? own : { type: 'throw', error: thread.failure }
+    if (
+      this.#program.edition === 2 &&
+      thread.completion.type === 'throw' &&
+      this.#bugs.has(thread.completion.error)
+    )
+      throw new Mistake(MISTAKES.bug)
     this.#sparesCleanUps = this.#isFull
     for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)
     this.#sparesCleanUps = false
@@ -786,6 +834,13 @@ class Actor {
   }
 
   #mainEnded(completion: Completion): void {
+    if (this.#undoing !== undefined) {
+      const hasFailed = completion.type === 'throw'
+      met[hasFailed ? 'failedCompensations' : 'compensations']++
+      if (hasFailed) this.#undoing.end = { type: 'throw', error: 'CompensationFailed' }
+      this.#undoing.isBusy = false
+      return
+    }
     if (!this.#isRestarting) return this.#end(completion)
     const hasReturned = completion.type === 'normal' && !this.#main.isReopened
     if (hasReturned) met.restartsAfterResults++
@@ -887,6 +942,11 @@ class Actor {
   #end(given: Completion): void {
     const completion: Completion =
       this.#isFull && given.type !== 'throw' ? { type: 'throw', error: 'InvalidEvent' } : given
+    if (this.#undos.length > 0 && (completion.type === 'throw' || completion.type === 'stop')) {
+      this.#undoing = { end: completion, isBusy: false }
+      return
+    }
+    this.#waits = []
     this.#status = 'ended'
     const system = this.#system
     system.active.splice(system.active.indexOf(this), 1)

@@ -6,8 +6,8 @@ export type Cancel = 'wait' | 'request' | 'abandon'
 export type Answer = 'reply' | 'reject' | undefined
 
 export type Operation =
-  /** `isAwaited`: with `onStop: 'wait'`. */
-  | { kind: 'activity'; label: string; isAwaited: boolean }
+  /** `isAwaited`: with `onStop: 'wait'`. `isInline`: written with `step`. */
+  | { kind: 'activity'; label: string; isAwaited: boolean; isInline?: boolean }
   | { kind: 'sleep' }
   /** A call to the first actor, by `calls`. */
   | { kind: 'callRoot'; type: string; number: number }
@@ -32,6 +32,9 @@ export type Statement =
   | { kind: 'stop'; name: string; isAwaited: boolean }
   | { kind: 'throw' | 'return'; label: string }
   | { kind: 'try'; label: string; block: Block; catch: Block | undefined; finally: Block | undefined }
+  /** Throws a `TypeError`. */
+  | { kind: 'bug'; label: string }
+  | { kind: 'undo'; block: Block }
   | { kind: 'twice'; block: Block }
   /** Does nothing from round `ROUNDS` on. */
   | { kind: 'continueAsNew' }
@@ -39,6 +42,8 @@ export type Statement =
 /** Its input is the number of its round. */
 export interface Program {
   name: string
+  /** 1: defined by `workflow`. 2: by `defineWorkflow`. */
+  edition: 1 | 2
   block: Block
   children: Program[]
 }
@@ -62,9 +67,11 @@ interface Scope {
    * function. Other tests cover that; here such an error comes after a step.
    */
   throwsLate: boolean
+  /** A compensation must not call `continueAsNew`. */
+  isCompensation?: boolean
 }
 
-/** @param mayCall whether it may use `calls`, `where` and `until`, which earlier formats lack */
+/** @param mayCall whether it may use `calls`, `where`, `until`, `step` and `undo`, which earlier formats lack */
 export function generateProgram(random: Random, mayCall = true): Program {
   let labels = 0
   const label = (kind: string) => `${kind}${++labels}`
@@ -74,9 +81,16 @@ export function generateProgram(random: Random, mayCall = true): Program {
   const hasCalls = random.chance(0.3) && mayCall
   const hasRepeats = random.chance(0.2)
   const hasLateRestarts = !hasRepeats && random.chance(0.3)
+  const hasUndos = mayCall && random.chance(0.4)
+  const hasBugs = mayCall && random.chance(0.25)
 
   function program(depth: number): Program {
-    const made: Program = { name: label('w'), block: [], children: [] }
+    const made: Program = {
+      name: label('w'),
+      edition: mayCall && random.chance(0.6) ? 2 : 1,
+      block: [],
+      children: [],
+    }
     made.block = block(
       { program: made, depth, tasks: [], kept: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
       3,
@@ -106,7 +120,18 @@ export function generateProgram(random: Random, mayCall = true): Program {
 
   function block(scope: Scope, lengthMax = 2): Block {
     const inner = { ...scope, depth: scope.depth - 1 }
-    return Array.from({ length: random.between(1, lengthMax) }, () => statement(inner))
+    const statements = Array.from({ length: random.between(1, lengthMax) }, () => statement(inner))
+    if (hasUndos && scope.depth > 0 && random.chance(0.4)) {
+      const own = {
+        ...branchOf(scope),
+        depth: Math.min(2, inner.depth),
+        tasks: [],
+        kept: [],
+        isCompensation: true,
+      }
+      statements.splice(random.between(0, statements.length - 1), 0, { kind: 'undo', block: block(own) })
+    }
+    return statements
   }
 
   function statement(scope: Scope): Statement {
@@ -122,15 +147,16 @@ export function generateProgram(random: Random, mayCall = true): Program {
         block: block({ ...scope, tasks: [...scope.tasks, name] }, 3),
       }
     }
-    if (scope.depth > 0 && hasLateRestarts && random.chance(0.3)) return lateRestart(scope)
+    if (scope.depth > 0 && hasLateRestarts && !scope.isCompensation && random.chance(0.3))
+      return lateRestart(scope)
     if (scope.depth > 0 && hasRepeats && random.chance(0.25)) return keepStatement(scope)
     if (scope.depth > 0 && random.chance(0.4)) return tryStatement(scope)
     if (scope.depth > 0 && random.chance(0.08)) return { kind: 'twice', block: block(scope) }
-    if (random.chance(0.04)) return { kind: 'continueAsNew' }
+    if (!scope.isCompensation && random.chance(0.04)) return { kind: 'continueAsNew' }
     if (hasReturns && scope.finallyDepth < 2 && random.chance(0.1))
       return { kind: 'return', label: label('r') }
-    if (!random.chance(0.07)) return awaiting(operation(scope))
-    const thrown: Statement = { kind: 'throw', label: label('e') }
+    if (!random.chance(hasBugs ? 0.12 : 0.07)) return awaiting(operation(scope))
+    const thrown: Statement = { kind: hasBugs && random.chance(0.6) ? 'bug' : 'throw', label: label('e') }
     return scope.throwsLate
       ? awaiting({ kind: 'call', block: [awaiting({ kind: 'sleep' }), thrown] })
       : thrown
@@ -218,7 +244,13 @@ export function generateProgram(random: Random, mayCall = true): Program {
     if (scope.kept.length > 0 && random.chance(0.3)) return { kind: 'again', name: random.pick(scope.kept) }
     if (hasCalls && random.chance(0.3))
       return { kind: 'callRoot', type: random.pick(EVENT_TYPES), number: 1_001 + 2 * labels++ }
-    if (random.chance(0.4)) return { kind: 'activity', label: label('a'), isAwaited: random.chance(0.3) }
+    if (random.chance(0.4))
+      return {
+        kind: 'activity',
+        label: label('a'),
+        isAwaited: random.chance(0.3),
+        isInline: mayCall && random.chance(0.4),
+      }
     if (random.chance(0.25)) return { kind: 'sleep' }
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
     return receiving(types, random.pick([undefined, undefined, 0, 50]))
@@ -258,7 +290,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
 }
 
 /**
- * The source of `run`. It logs by `emit`. The input of an activity has its label and the value that was logged last.
+ * The source of `run`, which needs `step` and `undo` in its scope. It logs by `emit`. The input of an activity has its label and the value that was logged last.
  * @param changed the label of the activity whose input a deploy has changed
  */
 export function sourceOf({ block }: Program, changed?: string): string {
@@ -300,6 +332,10 @@ function printStatement(statement: Statement): string {
       return `${statement.isAwaited ? 'yield* ' : ''}${statement.name}.stop()`
     case 'throw':
       return `throw new Error('${statement.label}')`
+    case 'bug':
+      return `throw new TypeError('${statement.label}')`
+    case 'undo':
+      return `yield* undo(function* () {\n${printBlock(statement.block)}\n})`
     case 'return':
       return `return '${statement.label}'`
     case 'twice':
@@ -317,6 +353,8 @@ function printStatement(statement: Statement): string {
 function printOperation(operation: Operation): string {
   switch (operation.kind) {
     case 'activity':
+      if (operation.isInline)
+        return `step('inline', () => {}, { input: inputOf('${operation.label}')${operation.isAwaited ? ", onStop: 'wait'" : ''} })`
       return `${operation.isAwaited ? 'awaitedWork' : 'work'}(inputOf('${operation.label}'))`
     case 'task':
     case 'again':
