@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, undo } from '../../../../../runtime/index.js'
+import { activity, defineWorkflow, NonRetryableError, step, undo } from '../../../../../runtime/index.js'
 import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
 
 type Refund = 'steps' | 'parallel' | 'child'
@@ -148,4 +148,59 @@ test('a full record begins the compensations, and a retry finishes those that di
   assert.equal((await retryAll(runtime, hoard)).reason, undefined)
   await runtime.advance('1h')
   assert.deepEqual(returned, taken.toReversed())
+})
+
+test('a bug compensates nothing, a cancellation waits for the fix, and a retry finishes an inline refund', async t => {
+  const keys: string[] = []
+  const address: { zip?: string } = {}
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    *run({ sleep }) {
+      yield* undo(() =>
+        step('refund', ({ idempotencyKey }) => {
+          if (keys.push(idempotencyKey) === 1) throw new NonRetryableError('the account is closed')
+        }),
+      )
+      yield* step('charge', () => {})
+      address.zip!.trim()
+      yield* sleep('1d')
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  const run = runtime.actor(order, 'o')
+  const problems = async () => {
+    await runtime.advance('1h')
+    return (await getJson(runtime, '/problems')).problems.map(({ kind }: { kind: string }) => kind)
+  }
+  await run.start()
+  assert.deepEqual(await problems(), ['suspended'])
+  await run.cancel('the customer asked')
+  assert.deepEqual([await problems(), keys.length], [['suspended'], 0])
+  address.zip = '1010'
+  await runtime.crash()
+  assert.deepEqual(await problems(), ['failed'])
+  await retryAll(runtime, order)
+  assert.deepEqual([await problems(), keys], [[], [keys[0], keys[0]]])
+})
+
+test('a reset skips the compensations that it takes back', async t => {
+  const outside = new Outside()
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { call: outside.activity() },
+    *run({ call, sleep }) {
+      yield* sleep('1h')
+      yield* undo(() => call('refund'))
+      yield* sleep('1d')
+    },
+  })
+  const runtime = runtimeFor(t, [order])
+  const run = runtime.actor(order, 'o')
+  await run.start()
+  await runtime.advance('2h')
+  await run.reset({ toSeq: 1, reason: 'a test' })
+  await run.cancel('the customer asked')
+  assert.deepEqual([(await run.getSnapshot())?.status, outside.done], ['stopped', []])
 })
