@@ -204,3 +204,18 @@ test('a reset skips the compensations that it takes back', async t => {
   await run.cancel('the customer asked')
   assert.deepEqual([(await run.getSnapshot())?.status, outside.done], ['stopped', []])
 })
+
+test('a canceled parent and its child with a failed compensation can both leave Problems', async t => {
+  const { outside, runtime, parent, problems } = shop(t, ['refund'])
+  const run = runtime.actor(parent, 'p')
+  await run.start(false)
+  await run.cancel('the customer asked')
+  assert.ok((await problems()).includes('failed CompensationFailed'))
+  outside.repair()
+  await retryAll(runtime, parent)
+  await problems()
+  assert.deepEqual(outside.done, COMPENSATED)
+  await assert.rejects(run.retry({ harmless: ['call'] }), /its compensations have begun/)
+  await run.terminate('its child has refunded')
+  assert.deepEqual(await problems(), [])
+})
