@@ -243,11 +243,10 @@ export interface RecordedCalls<State> {
   ): string | undefined
 }
 
-/** What a workflow has added with `undo`. The methods that take its address replay its code, and throw if that fails. */
+/** What a workflow has added with `undo`. */
 export interface RecordedCompensations<State> {
-  count(state: State, self: Address): number
   haveBegun(state: State): boolean
-  /** For a run that has ended after they began. */
+  /** For a run that has ended after they began. Replays its code, and throws if that fails. */
   reopened(state: State, self: Address): Reopened
 }
 

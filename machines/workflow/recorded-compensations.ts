@@ -14,7 +14,6 @@ import { dataOf, type WorkflowState } from './workflow-data.js'
 
 export function recordedCompensations(definition: BodyDefinition): RecordedCompensations<WorkflowState> {
   return {
-    count: (state, self) => replayedBody(definition, state, self).scheduler.undoCount,
     haveBegun: ({ recorded }) => recorded.has(COMPENSATING),
     reopened: (state, self) => reopened(definition, state, self),
   }
