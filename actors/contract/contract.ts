@@ -393,11 +393,18 @@ export const contract = {
     servedBy: 'owner',
   },
   release: {
-    summary: 'Ends the quarantine; commands held in the meantime are applied first.',
+    summary: 'Ends a quarantine or a suspension; commands held in the meantime are applied first.',
     role: 'operate',
-    input: object({ address }, { ...why, ...once }),
+    input: object(
+      { address },
+      {
+        ...why,
+        ...once,
+        drop: described(boolean, 'Drops the command on which the actor or its child is suspended.'),
+      },
+    ),
     response: ReceiptReply,
-    http: post(`${ACTOR}/release`),
+    http: post(`${ACTOR}/release`, withChild),
     servedBy: 'owner',
   },
   retry: {

@@ -203,6 +203,8 @@ export const ListedView = named(
     },
     {
       quarantined: isTrue,
+      /** Set beside `quarantined` if a bug has stopped the actor. */
+      suspended: isTrue,
       /** An activity of it has failed and waits for its next attempt; see also `withChildren`. */
       retrying: isTrue,
       /** Milliseconds since 1970 at which it started, and at which its state last changed. Earlier releases send neither. */

@@ -16,6 +16,8 @@ export interface Clock {
    * wait, and may call `fail` with a reason other than the timeout.
    */
   timeout?(delayMs: number, fail: (reason?: string) => void, isDefault: boolean): () => void
+  /** Tells a test's clock of a wait for an actor's state, so that it can fail one that would hang. Returns a function for the end of the wait. */
+  watchWait?(address: string, fail: (error: unknown) => void, isDefault: boolean): () => void
   /**
    * Like `after`, for a worker's poll. Workers have their own clock, so a test's clock also counts real time.
    */

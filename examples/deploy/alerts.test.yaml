@@ -69,6 +69,16 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureActivitiesFailing"}', value: 1 }],
         }
+  - name: PerdureActorsSuspended
+    interval: 1m
+    input_series:
+      - { series: 'perdure_suspended_actors{type="order"}', values: 0x10 3x20 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureActorsSuspended"}', value: 1 }],
+        }
   - name: PerdureCommandsHeld
     interval: 1m
     input_series:

@@ -8,6 +8,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Commits cannot be stored ({{ $labels.place }}). Free disk space."
+      - alert: PerdureActorsSuspended
+        expr: sum by (type) (perdure_suspended_actors) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A bug has suspended actors of the type {{ $labels.type }}. Run 'perdure problems', then deploy a fix or roll back."
       - alert: PerdureReplayDiffers
         expr: increase(perdure_verify_differences_total[1h]) > 0 or (perdure_verify_differences_total > 0 unless perdure_verify_differences_total offset 1h)
         labels: { severity: critical }

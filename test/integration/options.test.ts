@@ -164,7 +164,7 @@ const ofHandles: Cases<typeof handle> = {
   pending: 'no options',
   retry: [[o => handle.retry(o), { harmles: 'harmless' }]],
   quarantine: 'no options',
-  release: 'no options',
+  release: [[o => handle.release(o), { dorp: 'drop' }]],
   start: [[o => handle.start(undefined, o), { idempotencyKey: 'id', timeout: 'timeoutMs' }]],
   send: [
     [

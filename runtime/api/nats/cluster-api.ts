@@ -8,6 +8,7 @@
  */
 
 import type { AuditView } from '../../../actors/contract/audit.js'
+import { sendOrHold } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input, VerbName } from '../../../actors/contract/contract.js'
 import type {
   AskReply,
@@ -128,7 +129,10 @@ function commandsThrough(
           : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
       }),
     start: request => applied(toStartCommand(identified(request)), request),
-    send: request => applied(toMessageCommand(identified(request)), { holdIfFailed: request.holdIfFailed }),
+    send(request) {
+      const command = toMessageCommand(identified(request))
+      return sendOrHold(request, holdIfFailed => applied(command, { holdIfFailed }))
+    },
     ask: request => applied(toMessageCommand(identified(request)), request),
     cancel: request => applied(toEndCommand('cancel', identified(request))),
     terminate: request => applied(toEndCommand('terminate', identified(request))),

@@ -1,7 +1,7 @@
 /** The verbs that change actors in this process. Their commands are checked, sent and awaited like those of handles. */
 
 import { hash } from 'node:crypto'
-import { callerOf } from '../../../actors/contract/command-verbs.js'
+import { callerOf, sendOrHold } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { AskReply, ReceiptReply } from '../../../actors/contract/views.js'
 import { InvalidEventError, NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
@@ -66,7 +66,9 @@ export function sendingVerbs(deps: CommandDeps) {
     async send(request) {
       const to = recipient(service, request)
       const command = messageCommand(to, request.event, request)
-      const applied = await submitInOrder(to, command, request.holdIfFailed ? STORED : undefined)
+      const applied = await sendOrHold(request, async holds =>
+        submitInOrder(to, command, holds ? STORED : undefined),
+      )
       return { ...receipt(deps, applied), handled: applied.handled }
     },
     async ask(request) {
@@ -200,10 +202,13 @@ export function operationVerbs(deps: CommandDeps, retries: Retries) {
   const { service } = deps
   const { revisions } = service
   const operate = async (request: Input<'release'>, order: Operation, caller: Caller | undefined) => {
-    const { address } = root(service, request.address, QUARANTINE_IS_FOR_ROOTS)
+    const { address } = request
+    // A child is suspended apart from its root.
+    if (order.type === 'dropCommand') assertKnown(service, address)
+    else root(service, address, QUARANTINE_IS_FOR_ROOTS)
     const commandId = request.commandId ? operationId(order.type, request.commandId) : service.mintId()
     if (request.seenAt !== undefined && rememberedCommand(service, address, commandId) === undefined)
-      await assertSeen(service, address, request.seenAt, order.type === 'release')
+      await assertSeen(service, address, request.seenAt, order.type !== 'quarantine')
     const command = { kind: 'operator', commandId, target: address, order } as const
     return receipt(deps, await submitInOrder({ address, service }, { ...command, ...defined({ caller }) }))
   }
@@ -214,7 +219,8 @@ export function operationVerbs(deps: CommandDeps, retries: Retries) {
       const reason = admitReason(request.address, request.reason, service.limits)
       return operate(request, { type: 'quarantine', reason }, request.caller)
     },
-    release: async request => operate(request, { type: 'release' }, callerOf(request)),
+    release: async request =>
+      operate(request, { type: request.drop === true ? 'dropCommand' : 'release' }, callerOf(request)),
     async retry(request) {
       assertKnown(service, request.address)
       const begun = await ordered(request, () => retried(deps, retries, request))

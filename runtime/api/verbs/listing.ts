@@ -51,7 +51,11 @@ export async function listed(
   const found = await deps.scan(
     problem === undefined ? deps.journal.listing(query) : rootsWithProblem(problem, query, deps.journal),
   )
-  return found.map(listedView)
+  return found.map(actor =>
+    actor.quarantined && deps.journal.read(actor.address)?.record.quarantine?.suspension
+      ? { ...listedView(actor), suspended: true }
+      : listedView(actor),
+  )
 }
 
 /**

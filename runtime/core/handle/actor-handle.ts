@@ -271,8 +271,9 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return inOrder(this.#to, request, given => api.quarantine(given))
   }
 
-  async release(): Promise<Receipt> {
-    return inOrder(this.#to, { address: this.id }, request => this.#service.api.release(request))
+  async release(options: { drop?: boolean } = {}): Promise<Receipt> {
+    this.#assertNames(callOptions.release, options)
+    return inOrder(this.#to, { ...options, address: this.id }, request => this.#service.api.release(request))
   }
 
   async pending(): Promise<readonly PendingWork[]> {

@@ -63,6 +63,7 @@ export const callOptions = {
   ),
   cancel: new OptionNames<OptionsOf<'cancel'>>('cancel', { id: true }),
   retry: new OptionNames<OptionsOf<'retry'>>('retry', { resume: true, harmless: true }),
+  release: new OptionNames<OptionsOf<'release'>>('release', { drop: true }),
   getSnapshot: new OptionNames<OptionsOf<'getSnapshot'>>('getSnapshot', { atSeq: true }),
   waitFor: new OptionNames<OptionsOf<'waitFor'>>('waitFor', WAIT),
   output: new OptionNames<OptionsOf<'output'>>('output', WAIT),

@@ -202,8 +202,8 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   retry(options?: { resume?: boolean; harmless?: readonly string[] }): Promise<number>
   /** Pauses the actor and its children until `release`. Requests that need a step fail with `Unavailable`; other commands are held. */
   quarantine(reason: string): Promise<Receipt>
-  /** Ends the quarantine. Commands that were held are applied first. */
-  release(): Promise<Receipt>
+  /** Ends a quarantine or a suspension. Held commands are applied first. `drop` leaves out the command that has suspended the actor. */
+  release(options?: { drop?: boolean }): Promise<Receipt>
   /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
   pending(): Promise<readonly PendingWork[]>
   /**

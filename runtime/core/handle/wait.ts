@@ -128,6 +128,7 @@ class Wait<Result> {
   #stopListening = nothing
   #removeAbortListener = nothing
   #stop = nothing
+  #stopWatching: (() => void) | undefined
   #isOver = false
 
   constructor(
@@ -155,6 +156,7 @@ class Wait<Result> {
       clock.timeout === undefined || this.#awaiting.isReply === true
         ? clock.after(leftMs, timedOut)
         : clock.timeout(leftMs, timedOut, isDefault)
+    if (this.#awaiting.isReply !== true) this.#stopWatching = clock.watchWait?.(to.address, fail, isDefault)
     this.#stopListening = to.service.onEnd(error => this.#ended(error, fail))
     try {
       this.#stop = begin(result => {
@@ -173,6 +175,7 @@ class Wait<Result> {
     this.#isOver = true
     this.#cancelAlarm()
     this.#stopListening()
+    this.#stopWatching?.()
     this.#removeAbortListener()
     this.#stop()
     return true

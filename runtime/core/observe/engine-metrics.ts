@@ -51,6 +51,12 @@ export class EngineMetrics {
     help: 'Whether the runtime or its cluster is paused',
     registers: [this.#registry],
   })
+  readonly #suspended = new Gauge({
+    name: 'perdure_suspended_actors',
+    help: 'Actors that a bug in their code has suspended',
+    labelNames: ['type'],
+    registers: [this.#registry],
+  })
   readonly #storageFailing = new Gauge({
     name: 'perdure_storage_failing',
     help: 'Whether commits cannot be stored: the data directory (journal) or the cluster is out of space, streams are missing, or work on them keeps failing (stalled)',
@@ -114,6 +120,12 @@ export class EngineMetrics {
   verified(entries: number, differing: Address | undefined): void {
     this.#counters.verifiedEntries.inc(entries)
     if (differing !== undefined) this.#counters.differences.inc({ type: this.#label(typeOf(differing)) })
+  }
+
+  setSuspended(counts: readonly { readonly type: string; readonly count: number }[]): void {
+    this.#suspended.reset()
+    for (const type of this.#types) this.#suspended.set({ type }, 0)
+    for (const { type, count } of counts) this.#suspended.inc({ type: this.#label(type) }, count)
   }
 
   backedUp(kind: 'backup' | 'litestream', at: number | undefined, now: number): void {

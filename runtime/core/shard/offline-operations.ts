@@ -119,7 +119,8 @@ export async function commitErasures(
     if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
     const stepResult = applyOffline(command, journal.position + 1, deps)
     if (stepResult.kind !== 'applied') continue
-    for (const sent of stepResult.sends)
+    const refusals = stepResult.released.flatMap(held => refusalOfErased(held) ?? [])
+    for (const sent of [...stepResult.sends, ...refusals])
       if (rootOf(sent.target) === rootOf(command.target)) operations.push(sent)
       else if (isKept(sent)) pending.push(sent)
   }

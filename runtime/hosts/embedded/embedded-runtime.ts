@@ -43,6 +43,7 @@ import type { Tracing } from '../../core/observe/tracing.js'
 import { readPause, writePause } from '../../core/shard/pause-file.js'
 import { type Shard, ShardService } from '../../core/shard/shard-service.js'
 import { ensureStoreId } from '../../core/shard/store-id.js'
+import { suspendedCounts } from '../../core/shard/suspended-counts.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { packageVersion } from '../../core/util/package-version.js'
 import { StorageHealth } from '../../core/util/storage-health.js'
@@ -269,6 +270,7 @@ export class EmbeddedRuntime extends BaseClient implements Runtime {
     metrics.backedUp('backup', directory === undefined ? undefined : lastBackupAt(directory), clock.now())
     if (this.replication !== undefined)
       metrics.backedUp('litestream', this.replication.uploadedAt, clock.now())
+    metrics.setSuspended(await suspendedCounts(this.service))
     metrics.paused.set(Number(this.#pause.current !== undefined))
     metrics.queues.set(this.#shard.host.queues.backlogs())
     return metrics.text(this.service.load(), this.#storage)

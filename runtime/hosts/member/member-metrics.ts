@@ -4,6 +4,7 @@ import type { ClusterCommitLog, ClusterNotes } from '../../../cluster/index.js'
 import type { ClusterMetrics, MemberState } from '../../core/observe/cluster-metrics.js'
 import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
 import type { Load } from '../../core/observe/load.js'
+import { suspendedCounts } from '../../core/shard/suspended-counts.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { RepeatedFailures } from '../../core/util/repeated-failures.js'
 import type { StorageHealth } from '../../core/util/storage-health.js'
@@ -51,6 +52,10 @@ export class MemberMetrics {
     this.#backupAt = backupAt ?? this.#backupAt
     this.engine.backedUp('backup', this.#backupAt, this.#clock.now())
     this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
+    const owned = member.shards.flatMap(
+      ({ service, shard }) => (shard?.host.isOver === false && service) || [],
+    )
+    this.engine.setSuspended((await Promise.all(owned.map(suspendedCounts))).flat())
     this.engine.paused.set(Number(member.membership.pause !== undefined))
     const load = this.#load.of(loadsOf(member))
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`

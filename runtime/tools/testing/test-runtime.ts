@@ -49,6 +49,7 @@ import {
   withReplacement,
 } from './replaced-activities.js'
 import { SchemaClock } from './schema-clock.js'
+import { StuckWaits } from './stuck-waits.js'
 import { realTime, SkippingClock, VirtualClock } from './virtual-clock.js'
 
 /** A recorded call of an activity. */
@@ -163,6 +164,10 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly #instruments: Instruments | undefined
   readonly #schemas: SchemaClock
   readonly #logger: HostLogger
+  readonly #stuckWaits = new StuckWaits(
+    () => this.engine,
+    () => this.#untilIdle(),
+  )
   readonly actor: Runtime['actor']
   readonly list: Runtime['list']
   readonly batch: Runtime['batch']
@@ -205,7 +210,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       limits,
       logger,
       queues: options.queues,
-      hooks: hooksOf(options as Hooks),
+      hooks: this.#watchWaits(hooksOf(options as Hooks)),
       mintId: sequentialIds('test'),
       storeId: 'test',
       openJournal: () => this.#openJournal(limits),
@@ -305,6 +310,19 @@ export class VirtualTimeRuntime implements TestRuntime {
     return this.stop()
   }
 
+  /** Returns the hooks for the engine. */
+  #watchWaits(hooks: Hooks): Hooks {
+    this.clock.watchWait = (address, fail, isDefault) =>
+      this.#stuckWaits.add({ address, fail, isEndless: isDefault && this.clock instanceof SkippingClock })
+    return {
+      ...hooks,
+      onActorError: report => {
+        this.#stuckWaits.note(report)
+        return hooks.onActorError?.(report)
+      },
+    }
+  }
+
   #openJournal(limits: Limits): Journal {
     const options = {
       path: this.directory,
@@ -367,6 +385,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   async #untilSkippable(): Promise<void> {
     for (let position = -1, since = 0; ; await realTime.pause()) {
       await this.#untilIdle()
+      if (this.#stuckWaits.checking > 0) continue
       const { host, journal } = this.engine.shard
       if (host.isOver || !host.queues.awaitsWorkers || journal.position === this.#workersGivenUpAt) return
       if (journal.position !== position) [position, since] = [journal.position, realTime.elapsed()]

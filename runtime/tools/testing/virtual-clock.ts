@@ -38,6 +38,7 @@ interface Alarm {
 
 /** A manually advanced clock. Only delays are virtual: `soon` uses the real event loop. */
 export class VirtualClock implements Clock {
+  watchWait: Clock['watchWait']
   #now: number
   #order = 0
   readonly #alarms = new Set<Alarm>()

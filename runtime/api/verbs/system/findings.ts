@@ -135,6 +135,7 @@ function problemFindings(about: string, groups: ActorFigures['problems'], advice
 
 export function actorFindings(figures: ActorFigures): Finding[] {
   const { deadLetters, lettersExpireAt, quarantined, retrying, failed } = figures
+  const suspended = figures.problems.filter(({ kind }) => kind === 'suspended')
   const actors = (
     about: string,
     { count, first }: Found,
@@ -155,11 +156,18 @@ export function actorFindings(figures: ActorFigures): Finding[] {
             "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
         },
     ...(lettersExpireAt === undefined ? [] : [expiryFinding(lettersExpireAt)]),
+    ...problemFindings(
+      'suspended actors',
+      suspended,
+      "'perdure problems' shows the bug: deploy a fix or roll back",
+    ),
     actors(
       'quarantined actors',
       quarantined,
       STORED_NAME.warning,
-      "'perdure list --quarantined' lists them; each waits for 'perdure release'",
+      suspended.length > 0
+        ? "these include the suspended ones: 'perdure list --quarantined' tells them apart"
+        : "'perdure list --quarantined' lists them; each waits for 'perdure release'",
     ),
     actors(
       'retrying activities',

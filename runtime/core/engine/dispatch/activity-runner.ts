@@ -391,7 +391,16 @@ export class ActivityRunner {
     // A step that runs at most once is not recorded as started while its function cannot be found.
     if (type === 'attempt' && invocation.inline && this.#inlineStep(token, src) === undefined) return
     if (type !== undefined) this.#submitOperation({ type, token }, trace)
-    else if (!isSuspect(task) || !this.#suspects.delays({ token, src, task, trace }))
+    else if (
+      !isSuspect(task) ||
+      !this.#suspects.delays({
+        token,
+        src,
+        task,
+        trace,
+        edition: editionAt(instance.binding, this.#options.format?.()),
+      })
+    )
       this.#enqueue(instance, invocation, task, source, token, now)
   }
 

@@ -119,7 +119,9 @@ export class Suspects {
   }
 
   /** A single crash while it ran alone is no proof, since something else may have ended the process. */
-  #isProven({ task: { begunWith, deaths = 0 } }: Suspect): boolean {
+  #isProven({ task: { begunWith, deaths = 0 }, edition }: Suspect): boolean {
+    // In edition 2 the activity does not fail. Its actor is suspended after `SUSPENDING_CRASHES`.
+    if (edition === 2) return false
     return begunWith === 0 && deaths >= SUSPECT_CRASHES + this.#deps.limits.poisonAttemptsMax - 1
   }
 

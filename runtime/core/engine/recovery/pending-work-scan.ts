@@ -14,7 +14,7 @@ import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { Extension, Host } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import type { PoolKind } from '../step/attempt-commands.js'
-import type { ActorWork } from '../step/lost-attempts.js'
+import { type ActorWork, SUSPENDING_CRASHES } from '../step/lost-attempts.js'
 import type { LostAttempts } from './lost-attempts.js'
 
 interface ScanDeps extends Pick<ShardOptions, 'journal' | 'bindings' | 'limits' | 'logger' | 'time'> {
@@ -194,6 +194,7 @@ export class PendingWorkScan implements Extension {
         itemsOf(invocation.tasks).some(
           ({ state }, index) =>
             ((state === 'waiting' || state === 'elsewhere') && this.#deps.time === 'event') ||
+            (taskAt(after[at]!, index)!.deaths ?? 0) >= SUSPENDING_CRASHES ||
             (state !== 'offered' && taskAt(after[at]!, index)!.state === 'offered') ||
             (state !== 'parked' && taskAt(after[at]!, index)!.state === 'parked'),
         ),

@@ -21,6 +21,7 @@ import { required } from '../../../../actors/util/invariant.js'
 import { keyNumberOf } from './key-hashes.js'
 
 export interface Suspect {
+  readonly edition: Edition
   readonly token: InvocationToken
   readonly src: string
   readonly task: Task

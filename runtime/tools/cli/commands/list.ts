@@ -121,7 +121,11 @@ async function printRows(
       actor: actor => actor.id,
       state: actor => formatState(actor.value),
       status: actor =>
-        [actor.status, actor.quarantined && 'quarantined', actor.retrying && 'retrying']
+        [
+          actor.status,
+          actor.quarantined && (actor.suspended ? 'suspended' : 'quarantined'),
+          actor.retrying && 'retrying',
+        ]
           .filter(Boolean)
           .join(', '),
       tags: actor => actor.tags.join(' '),

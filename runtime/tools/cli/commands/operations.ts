@@ -46,9 +46,9 @@ async function terminate(actor: Address, reason: string, flags: SourceFlags): Pr
 
 export function quarantineCommand(): Command {
   const command = new Command('quarantine')
-    .summary('suspend an actor')
+    .summary('pause an actor')
     .description(
-      'Suspend an actor and its children. Timers and activities wait. Commands whose sender waits for a reply are ' +
+      'Pause an actor and its children. Timers and activities wait. Commands whose sender waits for a reply are ' +
         'refused, and all others are held until the release. Other actors are not affected. Works on a stopped runtime too.',
     )
     .argument('<actor>', 'TYPE/KEY', address)
@@ -68,6 +68,7 @@ export function releaseCommand(): Command {
     )
     .argument('<actor>', 'TYPE/KEY', address)
     .addOption(reasonOption())
+    .option('--drop', 'resume a suspended actor without the command that has suspended it')
     .action(release)
   return withHelp(withSourceOptions(command), ['release order/o-1'])
 }
@@ -77,7 +78,9 @@ async function quarantine(actor: Address, reason: string, flags: Flags): Promise
   printReceipt(receipt, `${actor} is quarantined`, flags)
 }
 
-async function release(actor: Address, flags: Flags): Promise<void> {
-  const receipt = await withApi(flags, api => api.release({ address: actor, reason: flags.reason }))
+async function release(actor: Address, flags: Flags & { readonly drop?: boolean }): Promise<void> {
+  const receipt = await withApi(flags, api =>
+    api.release({ address: actor, reason: flags.reason, drop: flags.drop }),
+  )
   printReceipt(receipt, `${actor} is released`, flags)
 }

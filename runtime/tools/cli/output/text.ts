@@ -36,7 +36,7 @@ export function viewText(view: ActorView): string {
     ['cancelled', view.cancelled],
     ['terminated', view.terminated],
     ['started by', view.startedBy],
-    ['quarantine', quarantine && quarantineText(quarantine)],
+    [quarantine?.error ? 'suspended' : 'quarantine', quarantine && quarantineText(quarantine)],
     ...heartbeats.map((heartbeat): [string, string] => ['heartbeat', heartbeatText(heartbeat)]),
     ...firstLines('activity', pending, pendingText),
     ...firstLines('timer', timers, timerText),
@@ -50,8 +50,8 @@ export function viewText(view: ActorView): string {
   ])
 }
 
-function quarantineText({ reason, since, held }: QuarantineView): string {
-  return `${reason}, since ${formatTime(since)}; ${held} commands are held until it is released`
+function quarantineText({ reason, since, held, error }: QuarantineView): string {
+  return `${reason}, since ${formatTime(since)}; ${held} commands are held until it is ${error ? 'fixed' : 'released'}`
 }
 
 /** Prints one line for each item, and the number of those left out. */

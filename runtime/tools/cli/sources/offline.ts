@@ -92,7 +92,15 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
         writePause(path, undefined)
         return { wasPaused }
       }),
-    release: request => commit(request.address, { type: 'release' }, callerOf(request)),
+    async release(request) {
+      if (request.drop === true)
+        throw new UnavailableError(
+          'a command can be dropped only while a runtime is running',
+          request.address,
+          false,
+        )
+      return commit(request.address, { type: 'release' }, callerOf(request))
+    },
   }
 }
 

@@ -172,7 +172,12 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
       <>
         <Copy what="the id" text={() => id} />
         <StatusBadge status={status} />
-        {quarantine && <Badge tone="warning">Quarantined</Badge>}
+        {quarantine &&
+          (quarantine.error ? (
+            <Badge tone="danger">Suspended</Badge>
+          ) : (
+            <Badge tone="warning">Quarantined</Badge>
+          ))}
         {pending?.some(work => work.error !== undefined && work.state !== 'parked') && (
           <Badge tone="warning">Retrying</Badge>
         )}

@@ -15,9 +15,15 @@ import { UpgradeOfActor } from '../upgrade-preview.js'
 export function Operations({ actor, newest }: { actor: ActorView; newest: string | undefined }) {
   const isActive = actor.status === 'active'
   const isRoot = parentOf(actor.id) === undefined
-  const isRunning = isActive && actor.quarantine === undefined
+  const isSuspended = actor.quarantine?.error !== undefined
+  const isRunning = isActive && (actor.quarantine === undefined || isSuspended)
   return (
     <>
+      {isSuspended && (
+        <Button verb="release" onClick={() => dropCommand(actor)}>
+          Drop command
+        </Button>
+      )}
       {isRunning && isRoot && newest !== undefined && newest !== actor.version && (
         <Button verb="upgrade" onClick={() => upgrade(actor)}>
           Upgrade
@@ -169,6 +175,23 @@ export function release({ id: address, at: seenAt, quarantine }: ActorView): voi
     reason: 'optional',
     run: reason => call('release', { address, commandId, seenAt, reason }),
     done: 'The actor is released.',
+  })
+}
+
+function dropCommand({ id: address, at: seenAt }: ActorView): void {
+  const commandId = newId()
+  confirm({
+    title: `Drop the command that suspended ${addressText(address)}?`,
+    body: (
+      <p>
+        The actor continues without it. An event is lost, a timer never fires, and a result becomes an error.
+        If the code is at fault, deploy a fix instead.
+      </p>
+    ),
+    action: 'Drop command',
+    reason: 'optional',
+    run: reason => call('release', { address, commandId, seenAt, reason, drop: true }),
+    done: 'The command is dropped.',
   })
 }
 

@@ -112,12 +112,13 @@ function Since({ at }: { at: number }) {
 }
 
 function Status({
-  actor: { status, retrying, quarantined },
+  actor: { status, retrying, quarantined, suspended },
   why,
 }: {
   actor: ListedView
   why: WhyView | undefined
 }) {
+  if (suspended) return <Badge tone="danger">Suspended</Badge>
   if (quarantined) return <Badge tone="warning">Quarantined</Badge>
   if (retrying || why?.kind === 'retry') return <Badge tone="warning">Retrying</Badge>
   return why !== undefined && isStuck(why.kind) ? (

@@ -1,0 +1,78 @@
+/**
+ * Fails the waits of a test that would hang. In production a suspended actor waits for a deploy, and an activity is retried until its
+ * service is back. A test would only time out, and not show the error.
+ */
+
+import { toTracedError } from '../../../actors/codec/codec.js'
+import { PerdureError, type TracedErrorValue } from '../../../actors/errors/errors.js'
+import { errorOf } from '../../../actors/errors/wire-error.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorErrorReport } from '../../core/engine/index.js'
+import type { EmbeddedRuntime } from '../../hosts/embedded/embedded-runtime.js'
+
+/** How many failed attempts of one call a wait skips time over. With the default backoff they take about 12 hours. */
+const SKIPPED_ATTEMPTS_MAX = 200
+
+interface Wait {
+  readonly address: Address
+  /** Whether it skips time without a timeout in virtual time. */
+  readonly isEndless: boolean
+  readonly fail: (error: unknown) => void
+}
+
+export class StuckWaits {
+  readonly #engine: () => EmbeddedRuntime
+  readonly #untilIdle: () => Promise<void>
+  readonly #waits = new Set<Wait>()
+  /** The error of each actor's last suspension, with its stack. */
+  readonly #bugs = new Map<Address, TracedErrorValue>()
+  /** While this is above 0, skipping time could let a deadline hide a bug. */
+  checking = 0
+
+  constructor(engine: () => EmbeddedRuntime, untilIdle: () => Promise<void>) {
+    this.#engine = engine
+    this.#untilIdle = untilIdle
+  }
+
+  /** Returns a function that removes the wait. */
+  add(wait: Wait): () => void {
+    this.#waits.add(wait)
+    if (this.#bugs.size > 0) void this.#failIfSuspended(wait)
+    return () => void this.#waits.delete(wait)
+  }
+
+  note({ kind, actor, error, activity, attempt = 1 }: ActorErrorReport): void {
+    if (kind === 'suspended') {
+      this.#bugs.set(actor.id, toTracedError(error))
+      for (const wait of this.#waits) void this.#failIfSuspended(wait)
+    }
+    if (kind !== 'attempt' || attempt % SKIPPED_ATTEMPTS_MAX !== 0) return
+    if (this.#engine().shard.host.read(actor.id)?.binding.edition !== 2) return
+    const message =
+      `${actor.id}: '${activity}' has failed ${attempt} times, and is still retried: ${error.message}. ` +
+      "To skip more time, give the wait a 'timeoutMs'"
+    for (const { isEndless, fail } of this.#waits)
+      if (isEndless) fail(new PerdureError('StepFailed', message, { actorId: actor.id, cause: error }))
+  }
+
+  /** The suspended actor may also be a child, or an actor that the awaited one waits for. */
+  async #failIfSuspended(wait: Wait): Promise<void> {
+    this.checking++
+    try {
+      // The awaited state may be on its way, or the shard may be about to resume the actor.
+      await this.#untilIdle()
+      const why = this.#waits.has(wait)
+        ? await this.#engine().service.api.why({ address: wait.address })
+        : undefined
+      const bug = why?.kind === 'suspended' ? this.#bugs.get(why.actor) : undefined
+      if (why === undefined || bug === undefined) return
+      const message = `${why.actor} is suspended by a bug in its code: ${bug.message}`
+      wait.fail(new PerdureError('StepFailed', message, { actorId: why.actor, cause: errorOf(bug) }))
+    } catch (error) {
+      // A runtime that stops or crashes meanwhile deals with its waits itself.
+      if (!(error instanceof PerdureError)) wait.fail(error)
+    } finally {
+      this.checking--
+    }
+  }
+}

@@ -1,0 +1,338 @@
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { assign, setup } from 'xstate'
+import type { Limits } from '../../../../../actors/limits/limits.js'
+import type { AnyDefinition } from '../../../../../machines/index.js'
+import { findingsOf } from '../../../../../runtime/api/verbs/system/findings.js'
+import {
+  type ActorErrorReport,
+  activity,
+  calls,
+  createRuntime,
+  defineMachine,
+  defineWorkflow,
+  ref,
+} from '../../../../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { assertRefolds, deadLetters, gate, listeningLogger } from '../../../../support/engine-fixture.js'
+import { temporaryDirectory } from '../../../../support/journal-files.js'
+
+const PAID = { type: 'PAID' } as const
+const SUSPENDED = { code: 'Unavailable', message: /is suspended.*no zip/ }
+
+/** Actors whose code has a bug until `fix` is called. */
+function shop(t: TestContext, limits: Partial<Limits> = {}) {
+  let isBroken = true
+  const zip = () => {
+    if (isBroken) throw new TypeError('no zip')
+    return '1010'
+  }
+  const quote = activity(async () => 1)
+  const machine = setup({ actors: { quote } }).createMachine({
+    context: { zip: '', notes: 0 },
+    initial: 'open',
+    on: {
+      NOTE: { actions: assign({ notes: ({ context }) => context.notes + 1 }) },
+      MOVE: { actions: assign({ zip }) },
+    },
+    states: {
+      open: {
+        invoke: { src: 'quote', onDone: { actions: assign({ zip }) }, onError: 'unquoted' },
+        after: { 3600000: 'late' },
+        on: { PAID: 'paid' },
+      },
+      unquoted: { after: { 60000: { target: 'late', actions: assign({ zip }) } } },
+      paid: {},
+      late: {},
+    },
+  })
+  const order = defineMachine({ type: 'order', version: '1', machine })
+  const wallet = defineWorkflow({
+    type: 'wallet',
+    types: { events: PAID },
+    version: '1',
+    *run({ receive, reply }) {
+      for (let paid = 1; ; paid++) reply(yield* receive('PAID'), `${zip()} ${paid}`)
+    },
+  })
+  const label = defineWorkflow({
+    type: 'label',
+    version: '1',
+    actors: { quote },
+    *run({ quote }) {
+      return `${zip()} ${yield* quote()}`
+    },
+  })
+  const parcel = defineWorkflow({
+    type: 'parcel',
+    version: '1',
+    actors: { label, pay: calls(wallet) },
+    *run({ label, pay, key, all, sendTo }) {
+      if (key === 'pays') return yield* pay({ key: 'w', event: PAID })
+      if (key === 'sends') return sendTo(ref('order', 'o'), PAID)
+      return yield* all([label(), label()])
+    },
+  })
+  const reports: ActorErrorReport[] = []
+  const onActorError = (report: ActorErrorReport) => reports.push(report)
+  const actors = [order, wallet, label, parcel]
+  const rt = new VirtualTimeRuntime({ actors, limits, logger: listeningLogger(), onActorError })
+  t.after(() => rt.stop())
+  const { api } = rt.engine.service
+  return {
+    ...{ rt, api, order, wallet, label, parcel, reports },
+    view: async (address: string) => (await api.get({ address }))!,
+    async suspendedOrder(key = 'o') {
+      await rt.actor(order, key).start(undefined)
+      await rt.advance(0)
+      return rt.actor(order, key)
+    },
+    fix() {
+      isBroken = false
+    },
+    async deployFix() {
+      isBroken = false
+      await rt.crash()
+      await rt.advance(0)
+    },
+  }
+}
+
+test('after the fix, a payment that came in time beats its deadline, and a late one does not', async t => {
+  const { rt, suspendedOrder, deployFix, view } = shop(t)
+  const keys = Array.from({ length: 20 }, (_, index) => `o-${index}`)
+  const [early, late, delayed] = await Promise.all(keys.map(suspendedOrder))
+  await delayed!.send(PAID, { delayMs: '30m' })
+  await rt.advance('59m')
+  await early!.send(PAID)
+  await early!.send({ type: 'NOTE' }, { id: 'n' })
+  assert.equal((await early!.send({ type: 'NOTE' }, { id: 'n' })).duplicate, true)
+  await rt.advance('2m')
+  await late!.send(PAID)
+  assert.equal((await view(late!.id)).value, 'open')
+  await deployFix()
+  const values = await Promise.all(keys.map(async key => (await view(`order/${key}`)).value))
+  assert.deepEqual(values, ['paid', 'late', 'paid', ...Array(17).fill('late')])
+  assert.deepEqual((await view(early!.id)).context, { zip: '1010', notes: 1 })
+  assert.equal(rt.calls('quote').length, 20)
+  assert.deepEqual(deadLetters(rt), [])
+  assertRefolds(rt)
+})
+
+test('a try that fails writes nothing, and an overdue timer precedes an event that follows the release', async t => {
+  const { rt, suspendedOrder, fix, view } = shop(t)
+  const order = await suspendedOrder()
+  await rt.advance('2h')
+  const { position } = rt.engine.shard.journal
+  await assert.rejects(order.release(), SUSPENDED)
+  await rt.crash()
+  await rt.advance(0)
+  assert.equal(rt.engine.shard.journal.position, position)
+  fix()
+  await Promise.all([order.release(), order.send(PAID)])
+  assert.equal((await view(order.id)).value, 'late')
+})
+
+test('a suspension shows in problems, lists, doctor, why and onActorError, until it ends', async t => {
+  const { rt, api, suspendedOrder, deployFix, reports } = shop(t)
+  const { id: address } = await suspendedOrder()
+  rt.engine.shard.journal.materialize()
+  const { problems } = await api.problems({})
+  assert.deepEqual(
+    problems.map(({ kind, activity, message, count }) => [kind, activity, message, count]),
+    [['suspended', 'quote', 'no zip', 1]],
+  )
+  assert.equal((await api.list({ type: 'order' }))[0]?.suspended, true)
+  assert.equal(
+    (await findingsOf(api)).find(({ about }) => about === 'suspended actors')?.found,
+    '1 (order/o)',
+  )
+  assert.match(problems[0]!.example.error!.stack!, /suspension\.test/)
+  assert.equal(
+    (await api.why({ address }))?.sentence,
+    'is suspended by a bug (TypeError) until its code is fixed',
+  )
+  await deployFix()
+  assert.deepEqual(
+    reports.map(({ kind, error }) => [kind, error.message]),
+    [['suspended', 'no zip']],
+  )
+  assert.deepEqual((await api.problems({})).problems, [])
+})
+
+test('a held cancellation takes effect after the fix, and a termination at once', async t => {
+  const { rt, suspendedOrder, deployFix, view } = shop(t)
+  const [canceled, terminated] = [await suspendedOrder('c'), await suspendedOrder('t')]
+  await canceled.cancel('no need')
+  await terminated.terminate('no need')
+  assert.deepEqual(
+    [(await view(canceled.id)).status, (await view(terminated.id)).status],
+    ['active', 'stopped'],
+  )
+  await deployFix()
+  assert.equal((await view(canceled.id)).status, 'stopped')
+  assertRefolds(rt)
+})
+
+test('a reset ends the suspension, and a quarantine replaces it with its commands', async t => {
+  const { rt, suspendedOrder, fix, deployFix, view } = shop(t)
+  const [reset, quarantined] = [await suspendedOrder('r'), await suspendedOrder('q')]
+  await Promise.all([reset.send(PAID), quarantined.send(PAID)])
+  await rt.advance('2h')
+  await quarantined.quarantine('wait')
+  fix()
+  await reset.reset({ toSeq: 1, reason: 'again' })
+  assert.equal((await view(reset.id)).value, 'paid')
+  await deployFix()
+  assert.equal((await view(quarantined.id)).value, 'open')
+  await quarantined.release()
+  assert.equal((await view(quarantined.id)).value, 'paid')
+  assertRefolds(rt)
+})
+
+test('an actor that had no room for a command waits for an operator', async t => {
+  const { rt, parcel, suspendedOrder, deployFix, view } = shop(t, { heldCommandsMax: 1 })
+  const order = await suspendedOrder()
+  await assert.rejects(order.send(PAID), SUSPENDED)
+  assert.equal((await view(order.id)).quarantine?.needsOperator, undefined)
+  await rt.actor(parcel, 'sends').start()
+  await deployFix()
+  assert.equal(deadLetters(rt).length, 1)
+  assert.equal((await view(order.id)).quarantine?.needsOperator, true)
+  await order.release()
+  assert.equal((await view(order.id)).quarantine, undefined)
+  assertRefolds(rt)
+})
+
+test('an activity that has ended its process ten times suspends its actor', async t => {
+  let isFatal = true
+  const render = activity(() => (isFatal ? new Promise<string>(() => {}) : Promise.resolve('done')))
+  const report = defineWorkflow({
+    type: 'report',
+    version: '1',
+    actors: { render },
+    *run({ render }) {
+      return yield* render()
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [report], activityWaitMs: 0, logger: listeningLogger() })
+  t.after(() => rt.stop())
+  const run = rt.actor(report, 'r')
+  await run.start()
+  for (let crashes = 0; crashes < 12; crashes++) {
+    await rt.advance(0)
+    await rt.crash()
+  }
+  assert.equal(rt.calls('render').length, 10)
+  assert.match((await rt.engine.service.api.get({ address: run.id }))!.quarantine!.reason, /ended 10 times/)
+  isFatal = false
+  await run.release()
+  await rt.advance('1m')
+  assert.equal(await run.output(), 'done')
+  assertRefolds(rt)
+})
+
+test('a refused call is not kept, while sends and the calls of actors are', async t => {
+  const { rt, api, wallet, parcel, deployFix } = shop(t)
+  const account = rt.actor(wallet, 'w')
+  await account.start()
+  await assert.rejects(account.call(PAID, { id: 'click' }), SUSPENDED)
+  await assert.rejects(account.ask(PAID), SUSPENDED)
+  await api.send({ address: account.id, event: PAID })
+  await rt.actor(parcel, 'pays').start()
+  await assert.rejects(rt.actor(parcel, 'pays').output(), /wallet\/w is suspended.*no zip/)
+  await deployFix()
+  assert.equal(await rt.actor(parcel, 'pays').output(), '1010 2')
+  assert.equal(await account.call(PAID, { id: 'click' }), '1010 3')
+  assert.deepEqual(deadLetters(rt), [])
+  assertRefolds(rt)
+})
+
+test("a throw on a machine's event or in a root's start is only a refusal, and leaves the id free", async t => {
+  const { rt, label, suspendedOrder, fix, view, reports } = shop(t)
+  const order = await suspendedOrder()
+  await order.release({ drop: true })
+  await assert.rejects(order.send({ type: 'MOVE' }, { id: 'm' }), { code: 'StepFailed' })
+  await assert.rejects(rt.actor(label, 'l').start(), { code: 'StepFailed' })
+  assert.equal((await view(order.id)).quarantine, undefined)
+  assert.deepEqual(
+    reports.map(({ kind }) => kind),
+    ['suspended', 'refusal', 'refusal'],
+  )
+  assert.deepEqual(deadLetters(rt), [])
+  fix()
+  assert.equal((await order.ask({ type: 'MOVE' }, { id: 'm' })).snapshot.context.zip, '1010')
+  assertRefolds(rt)
+})
+
+test('a dropped result becomes an error, and a dropped timer never fires', async t => {
+  const { rt, suspendedOrder, view } = shop(t)
+  const order = await suspendedOrder()
+  await order.release({ drop: true })
+  await rt.advance('2m')
+  await order.send({ type: 'NOTE' })
+  assert.equal((await view(order.id)).quarantine?.held, 1)
+  await order.release({ drop: true })
+  await rt.advance('1d')
+  const { value, context, quarantine } = await view(order.id)
+  assert.deepEqual([value, context, quarantine], ['unquoted', { zip: '', notes: 1 }, undefined])
+  assertRefolds(rt)
+})
+
+test('a bug in the first step of children suspends their parent, and they start after the fix', async t => {
+  const { rt, api, parcel, deployFix } = shop(t)
+  const [run, terminated] = [rt.actor(parcel, 'p'), rt.actor(parcel, 't')]
+  await Promise.all([run.start(), terminated.start()])
+  await assert.rejects(run.output(), /parcel\/p is suspended.*no zip/)
+  await assert.rejects(run.release(), SUSPENDED)
+  await terminated.terminate('no need')
+  await deployFix()
+  assert.deepEqual(await run.output(), ['1010 1', '1010 1'])
+  assert.equal(rt.calls('quote').length, 2)
+  assert.deepEqual((await api.problems({})).problems, [])
+  assertRefolds(rt)
+})
+
+test('a wait that skips time fails with the error of an activity that never succeeds', async t => {
+  const charge = activity(() => Promise.reject(new Error('no gateway')))
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { charge },
+    *run({ charge }) {
+      yield* charge()
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [order], skipTime: true, logger: listeningLogger() })
+  t.after(() => rt.stop())
+  await rt.actor(order, 'o').start()
+  await assert.rejects(rt.actor(order, 'o').output(), /'charge' has failed 200 times.*no gateway/)
+})
+
+test('an upgrade resumes a suspended run with the result that it holds', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const quote = activity(async () => 7)
+  const define = (version: string, digits: number, previous: AnyDefinition[] = []) =>
+    defineWorkflow({
+      type: 'offer',
+      version,
+      previous,
+      actors: { quote },
+      *run({ quote }) {
+        return (yield* quote()).toFixed(digits)
+      },
+    })
+  const first = define('1', -1)
+  const second = define('2', 2, [first])
+  const suspended = gate<unknown>()
+  const options = { path, logger: listeningLogger(), onActorError: suspended.open }
+  {
+    await using runtime = await createRuntime({ ...options, actors: [first] })
+    await runtime.actor(first, 'o').start()
+    await suspended.opened
+  }
+  await using runtime = await createRuntime({ ...options, actors: [second] })
+  await runtime.actor(second, 'o').upgrade()
+  assert.equal(await runtime.actor(second, 'o').output(), '7.00')
+})
