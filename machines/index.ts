@@ -66,3 +66,4 @@ export type {
   WorkflowSteps,
 } from './workflow/types.js'
 export { undo } from './workflow/undo.js'
+export { ResultGuards } from './workflow/guarded-result.js'

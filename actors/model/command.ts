@@ -152,6 +152,8 @@ export type Operation =
     }
   /** Resumes a suspended actor without the command whose step has failed. */
   | { readonly type: 'dropCommand' }
+  /** Repeats the call with that idempotency key, whose result a suspended actor needs and which could not be stored. */
+  | { readonly type: 'repeatCall'; readonly key: string }
   /** From a parent: start as its child, under this invocation. */
   | {
       readonly type: 'spawn'

@@ -3,6 +3,7 @@
  * stimulus.
  */
 
+import { type UnstoredResult } from './unstored-result.js'
 import type { SplitBytes, StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, PerdureError, TracedErrorValue } from '../errors/errors.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
@@ -184,6 +185,8 @@ export interface ActorLogic<State = unknown> {
   readonly sourceNames?: readonly string[] | undefined
   /** Whether those checks must accept other names too, since they may be those of inline steps. */
   readonly hasUndeclaredSteps?: boolean | undefined
+  /** Replaces the markers in the results that an encoded state has recorded. A logic with this method guards its markers itself. */
+  mapUnstored?(state: Uint8Array, replace: (result: UnstoredResult) => unknown): Uint8Array
   /**
    * Returns the state as plain data for digests, so equal states must give equal data. If `formats` allows
    * it, a running hash may replace a large part.

@@ -222,6 +222,8 @@ export interface Invocation {
   readonly keySeed?: string
   /** Set for an inline step, whose `src` is only its name. */
   readonly inline?: InlinePolicy
+  /** The id of the call that it repeats. It runs although its actor is suspended (runtime/core/engine/step/repeated-call.ts). */
+  readonly repeats?: string
 }
 
 /**

@@ -182,6 +182,7 @@ export const invocationFields = fields<Invocation>()(
   'keyPrefix',
   'inline',
   'keySeed',
+  'repeats',
 )
 /** `actor` comes late so that it can be omitted: it is usually the command's target. */
 export const tokenFields = fields<InvocationToken>()(

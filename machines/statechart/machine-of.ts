@@ -58,6 +58,7 @@ export function wrapLogic(logic: ActorLogic, members: Partial<ActorLogic>): Acto
     sourceNames: logic.sourceNames,
     hasUndeclaredSteps: logic.hasUndeclaredSteps,
     inlineStep: logic.inlineStep?.bind(logic),
+    mapUnstored: logic.mapUnstored?.bind(logic),
     items: logic.items,
     reader: logic.reader,
     calls: logic.calls,

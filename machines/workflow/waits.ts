@@ -3,12 +3,14 @@
  * their outcomes are recorded and resume their branches.
  */
 
+import { ResultGuards } from './guarded-result.js'
+import { hasUnstored } from '../../actors/model/unstored-result.js'
 import { copyKnown } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { restoreListedClass } from '../../actors/errors/listed-class.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type Effect, isCancellable, type Source } from '../../actors/model/logic.js'
+import { type ActivitySource, type Effect, isCancellable, type Source } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { type ActorKind, type Branch, Wait, type WaitTimer } from './branch.js'
 import { accepts, askingConditions } from './conditions.js'
@@ -42,6 +44,9 @@ export class Waits {
   #polls: Set<Wait> | undefined
   #timersBegun = 0
   #receivedHash = 0
+  #guards: ResultGuards | undefined
+  /** The inline steps whose results were not stored. */
+  #repeatable: Map<string, ActivitySource> | undefined
   #endingCount = 0
   /** Whether any `receive` of this body has had a condition. */
   #hasConditions = false
@@ -159,6 +164,7 @@ export class Waits {
 
   /** Ends an entry: starts the queued calls and sets the queued timers that there is room for. */
   close(): void {
+    this.#guards?.assertUnused()
     const { queue } = this
     if (queue.isEmpty) return
     for (const kind of [INVOCATION, CHILD] as const)
@@ -221,7 +227,18 @@ export class Waits {
       branch.claims = [{ id, event, copy: value as ActorEvent }]
       this.received = (this.received ?? new WeakMap()).set(value as object, outcome.call)
     }
-    branch.schedule({ ok: true, value })
+    branch.schedule({ ok: true, value: hasUnstored(value) ? this.#guarded(value, wait) : value })
+  }
+
+  #guarded(output: unknown, { id, inline }: Wait): unknown {
+    if (inline !== undefined) this.#repeatable = (this.#repeatable ?? new Map()).set(id, inline)
+    this.#guards ??= new ResultGuards(true)
+    return this.#guards.guarded(output, inline ?? this.#sources?.get(nameOf(id)))
+  }
+
+  /** An inline step that is pending, or that may be repeated. */
+  inlineStep(id: string): ActivitySource | undefined {
+    return this.pending.get(id)?.inline ?? this.#repeatable?.get(id)
   }
 
   /** Ends the wait of a branch that was stopped, or asks its actor to end. */

@@ -4,6 +4,8 @@
  * body is restored by replaying the outcomes.
  */
 
+import { mapResults } from './guarded-result.js'
+import { mapUnstored, type UnstoredResult } from '../../actors/model/unstored-result.js'
 import { inspect, types } from 'node:util'
 import * as codec from '../../actors/codec/codec.js'
 import {
@@ -44,8 +46,8 @@ import type { StoredCall } from './calls.js'
 import { canRunBy, newBody, rulesFor } from './legacy.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
-import { nameOf } from './pending-waits.js'
 import { recordedCompensations } from './recorded-compensations.js'
+import { isCallName, nameOf } from './pending-waits.js'
 import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
 import {
   CONTEXT_WARNING,
@@ -375,15 +377,26 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   inlineStep(state: WorkflowState, self: string, { id }: { readonly id: string }): ActivitySource {
-    const known = State.peek(state, this.definition)?.waits.pending.get(id)?.inline
+    const known = State.peek(state, this.definition)?.waits.inlineStep(id)
     if (known !== undefined) return known
     const body = restoredBody(this.definition, state, self)
     State.keep(state, body)
-    const wait = body.waits.pending.get(id)
     // Changed code may have made an activity of the step.
-    const source = wait && (wait.inline ?? this.source(nameOf(id)))
+    const source = body.waits.inlineStep(id) ?? this.source(nameOf(id))
     if (source?.kind !== 'activity') throw changedStep(id, body)
     return source
+  }
+
+  mapUnstored(state: Uint8Array, replace: (result: UnstoredResult) => unknown): Uint8Array {
+    const { recorded, data } = readWorkflowState(state)
+    const { head } = recorded.flatMap(outcome => {
+      const name = nameOf(outcome.id)
+      if ('error' in outcome || !isCallName(name)) return outcome
+      const source = this.source(name)
+      const output = source ? mapResults(outcome.output, source, replace) : mapUnstored(outcome.output, false, replace)
+      return { ...outcome, output }
+    })
+    return writeWorkflowState(head, data)
   }
 
   canonical({ recorded, data }: WorkflowState, formats?: FormatGate): unknown {

@@ -291,7 +291,7 @@ export class QueueIndex {
     for (let at = 0; at < count; at++) {
       const index = indexes?.[at] ?? at
       const task = taskAt(invocation, index)!
-      const state = stateOf(task, actor)
+      const state = stateOf(task, invocation, actor)
       if (state === undefined) continue
       const found = this.#actors.get(address)?.get(invocation.epoch, index)
       const old = found !== undefined && isOf(found, actor, invocation) ? found : undefined
@@ -561,7 +561,7 @@ export class QueueIndex {
     if (this.#actors.get(address)?.get(token.epoch, token.task) !== undefined) return
     const invocation = itemsOf(invocations).find(({ epoch }) => epoch === token.epoch)
     const task = invocation && taskAt(invocation, token.task)
-    if (invocation === undefined || task?.attempt !== token.attempt || stateOf(task, actor) !== 'waiting')
+    if (invocation === undefined || task?.attempt !== token.attempt || stateOf(task, invocation, actor) !== 'waiting')
       return
     const policy = policyOf(actor, invocation)
     if (policy === undefined) return
@@ -629,8 +629,8 @@ function isOffered({ state }: Task): boolean {
   return state === 'offered'
 }
 
-function stateOf({ state, lease }: Task, { record }: ActorWork): State | undefined {
-  if (state === 'offered') return record.quarantine === undefined ? 'waiting' : undefined
+function stateOf({ state, lease }: Task, { repeats }: Invocation, { record }: ActorWork): State | undefined {
+  if (state === 'offered') return record.quarantine === undefined || repeats !== undefined ? 'waiting' : undefined
   if (state === 'elsewhere') return lease === undefined ? 'handedOff' : 'leased'
   return state === 'ready' || state === 'started' ? 'local' : undefined
 }

@@ -123,7 +123,7 @@ export interface Steps {
   prepare(command: Command): void
   observe(command: Command): Command
   step(command: Command): StepResult
-  record(stepResult: StepResult, command: Command): void
+  record(stepResult: StepResult, command: Command, delivery?: Delivery): void
   tookEffect(command: Command): void
 }
 

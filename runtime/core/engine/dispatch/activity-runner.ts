@@ -8,6 +8,8 @@
  * has ended is not started again while its outcome is being committed, though the record still contains it.
  */
 
+import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
+import { suspendCommand } from '../step/suspension.js'
 import { toTracedError } from '../../../../actors/codec/codec.js'
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import type { Address } from '../../../../actors/model/address.js'
@@ -285,10 +287,8 @@ export class ActivityRunner {
     if (attempts !== undefined)
       for (const attempt of attempts.all().reverse())
         this.#cancelIfObsolete(instance, attempts, attempt, invocationIn(invocations, attempt.request.token))
-    // In quarantine, running attempts may end and their results are held, but none begins.
-    if (quarantine === undefined)
-      for (const invocation of invocations)
-        this.#dispatch(instance, invocation, undefined, attempts, now, since)
+    // In quarantine, running attempts may end and their results are held, but only a repeated call begins.
+    for (const invocation of invocations) if (quarantine === undefined || invocation.repeats !== undefined) this.#dispatch(instance, invocation, undefined, attempts, now, since)
     this.#finishRun(address, attempts)
   }
 
@@ -479,8 +479,8 @@ export class ActivityRunner {
     const committed = this.#host.read(token.actor)
     const instance = committed && this.#lostAttempts.counted(committed)
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
-    if (instance.record.quarantine !== undefined) return undefined
     const invocation = invocationIn(instance.record.invocations, token)
+    if (instance.record.quarantine !== undefined && invocation?.repeats === undefined) return undefined
     const task = invocation && taskAt(invocation, token.task)
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     if (invocation.isStopping === true || this.#host.pause.delays(instance.record, invocation.src))
@@ -508,10 +508,11 @@ export class ActivityRunner {
     const instance = this.#host.read(actor)
     if (instance === undefined || this.#unreplayable.has(instance)) return undefined
     try {
-      return instance.binding.logic.inlineStep?.(instance.state, actor, { id, src })
+      const call = { id: itemIn(instance.record.invocations, id)?.repeats ?? id, src }
+      return instance.binding.logic.inlineStep?.(instance.state, actor, call)
     } catch (error) {
       this.#unreplayable.add(instance)
-      this.#options.logger.error({ actor, error: toTracedError(error) }, 'a workflow does not replay')
+      this.#host.submit(suspendCommand(instance.record, toTracedError(error), { source: src }))
       return undefined
     }
   }
@@ -538,7 +539,7 @@ export class ActivityRunner {
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
     const { token } = attempt.request
     if (outcome === undefined) this.#interrupted.add(token.actor)
-    else this.#host.submit(resultOf(token, this.#withMember(outcome), attempt.observer?.trace))
+    else if (!this.#suspendsFor(attempt.request, outcome)) this.#host.submit(resultOf(token, this.#withMember(outcome), attempt.observer?.trace))
     this.#release(attempt)
     this.#fill(this.#pools.of(token.actor))
   }
@@ -560,6 +561,16 @@ export class ActivityRunner {
     pool.running++
     this.#keptPlaces.add(free)
     return free
+  }
+
+  /** No further attempt helps a step whose function has used a result that was not stored. The same attempt runs when its actor resumes. */
+  #suspendsFor({ token, src, source }: AttemptRequest, outcome: Outcome): boolean {
+    if (outcome.status !== 'error' || unstoredKeyIn(outcome.error) === undefined) return false
+    const record = this.#hasLeft || source.policy.once ? undefined : this.#host.read(token.actor)?.record
+    if (record === undefined || record.quarantine !== undefined) return false
+    this.#attempts.get(token.actor)?.delete(token)
+    this.#host.submit(suspendCommand(record, { ...outcome.error, stack: outcome.stack }, { source: src }))
+    return true
   }
 
   #handedOff(attempt: Attempt): void {

@@ -3,14 +3,9 @@
  * exactly once, whatever the user's function does. Also holds the argument of that function and the store of heartbeat details.
  */
 
+import { markerOf, unstoredIn } from '../../../../actors/model/unstored-result.js'
 import { isDeepStrictEqual } from 'node:util'
-import {
-  copyKnown,
-  type PayloadCopy,
-  takeIncoming,
-  takePayload,
-  toErrorValue,
-} from '../../../../actors/codec/codec.js'
+import { encodedLength, copyKnown, type PayloadCopy, takeIncoming, takePayload, toErrorValue } from '../../../../actors/codec/codec.js'
 import { stackOf } from '../../../../actors/codec/error-value.js'
 import { PerdureError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
 import { withListedClass } from '../../../../actors/errors/listed-class.js'
@@ -54,6 +49,9 @@ export interface AttemptDeps {
   handedOff(attempt: Attempt): void
   storedState?: ActivityCall['storedState']
 }
+
+/** A marker holds the input of its call up to this size, so that the call can be repeated after its task has ended. */
+const MARKED_INPUT_BYTES_MAX = 4 * 1024
 
 const nothing = () => {}
 
@@ -332,6 +330,7 @@ export class Attempt {
     let output: unknown
     try {
       output = this.#within('a result', takeIncoming(given, withStorableErrors)).value
+      if (this.#marksResults && unstoredIn(output) !== undefined) throw new Error('it has the form of a marker')
     } catch (cause) {
       return this.#refuseResult(cause)
     }
@@ -346,8 +345,25 @@ export class Attempt {
     )
   }
 
-  /** A result that cannot be stored or is too large is a final error, since a retry would not help. */
+  /** True for users' own activities in edition 2. An agent tells its model of a result that it cannot keep. */
+  get #marksResults(): boolean {
+    return this.request.edition === 2 && this.request.source.policy.edition2 !== undefined
+  }
+
+  #endWithMarker(cause: unknown): void {
+    const { token, task, src: activity, idempotencyKey, source, isInline = false } = this.request
+    const reason = toErrorValue(cause).message.replace(`${token.actor}: `, '')
+    const { input } = task
+    const call = encodedLength(input) <= MARKED_INPUT_BYTES_MAX && { call: { input } }
+    const result = { id: token.id, activity, idempotencyKey, reason, once: source.policy.once, isInline, ...call }
+    this.#deps.logger.warn({ actor: token.actor, activity, reason }, 'an activity succeeded, but its result cannot be stored: return plain data, or nothing')
+    this.#end({ status: 'done', output: markerOf(result) })
+  }
+
+  /** A result that cannot be stored or is too large becomes a marker, or else a final error. A retry would not help. */
   #refuseResult(cause: unknown): void {
+    if (this.#ended) return
+    if (this.#marksResults) return this.#endWithMarker(cause)
     const refused = new Error(`activity '${this.request.src}' succeeded, but its result cannot be stored`, {
       cause,
     })

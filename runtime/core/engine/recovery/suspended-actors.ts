@@ -5,6 +5,8 @@
  * Invariant: a try that fails writes nothing.
  */
 
+import { repeatableCall } from '../step/repeated-call.js'
+import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { type ErrorValue, SuspendedError } from '../../../../actors/errors/errors.js'
 import type { Address } from '../../../../actors/model/address.js'
@@ -74,7 +76,8 @@ export class SuspendedActors implements Extension {
     return undefined
   }
 
-  intercept(command: Command, delivery: Delivery | undefined, { open }: Steps): boolean {
+  intercept(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
+    const { open } = steps
     const actor = isTry(command) ? open.tryActor(command.target) : undefined
     if (actor === undefined) return false
     const suspension = actor.record.quarantine?.suspension
@@ -82,6 +85,13 @@ export class SuspendedActors implements Extension {
     if (command.sender === command.target && (suspension === undefined || suspension.needsOperator))
       return true
     const bug = suspension && remainingBug(actor, command, open)
+    // A try cannot find an error that the function of a step has thrown, which has left no command.
+    const repeat = repeatCommand(actor, command, bug ?? (suspension?.commandId ? undefined : suspension?.error))
+    if (repeat !== undefined) {
+      const observed = steps.observe(repeat)
+      steps.record(steps.step(observed), observed, delivery)
+      return true
+    }
     if (bug === undefined) return false
     open.reply(delivery, {
       ok: false,
@@ -99,6 +109,13 @@ export class SuspendedActors implements Extension {
 
 function isTry(command: Command): boolean {
   return command.kind === 'operator' && (command.order.type === 'retry' || command.order.type === 'release')
+}
+
+/** What an operator's retry becomes if the actor needs a result that was not stored. */
+function repeatCommand(actor: ActorInstance, command: Command, bug: ErrorValue | undefined): Command | undefined {
+  if (command.kind !== 'operator' || command.order.type !== 'retry' || command.sender === command.target) return undefined
+  const key = unstoredKeyIn(bug)
+  return key !== undefined && repeatableCall(actor, key) ? { ...command, order: { type: 'repeatCall', key } } : undefined
 }
 
 function tryCommand({ address, incarnation, seq }: ActorRecord): Command {

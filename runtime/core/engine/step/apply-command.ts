@@ -5,6 +5,7 @@
  * Invariant: it returns either a new instance with its entry, or leaves everything as it was.
  */
 
+import { repeatedBy, endRepeatedCall } from './repeated-call.js'
 import { normalize, toErrorValue, toTracedError } from '../../../../actors/codec/codec.js'
 import { stackOf } from '../../../../actors/codec/error-value.js'
 import { hasLegacyValues, withLegacyValues } from '../../../../actors/codec/legacy.js'
@@ -19,7 +20,7 @@ import {
 } from '../../../../actors/errors/errors.js'
 import { parentOf } from '../../../../actors/model/address.js'
 import { storedAttributes } from '../../../../actors/model/attributes.js'
-import type { Command, MessageCommand, OperatorCommand } from '../../../../actors/model/command.js'
+import { type ResultCommand, type Command, type MessageCommand, type OperatorCommand } from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { EventStimulus } from '../../../../actors/model/logic.js'
 import { isInstance } from '../../../../actors/model/record.js'
@@ -207,10 +208,16 @@ function perform(draft: Draft, command: Command): void {
     case 'timer':
       return performTimer(draft, command.timer)
     case 'result':
-      return applyResult(draft, command)
+      return performResult(draft, command)
     case 'operator':
       return rulesOf(command.order).apply?.(draft, command.order)
   }
+}
+
+function performResult(draft: Draft, command: ResultCommand): void {
+  const repeated = repeatedBy(draft.record, command)
+  if (repeated === undefined) applyResult(draft, command)
+  else if (endRepeatedCall(draft, repeated, command.outcome)) endQuarantine(draft)
 }
 
 function performMessage(draft: Draft, command: MessageCommand): void {

@@ -38,9 +38,9 @@ export function startLogic(draft: Draft, input: unknown): void {
 }
 
 /** The logic gets a copy of the stimulus, since user code may change it and the entry must hold the original. */
-export function stepLogic(draft: Draft, stimulus: Stimulus): void {
+export function stepLogic(draft: Draft, stimulus: Stimulus, isCopy = false): void {
   const { logic } = draft.binding
-  const needsCopy = logic.copiesValues !== true || stimulus.type !== 'done'
+  const needsCopy = !isCopy && (logic.copiesValues !== true || stimulus.type !== 'done')
   const step = logic.step(draft.state, needsCopy ? copyKnown(stimulus) : stimulus, draft.context)
   draft.handled = step.handled
   applyStep(draft, step)

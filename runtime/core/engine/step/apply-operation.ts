@@ -1,5 +1,6 @@
 /** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
 
+import { repeatCall, repeatedBy, dropRepeatedCall } from './repeated-call.js'
 import { normalize } from '../../../../actors/codec/codec.js'
 import { NotStartedError, QuarantinedError, SuspendedError } from '../../../../actors/errors/errors.js'
 import { childAddress, parentOf } from '../../../../actors/model/address.js'
@@ -90,6 +91,7 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
     apply: draft => (isSuspended(draft.record) ? endQuarantine(draft) : attempts.beginWaiting(draft)),
   },
   suspend: { needsNoLetter: true, inSuspension: 'applied', affects: canSuspend, apply: suspend },
+  repeatCall: { needsNoLetter: true, inSuspension: 'applied', affects: isSuspended, apply: repeatCall },
   dropCommand: { ...BY_OPERATOR, inSuspension: 'applied', affects: isSuspended, apply: dropCommand },
 
   reset: { ...BY_OPERATOR, revise: reset },
@@ -177,6 +179,7 @@ export function duringQuarantine(
   const rule = (suspension && rules?.inSuspension) ?? rules?.inQuarantine
   // A delayed event only sets a timer, whose time must count from now.
   if (suspension !== undefined && command.kind === 'message' && command.delayMs !== undefined) return actor
+  if (repeatedBy(actor.record, command) !== undefined) return actor
   const runsCleanUp = operation?.type === 'stop' && operation.cleansUp && isCancellable(actor.binding)
   if (rule === 'applied' && !runsCleanUp) return actor
   if (rule === 'dropped' || command.kind === 'timer') return { kind: 'dropped' }
@@ -209,6 +212,7 @@ function isSuspended({ quarantine }: ActorRecord): boolean {
 
 /** A quarantine replaces a suspension, and takes over its commands. */
 function quarantine(draft: Draft, operation: OperationOf<'quarantine'>): void {
+  dropRepeatedCall(draft)
   draft.record.quarantine = {
     reason: operation.reason,
     since: draft.record.at,

@@ -3,6 +3,9 @@
  * apply-command.ts drops a result for which `awaits` is false.
  */
 
+import { copyKnown } from '../../../../actors/codec/codec.js'
+import { ResultGuards } from '../../../../machines/index.js'
+import { hasUnstored } from '../../../../actors/model/unstored-result.js'
 import { createHash } from 'node:crypto'
 import type { ErrorValue } from '../../../../actors/errors/errors.js'
 import { errorAsData } from '../../../../actors/errors/wire-error.js'
@@ -68,8 +71,19 @@ export function isStopping(record: Pick<ActorRecord, 'invocations'>, token: Invo
 const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
 
 export function applyResult(draft: Draft, command: ResultCommand): void {
+  const { invocations } = draft.record
+  const { logic } = draft.binding
   const stimulus = settle(draft, command)
-  if (stimulus !== undefined) stepLogic(draft, stimulus)
+  if (stimulus?.type === 'done' && logic.mapUnstored === undefined && hasUnstored(stimulus.output)) {
+    const invocation = invocationIn(invocations, command.token)
+    const guards = new ResultGuards(false)
+    const output = guards.guarded(copyKnown(stimulus.output), invocation && sourceOf(logic, invocation))
+    try {
+      stepLogic(draft, { ...stimulus, output }, true)
+    } finally {
+      guards.assertUnused()
+    }
+  } else if (stimulus !== undefined) stepLogic(draft, stimulus)
 }
 
 /**

@@ -7,6 +7,7 @@
  * commit/failed-commands.ts suspends actors and holds their commands, and recovery/suspended-actors.ts resumes them.
  */
 
+import { dropRepeatedCall } from './repeated-call.js'
 import {
   CountLimitError,
   type ErrorValue,
@@ -88,6 +89,7 @@ export function suspend(draft: Draft, { type: _, error: traced, ...details }: Su
 /** Ends a quarantine or a suspension, and releases the commands that it has held. */
 export function endQuarantine(draft: Draft): void {
   draft.released = [...draft.released, ...commandsToRelease(draft.record)]
+  if (draft.record.quarantine !== undefined) dropRepeatedCall(draft)
   delete draft.record.quarantine
 }
 

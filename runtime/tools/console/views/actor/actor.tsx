@@ -1,7 +1,7 @@
 /** The view of one actor. The link holds the selected entry (`seq`) and its row (`row`). */
 import './actor.css'
-import { useMemo, useState } from 'preact/hooks'
-import type { ChartState } from '../../../../../actors/contract/definition.js'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import { type DefinitionView, type ChartState } from '../../../../../actors/contract/definition.js'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView as Actor } from '../../../../../actors/contract/views.js'
 import { parentOf, rootOf, typeOf } from '../../../../../actors/model/address.js'
@@ -56,8 +56,20 @@ function isAddress(text: string): boolean {
   }
 }
 
+/** The chart of a workflow is loaded again when the run reaches an inline step that it lacks. */
+function useDefinition({ id: address, version, pending }: Actor): DefinitionView | undefined {
+  const describe = (signal: AbortSignal) => call('definition', { type: typeOf(address), ofActor: address }, signal)
+  const { data, refetch } = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 })
+  const steps = data?.kind === 'workflow' ? data.chart?.children : undefined
+  const missing = pending?.find(({ src }) => steps?.every(({ key }) => key !== src))?.src
+  useEffect(() => {
+    if (missing !== undefined) refetch()
+  }, [missing])
+  return data
+}
+
 function Existing({ actor }: { actor: Actor }) {
-  const { id: address, version, status, quarantine } = actor
+  const { id: address, status, quarantine } = actor
   const given = Number(parameters.value.get('seq'))
   const seq = Number.isSafeInteger(given) && given >= 1 ? Math.min(given, actor.seq) : undefined
   const agent = agentIn(actor)
@@ -65,9 +77,7 @@ function Existing({ actor }: { actor: Actor }) {
   const all = loaded.timeline?.rows
   const rows = useMemo(() => underOwnStates((agent ? all?.filter(isShownOfAgent) : all) ?? []), [all])
   const selected = seq === undefined ? -1 : indexAt(rows, seq, parameters.value.get('row') ?? undefined)
-  const describe = (signal: AbortSignal) =>
-    call('definition', { type: typeOf(address), ofActor: address }, signal)
-  const definition = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 }).data
+  const definition = useDefinition(actor)
   const [draft, setDraft] = useState<Draft>()
   const commands = useCommands()
   const isRunning = status === 'active' && quarantine === undefined

@@ -1,0 +1,51 @@
+/**
+ * The marker that is recorded in edition 2 when an activity has succeeded and its result cannot be stored. An actor's code gets a guard
+ * in its place (machines/workflow/guarded-result.ts), and an operator can have the call repeated (runtime/core/engine/step/repeated-call.ts).
+ */
+
+import type { ErrorValue } from '../errors/errors.js'
+
+const MARKER = 'perdure.unstored'
+
+export interface UnstoredResult {
+  /** The id of the invocation. */
+  readonly id: string
+  readonly activity: string
+  readonly idempotencyKey: string
+  /** Why it cannot be stored. */
+  readonly reason: string
+  readonly once: boolean
+  readonly isInline: boolean
+  /** Absent if the input is large. */
+  readonly call?: { readonly input: unknown }
+}
+
+export function markerOf(result: UnstoredResult): unknown {
+  return { [MARKER]: result }
+}
+
+export function unstoredIn(output: unknown): UnstoredResult | undefined {
+  return (output as { [MARKER]?: UnstoredResult } | null | undefined)?.[MARKER] ?? undefined
+}
+
+/** Whether an output is a marker, or a list of settled results with one. */
+export function hasUnstored(output: unknown): boolean {
+  return Array.isArray(output) ? output.some(item => unstoredIn(item?.value)) : unstoredIn(output) !== undefined
+}
+
+/** Replaces a marker, or the markers among the settled results of an `each`. Returns `output` itself if it has none. */
+export function mapUnstored(output: unknown, isEach: boolean, replace: (result: UnstoredResult) => unknown): unknown {
+  if (!isEach || !Array.isArray(output)) {
+    const result = unstoredIn(output)
+    return result === undefined ? output : replace(result)
+  }
+  if (!hasUnstored(output)) return output
+  return output.map(item => (unstoredIn(item.value) ? { ...item, value: mapUnstored(item.value, false, replace) } : item))
+}
+
+/** If the error comes from the use of such a result: the idempotency key of its call. */
+export function unstoredKeyIn(error: ErrorValue | undefined): string | undefined {
+  if (error === undefined) return undefined
+  const { unstored } = Object(error.details)
+  return error.name === 'WorkflowMistake' && typeof unstored === 'string' ? unstored : unstoredKeyIn(error.cause)
+}

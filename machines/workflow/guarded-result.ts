@@ -1,0 +1,54 @@
+/** Gives the code of a workflow or a machine a guard in place of a result that was not stored. It may ignore the guard, but not use it. */
+import { freezeDeep } from '../../actors/codec/codec.js'
+import type { Source } from '../../actors/model/logic.js'
+import { mapUnstored, type UnstoredResult } from '../../actors/model/unstored-result.js'
+import { isInWindow } from '../common/deterministic-window.js'
+import { WorkflowMistake } from './steps.js'
+
+export class ResultGuards {
+  #mistake: WorkflowMistake | undefined
+  readonly #isWorkflow: boolean
+
+  constructor(isWorkflow: boolean) {
+    this.#isWorkflow = isWorkflow
+  }
+
+  /** The output of an invocation of `source`, with a guard for each marker. */
+  guarded(output: unknown, source: Source | undefined): unknown {
+    return mapResults(output, source, result => this.#guard(result))
+  }
+
+  /** @throws WorkflowMistake if a step has used a guard, even if its code has caught the error */
+  assertUnused(): void {
+    if (this.#mistake !== undefined) throw this.#mistake
+  }
+
+  #guard(result: UnstoredResult): object {
+    const refuse = (isKept: boolean) => (): never => {
+      const mistake = mistakeOf(result)
+      if (isKept && isInWindow()) this.#mistake ??= mistake
+      throw mistake
+    }
+    const traps: ProxyHandler<object> = {}
+    // Frozen before it has traps, so that freezing an event does not look into it.
+    const guard = freezeDeep(new Proxy({}, traps))
+    traps.get = traps.set = traps.has = traps.ownKeys = refuse(true)
+    // Storing or copying a value begins with its prototype. A machine tries to copy the event for each custom action, which is no use.
+    traps.getPrototypeOf = refuse(this.#isWorkflow)
+    return guard
+  }
+}
+
+/** Only the results of activities have markers. Any other value of that form is a user's data. */
+export function mapResults(output: unknown, source: Source | undefined, replace: (result: UnstoredResult) => unknown): unknown {
+  const task = source?.kind === 'each' ? source.of : source
+  return task?.kind === 'activity' ? mapUnstored(output, source !== task, replace) : output
+}
+
+function mistakeOf({ activity, idempotencyKey, reason, once }: UnstoredResult): WorkflowMistake {
+  const advice = once
+    ? 'It runs at most once, so change the code to do without its result'
+    : 'Make it return plain data, and retry the actor: that repeats the call under its idempotency key'
+  const message = `the code uses the result of '${activity}', which succeeded but could not be stored (${reason}). ${advice}`
+  return Object.assign(new WorkflowMistake(message), { details: { unstored: idempotencyKey } })
+}

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { activity, defineWorkflow, each, starts, step } from '../../../../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { assertRefolds } from '../../../../support/engine-fixture.js'
+
+let keys: string[] = []
+let results = 0
+const note = ({ idempotencyKey }: { idempotencyKey: string }): number => {
+  keys.push(idempotencyKey)
+  return results++
+}
+const parcel = defineWorkflow({ type: 'parcel', version: '1', reopen: 'ended', *run() {
+  yield* step('ship', note)
+} })
+const order = defineWorkflow({
+  type: 'order',
+  version: '1',
+  types: { events: {} as { type: 'PAY'; cents: number } },
+  actors: { charge: activity(note), items: each(activity(note)), parcel, parcels: each(parcel.machine), start: starts(parcel) },
+  *run({ receive, charge, items, parcel, parcels, start, continueAsNew, key }) {
+    const { cents } = yield* receive('PAY')
+    for (let index = 0; index < cents; index++) yield* step(`cent ${index}`, note)
+    for (let round = 0; round < 2; round++) {
+      yield* charge(1)
+      yield* items([1, 1])
+      yield* parcel()
+      yield* parcels([undefined, undefined])
+      yield* start({ key })
+    }
+    yield* continueAsNew()
+  },
+})
+
+/** All test runtimes have one identity, so a new one is like the restore of an empty backup. */
+async function keysOf(orders: string, cents: number, id = 'webhook'): Promise<string[]> {
+  const rt = new VirtualTimeRuntime({ actors: [order, parcel] })
+  keys = []
+  try {
+    for (const key of orders)
+      for (const round of [1, 2]) {
+        await rt.actor(order, key).send({ type: 'PAY', cents }, { id: `${id}-${round}`, start: null as never })
+        await rt.advance(0)
+        await rt.crash()
+      }
+    await assertRefolds(rt)
+    return keys
+  } finally {
+    await rt.stop()
+  }
+}
+
+test('work that is sent again in another order gets its old keys, and no two calls share one', async () => {
+  const first = await keysOf('ab', 1)
+  assert.equal(new Set(first).size, 2 * 2 * 15)
+  assert.deepEqual((await keysOf('ba', 1)).sort(), first.sort())
+})
+
+test('another start id changes every key, and another event those of inline steps', async () => {
+  const first = await keysOf('a', 1)
+  assert.deepEqual((await keysOf('a', 1, 'other')).filter(key => first.includes(key)), [])
+  assert.notEqual((await keysOf('a', 2))[0], first[0])
+})
+
+test('keys stay distinct with more names than are counted', async () => {
+  assert.equal(new Set(await keysOf('a', 70)).size, 2 * 84)
+})
