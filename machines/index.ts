@@ -48,6 +48,7 @@ export { machineLogic, referenceLogic } from './statechart/machine-logic.js'
 export { machineWithContextOf, type Relocated, relocateMachine } from './statechart/migration/relocate.js'
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
+export { ResultGuards } from './workflow/guarded-result.js'
 export { type StepOptions, sleep, step } from './workflow/inline-steps.js'
 export { inputHash } from './workflow/input-hash.js'
 export { isCallName } from './workflow/pending-waits.js'
@@ -66,4 +67,3 @@ export type {
   WorkflowSteps,
 } from './workflow/types.js'
 export { undo } from './workflow/undo.js'
-export { ResultGuards } from './workflow/guarded-result.js'

@@ -149,6 +149,8 @@ export type Operation =
       readonly commandId?: string
       /** A new owner of the shard does not resume the actor. */
       readonly needsOperator?: true
+      /** Inline steps whose attempts could not run. They wait for the end of the suspension, so that no crash counts them as lost. */
+      readonly postponed?: readonly InvocationToken[]
     }
   /** Resumes a suspended actor without the command whose step has failed. */
   | { readonly type: 'dropCommand' }

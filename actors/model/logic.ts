@@ -3,13 +3,13 @@
  * stimulus.
  */
 
-import { type UnstoredResult } from './unstored-result.js'
 import type { SplitBytes, StateBytes } from '../codec/split-bytes.js'
 import type { ErrorValue, PerdureError, TracedErrorValue } from '../errors/errors.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
 import type { ActorEvent } from './command.js'
 import type { Edition, FormatGate } from './formats.js'
 import type { Logger } from './logger.js'
+import type { UnstoredResult } from './unstored-result.js'
 
 /** What a step reacts to. */
 export type Stimulus =

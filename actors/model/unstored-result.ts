@@ -30,22 +30,32 @@ export function unstoredIn(output: unknown): UnstoredResult | undefined {
 
 /** Whether an output is a marker, or a list of settled results with one. */
 export function hasUnstored(output: unknown): boolean {
-  return Array.isArray(output) ? output.some(item => unstoredIn(item?.value)) : unstoredIn(output) !== undefined
+  return Array.isArray(output)
+    ? output.some(item => unstoredIn(item?.value))
+    : unstoredIn(output) !== undefined
 }
 
 /** Replaces a marker, or the markers among the settled results of an `each`. Returns `output` itself if it has none. */
-export function mapUnstored(output: unknown, isEach: boolean, replace: (result: UnstoredResult) => unknown): unknown {
+export function mapUnstored(
+  output: unknown,
+  isEach: boolean,
+  replace: (result: UnstoredResult) => unknown,
+): unknown {
   if (!isEach || !Array.isArray(output)) {
     const result = unstoredIn(output)
     return result === undefined ? output : replace(result)
   }
   if (!hasUnstored(output)) return output
-  return output.map(item => (unstoredIn(item.value) ? { ...item, value: mapUnstored(item.value, false, replace) } : item))
+  return output.map(item =>
+    unstoredIn(item.value) ? { ...item, value: mapUnstored(item.value, false, replace) } : item,
+  )
 }
 
 /** If the error comes from the use of such a result: the idempotency key of its call. */
 export function unstoredKeyIn(error: ErrorValue | undefined): string | undefined {
   if (error === undefined) return undefined
   const { unstored } = Object(error.details)
-  return error.name === 'WorkflowMistake' && typeof unstored === 'string' ? unstored : unstoredKeyIn(error.cause)
+  return error.name === 'WorkflowMistake' && typeof unstored === 'string'
+    ? unstored
+    : unstoredKeyIn(error.cause)
 }

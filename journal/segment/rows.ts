@@ -367,7 +367,8 @@ function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): 
         invocation.isStopping ??
         invocation.keyHashes ??
         invocation.inline ??
-        invocation.keySeed ?? invocation.repeats) === undefined
+        invocation.keySeed ??
+        invocation.repeats) === undefined
     const length = isUsual ? TASKS_AT + 1 : lengthOf(invocationFields, invocation)
     to.list(length)
     const isWritten =

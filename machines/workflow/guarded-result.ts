@@ -40,7 +40,11 @@ export class ResultGuards {
 }
 
 /** Only the results of activities have markers. Any other value of that form is a user's data. */
-export function mapResults(output: unknown, source: Source | undefined, replace: (result: UnstoredResult) => unknown): unknown {
+export function mapResults(
+  output: unknown,
+  source: Source | undefined,
+  replace: (result: UnstoredResult) => unknown,
+): unknown {
   const task = source?.kind === 'each' ? source.of : source
   return task?.kind === 'activity' ? mapUnstored(output, source !== task, replace) : output
 }

@@ -4,8 +4,6 @@
  * body is restored by replaying the outcomes.
  */
 
-import { mapResults } from './guarded-result.js'
-import { mapUnstored, type UnstoredResult } from '../../actors/model/unstored-result.js'
 import { inspect, types } from 'node:util'
 import * as codec from '../../actors/codec/codec.js'
 import {
@@ -37,17 +35,19 @@ import type {
   StepContext,
   Stimulus,
 } from '../../actors/model/logic.js'
+import { mapUnstored, type UnstoredResult } from '../../actors/model/unstored-result.js'
 import { required } from '../../actors/util/invariant.js'
 import { closeWindow, openWindow, runDeterministically } from '../common/deterministic-window.js'
 import { seedAfter } from '../common/random.js'
 import { isReservedType } from '../common/schemas.js'
 import { Body, type BodyDefinition, type BodyInput } from './body.js'
 import type { StoredCall } from './calls.js'
+import { mapResults } from './guarded-result.js'
 import { canRunBy, newBody, rulesFor } from './legacy.js'
 import { LONG_LIST_ITEMS_MIN } from './long-list.js'
 import { Mailbox, type MailboxData } from './mailbox.js'
-import { recordedCompensations } from './recorded-compensations.js'
 import { isCallName, nameOf } from './pending-waits.js'
+import { recordedCompensations } from './recorded-compensations.js'
 import { BEGINNING, CANCELLED, RecordedSteps, type Rules } from './recorded-steps.js'
 import {
   CONTEXT_WARNING,
@@ -393,7 +393,9 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       const name = nameOf(outcome.id)
       if ('error' in outcome || !isCallName(name)) return outcome
       const source = this.source(name)
-      const output = source ? mapResults(outcome.output, source, replace) : mapUnstored(outcome.output, false, replace)
+      const output = source
+        ? mapResults(outcome.output, source, replace)
+        : mapUnstored(outcome.output, false, replace)
       return { ...outcome, output }
     })
     return writeWorkflowState(head, data)

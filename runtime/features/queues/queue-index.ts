@@ -561,7 +561,11 @@ export class QueueIndex {
     if (this.#actors.get(address)?.get(token.epoch, token.task) !== undefined) return
     const invocation = itemsOf(invocations).find(({ epoch }) => epoch === token.epoch)
     const task = invocation && taskAt(invocation, token.task)
-    if (invocation === undefined || task?.attempt !== token.attempt || stateOf(task, invocation, actor) !== 'waiting')
+    if (
+      invocation === undefined ||
+      task?.attempt !== token.attempt ||
+      stateOf(task, invocation, actor) !== 'waiting'
+    )
       return
     const policy = policyOf(actor, invocation)
     if (policy === undefined) return
@@ -630,7 +634,8 @@ function isOffered({ state }: Task): boolean {
 }
 
 function stateOf({ state, lease }: Task, { repeats }: Invocation, { record }: ActorWork): State | undefined {
-  if (state === 'offered') return record.quarantine === undefined || repeats !== undefined ? 'waiting' : undefined
+  if (state === 'offered')
+    return record.quarantine === undefined || repeats !== undefined ? 'waiting' : undefined
   if (state === 'elsewhere') return lease === undefined ? 'handedOff' : 'leased'
   return state === 'ready' || state === 'started' ? 'local' : undefined
 }

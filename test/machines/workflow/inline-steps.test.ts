@@ -1,11 +1,12 @@
-import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { mkdtempSync, rmSync } from 'node:fs'
-import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRuntime, defineWorkflow, NonRetryableError, type Step, sleep, step, workflow } from 'perdure'
-import { explore, createTestRuntime } from 'perdure/testing'
+import { createTestRuntime, explore } from 'perdure/testing'
+import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
+import { assertRefolds } from '../../support/engine-fixture.js'
 
 const logger = { warn() {}, error() {} }
 const named = { type: 'order', version: '1' } as const
@@ -157,9 +158,15 @@ test('a wrong call of step says what to change', async t => {
 
 test('a run that does not replay is suspended at no cost of an attempt, and continues after a rollback', async t => {
   let input: string | undefined = 'tea'
-  const order = defineWorkflow({ ...named, *run() {
-    return yield* step('charge', ({ attempt }) => (attempt === 1 ? down() : attempt), { input, retry: { attempts: 2 } })
-  } })
+  const order = defineWorkflow({
+    ...named,
+    *run() {
+      return yield* step('charge', ({ attempt }) => (attempt === 1 ? down() : attempt), {
+        input,
+        retry: { attempts: 2 },
+      })
+    },
+  })
   const rt = await createTestRuntime({ actors: [order], logger })
   t.after(() => rt.stop())
   const actor = rt.actor(order, 'o-1')
@@ -176,45 +183,63 @@ test('a run that does not replay is suspended at no cost of an attempt, and cont
 })
 
 test('the test runtime finds a write that a replay would lose', async t => {
-  const order = defineWorkflow({ ...named, context: { cents: 0 }, *run({ context, key }) {
-    const target = key === 'context' ? context : { cents: 0 }
-    yield* step('price', () => void target.cents++)
-    yield* sleep(1)
-    yield* step('charge', () => {}, { input: key === 'input' && target.cents })
-  } })
+  const order = defineWorkflow({
+    ...named,
+    context: { cents: 0 },
+    *run({ context, key }) {
+      const target = key === 'context' ? context : { cents: 0 }
+      yield* step('price', () => void target.cents++)
+      yield* sleep(1)
+      yield* step('charge', () => {}, { input: key === 'input' && target.cents })
+    },
+  })
   const reports: string[] = []
-  const rt = await createTestRuntime({ actors: [order], logger, onActorError: report => void reports.push(report.error.message) })
+  const rt = await createTestRuntime({
+    actors: [order],
+    logger,
+    onActorError: report => void reports.push(report.error.message),
+  })
   t.after(() => rt.stop())
   for (const key of ['context', 'input', 'harmless']) await rt.actor(order, key).start()
   await rt.advance(1)
-  assert.deepEqual(reports.map(message => message.includes("the function of 'price'")), [true, true])
+  assert.deepEqual(
+    reports.map(message => message.includes("the function of 'price'")),
+    [true, true],
+  )
   assert.equal(rt.calls('charge').length, 1)
 })
 
 test('explore finds a step that ignores its key', async () => {
-  const explored = (usesKey: boolean) => explore(() => {
-    const charges = new Set<unknown>()
-    const order = defineWorkflow({ ...named, *run() {
-      yield* step('charge', ({ idempotencyKey }) => void charges.add(usesKey ? idempotencyKey : {}))
-    } })
-    return {
-      actors: [order],
-      async scenario(runtime) {
-        await runtime.actor(order, 'o-1').start()
-        await runtime.actor(order, 'o-1').output()
-      },
-      check: () => assert.ok(charges.size <= 1, 'charged twice'),
-    }
-  })
+  const explored = (usesKey: boolean) =>
+    explore(() => {
+      const charges = new Set<unknown>()
+      const order = defineWorkflow({
+        ...named,
+        *run() {
+          yield* step('charge', ({ idempotencyKey }) => void charges.add(usesKey ? idempotencyKey : {}))
+        },
+      })
+      return {
+        actors: [order],
+        async scenario(runtime) {
+          await runtime.actor(order, 'o-1').start()
+          await runtime.actor(order, 'o-1').output()
+        },
+        check: () => assert.ok(charges.size <= 1, 'charged twice'),
+      }
+    })
   await explored(true)
   await assert.rejects(explored(false), /charged twice/)
 })
 
 test('the timeline, the waits and the chart of an actor name its steps', async t => {
-  const order = defineWorkflow({ ...named, *run() {
-    yield* step('reserve tea', () => 'r-1', { input: { sku: 'tea' } })
-    yield* step('charge', down)
-  } })
+  const order = defineWorkflow({
+    ...named,
+    *run() {
+      yield* step('reserve tea', () => 'r-1', { input: { sku: 'tea' } })
+      yield* step('charge', down)
+    },
+  })
   const rt = new VirtualTimeRuntime({ actors: [order], logger })
   t.after(() => rt.stop())
   await rt.actor(order, 'o-1').start()
@@ -223,7 +248,49 @@ test('the timeline, the waits and the chart of an actor name its steps', async t
   const address = 'order/o-1'
   const row = (await api.timeline({ address })).rows.find(({ name }) => name === 'reserve tea')
   assert.deepEqual([row?.kind, row?.input, row?.output], ['activity', { sku: 'tea' }, 'r-1'])
-  assert.match(JSON.stringify(await api.waits({ addresses: [address] })), /"step":"charge"/)
+  assert.match(JSON.stringify(await api.waits({ addresses: [address] })), /"path":\["charge"\]/)
   const { chart } = await api.definition({ type: 'order', ofActor: address })
-  assert.deepEqual(chart?.children.slice(0, 2).map(({ key }) => key), ['reserve tea', 'charge'])
+  assert.deepEqual(
+    chart?.children.slice(0, 2).map(({ key }) => key),
+    ['reserve tea', 'charge'],
+  )
+})
+
+test('a call keeps its options when the code changes them, and its history still replays', async t => {
+  let attempts = 4
+  const order = defineWorkflow({
+    ...named,
+    *run() {
+      yield* step('charge', down, { retry: { attempts } })
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [order], logger })
+  t.after(() => rt.stop())
+  await rt.actor(order, 'o-1').start()
+  await rt.advance(0)
+  attempts = 1
+  await rt.crash()
+  await rt.advance('1h')
+  assert.equal(rt.calls('charge').length, 4)
+  assertRefolds(rt)
+})
+
+test('after an upgrade, a pending step runs the new function under its old key', async t => {
+  const keys = new Set<string>()
+  const running = (pay: () => string) =>
+    function* () {
+      return yield* step('charge', ({ idempotencyKey }) => keys.add(idempotencyKey) && pay())
+    }
+  const old = defineWorkflow({ ...named, run: running(down) })
+  const order = defineWorkflow({ ...named, version: '2', previous: [old], run: running(() => 'paid') })
+  const rt = new VirtualTimeRuntime({ actors: [order], logger })
+  t.after(() => rt.stop())
+  const start = { commandId: 'webhook', target: 'order/o-1', input: undefined, version: '1' }
+  await rt.engine.service.submit({ kind: 'start', ...start })
+  await rt.advance(0)
+  await rt.actor(order, 'o-1').upgrade()
+  await rt.advance('1m')
+  assert.equal(await rt.actor(order, 'o-1').output(), 'paid')
+  assert.deepEqual([rt.calls('charge').length, keys.size], [2, 1])
+  assertRefolds(rt)
 })

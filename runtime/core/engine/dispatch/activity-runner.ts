@@ -8,8 +8,6 @@
  * has ended is not started again while its outcome is being committed, though the record still contains it.
  */
 
-import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
-import { suspendCommand } from '../step/suspension.js'
 import { toTracedError } from '../../../../actors/codec/codec.js'
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import type { Address } from '../../../../actors/model/address.js'
@@ -27,9 +25,10 @@ import {
   type Task,
   taskAt,
 } from '../../../../actors/model/record.js'
+import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import { required } from '../../../../actors/util/invariant.js'
-import { itemIn } from '../../../../actors/util/shared-list.js'
+import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
 import { ByTask } from '../../util/by-task.js'
 import type { Host } from '../commit/extension.js'
 import type { Queues } from '../ports/queues.js'
@@ -52,6 +51,7 @@ import {
 } from '../step/attempt-commands.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
 import { sourceOf, taskSource } from '../step/policies.js'
+import { suspendCommand } from '../step/suspension.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
 import type { Followers } from './followers.js'
 import { NO_GRACE } from './grace.js'
@@ -288,7 +288,9 @@ export class ActivityRunner {
       for (const attempt of attempts.all().reverse())
         this.#cancelIfObsolete(instance, attempts, attempt, invocationIn(invocations, attempt.request.token))
     // In quarantine, running attempts may end and their results are held, but only a repeated call begins.
-    for (const invocation of invocations) if (quarantine === undefined || invocation.repeats !== undefined) this.#dispatch(instance, invocation, undefined, attempts, now, since)
+    for (const invocation of invocations)
+      if (quarantine === undefined || invocation.repeats !== undefined)
+        this.#dispatch(instance, invocation, undefined, attempts, now, since)
     this.#finishRun(address, attempts)
   }
 
@@ -512,9 +514,24 @@ export class ActivityRunner {
       return instance.binding.logic.inlineStep?.(instance.state, actor, call)
     } catch (error) {
       this.#unreplayable.add(instance)
-      this.#host.submit(suspendCommand(instance.record, toTracedError(error), { source: src }))
+      this.#host.submit(
+        suspendCommand(instance.record, toTracedError(error), {
+          source: src,
+          postponed: this.#unbegunSteps(instance),
+        }),
+      )
       return undefined
     }
+  }
+
+  #unbegunSteps(actor: ActorWork): InvocationToken[] {
+    const { record } = this.#lostAttempts.counted(actor)
+    const attempts = this.#attempts.get(record.address)
+    return itemsOf(record.invocations).flatMap(invocation => {
+      const task = invocation.inline && taskAt(invocation, 0)
+      if (task === undefined || task.away !== undefined || attempts?.get(invocation.epoch, 0)) return []
+      return tokenOf(record, invocation, 0, task)
+    })
   }
 
   #start(request: Request, now: number): void {
@@ -539,7 +556,8 @@ export class ActivityRunner {
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
     const { token } = attempt.request
     if (outcome === undefined) this.#interrupted.add(token.actor)
-    else if (!this.#suspendsFor(attempt.request, outcome)) this.#host.submit(resultOf(token, this.#withMember(outcome), attempt.observer?.trace))
+    else if (!this.#suspendsFor(attempt.request, outcome))
+      this.#host.submit(resultOf(token, this.#withMember(outcome), attempt.observer?.trace))
     this.#release(attempt)
     this.#fill(this.#pools.of(token.actor))
   }
@@ -569,7 +587,9 @@ export class ActivityRunner {
     const record = this.#hasLeft || source.policy.once ? undefined : this.#host.read(token.actor)?.record
     if (record === undefined || record.quarantine !== undefined) return false
     this.#attempts.get(token.actor)?.delete(token)
-    this.#host.submit(suspendCommand(record, { ...outcome.error, stack: outcome.stack }, { source: src }))
+    this.#host.submit(
+      suspendCommand(record, { ...outcome.error, stack: outcome.stack }, { source: src, postponed: [token] }),
+    )
     return true
   }
 

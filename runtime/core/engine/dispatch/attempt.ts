@@ -3,9 +3,15 @@
  * exactly once, whatever the user's function does. Also holds the argument of that function and the store of heartbeat details.
  */
 
-import { markerOf, unstoredIn } from '../../../../actors/model/unstored-result.js'
 import { isDeepStrictEqual } from 'node:util'
-import { encodedLength, copyKnown, type PayloadCopy, takeIncoming, takePayload, toErrorValue } from '../../../../actors/codec/codec.js'
+import {
+  copyKnown,
+  encodedLength,
+  type PayloadCopy,
+  takeIncoming,
+  takePayload,
+  toErrorValue,
+} from '../../../../actors/codec/codec.js'
 import { stackOf } from '../../../../actors/codec/error-value.js'
 import { PerdureError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
 import { withListedClass } from '../../../../actors/errors/listed-class.js'
@@ -16,6 +22,7 @@ import { attemptToken } from '../../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
 import { childLogger, type Logger } from '../../../../actors/model/logger.js'
 import type { ActivityCall, Services } from '../../../../actors/model/logic.js'
+import { markerOf, unstoredIn } from '../../../../actors/model/unstored-result.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { NO_SERVICES } from '../../../../machines/index.js'
@@ -330,7 +337,8 @@ export class Attempt {
     let output: unknown
     try {
       output = this.#within('a result', takeIncoming(given, withStorableErrors)).value
-      if (this.#marksResults && unstoredIn(output) !== undefined) throw new Error('it has the form of a marker')
+      if (this.#marksResults && unstoredIn(output) !== undefined)
+        throw new Error('it has the form of a marker')
     } catch (cause) {
       return this.#refuseResult(cause)
     }
@@ -355,8 +363,19 @@ export class Attempt {
     const reason = toErrorValue(cause).message.replace(`${token.actor}: `, '')
     const { input } = task
     const call = encodedLength(input) <= MARKED_INPUT_BYTES_MAX && { call: { input } }
-    const result = { id: token.id, activity, idempotencyKey, reason, once: source.policy.once, isInline, ...call }
-    this.#deps.logger.warn({ actor: token.actor, activity, reason }, 'an activity succeeded, but its result cannot be stored: return plain data, or nothing')
+    const result = {
+      id: token.id,
+      activity,
+      idempotencyKey,
+      reason,
+      once: source.policy.once,
+      isInline,
+      ...call,
+    }
+    this.#deps.logger.warn(
+      { actor: token.actor, activity, reason },
+      'an activity succeeded, but its result cannot be stored: return plain data, or nothing',
+    )
     this.#end({ status: 'done', output: markerOf(result) })
   }
 

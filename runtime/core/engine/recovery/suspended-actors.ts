@@ -5,19 +5,19 @@
  * Invariant: a try that fails writes nothing.
  */
 
-import { repeatableCall } from '../step/repeated-call.js'
-import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { type ErrorValue, SuspendedError } from '../../../../actors/errors/errors.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
+import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
 import type { Chooser, Extension, Host, Steps } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
+import { repeatableCall } from '../step/repeated-call.js'
 
 /** Actors that are tried in one turn. Each try may replay a workflow. */
 const TRIES_PER_TURN = 8
@@ -86,7 +86,11 @@ export class SuspendedActors implements Extension {
       return true
     const bug = suspension && remainingBug(actor, command, open)
     // A try cannot find an error that the function of a step has thrown, which has left no command.
-    const repeat = repeatCommand(actor, command, bug ?? (suspension?.commandId ? undefined : suspension?.error))
+    const repeat = repeatCommand(
+      actor,
+      command,
+      bug ?? (suspension?.commandId ? undefined : suspension?.error),
+    )
     if (repeat !== undefined) {
       const observed = steps.observe(repeat)
       steps.record(steps.step(observed), observed, delivery)
@@ -112,10 +116,17 @@ function isTry(command: Command): boolean {
 }
 
 /** What an operator's retry becomes if the actor needs a result that was not stored. */
-function repeatCommand(actor: ActorInstance, command: Command, bug: ErrorValue | undefined): Command | undefined {
-  if (command.kind !== 'operator' || command.order.type !== 'retry' || command.sender === command.target) return undefined
+function repeatCommand(
+  actor: ActorInstance,
+  command: Command,
+  bug: ErrorValue | undefined,
+): Command | undefined {
+  if (command.kind !== 'operator' || command.order.type !== 'retry' || command.sender === command.target)
+    return undefined
   const key = unstoredKeyIn(bug)
-  return key !== undefined && repeatableCall(actor, key) ? { ...command, order: { type: 'repeatCall', key } } : undefined
+  return key !== undefined && repeatableCall(actor, key)
+    ? { ...command, order: { type: 'repeatCall', key } }
+    : undefined
 }
 
 function tryCommand({ address, incarnation, seq }: ActorRecord): Command {

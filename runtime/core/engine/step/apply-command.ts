@@ -5,7 +5,6 @@
  * Invariant: it returns either a new instance with its entry, or leaves everything as it was.
  */
 
-import { repeatedBy, endRepeatedCall } from './repeated-call.js'
 import { normalize, toErrorValue, toTracedError } from '../../../../actors/codec/codec.js'
 import { stackOf } from '../../../../actors/codec/error-value.js'
 import { hasLegacyValues, withLegacyValues } from '../../../../actors/codec/legacy.js'
@@ -20,7 +19,12 @@ import {
 } from '../../../../actors/errors/errors.js'
 import { parentOf } from '../../../../actors/model/address.js'
 import { storedAttributes } from '../../../../actors/model/attributes.js'
-import { type ResultCommand, type Command, type MessageCommand, type OperatorCommand } from '../../../../actors/model/command.js'
+import type {
+  Command,
+  MessageCommand,
+  OperatorCommand,
+  ResultCommand,
+} from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { EventStimulus } from '../../../../actors/model/logic.js'
 import { isInstance } from '../../../../actors/model/record.js'
@@ -40,6 +44,7 @@ import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-com
 import { seedRoot } from './key-seeds.js'
 import { parseCommand } from './parse-command.js'
 import { commandHash, inheritIds, remember, repetition, withSentHash } from './recent-commands.js'
+import { endRepeatedCall, repeatedBy } from './repeated-call.js'
 import type { Applied, StepDeps, StepResult } from './step-result.js'
 import { endQuarantine } from './suspension.js'
 import { isTimerSet } from './timer-command.js'

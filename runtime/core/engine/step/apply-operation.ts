@@ -1,6 +1,5 @@
 /** The rules of each kind of operation, in one table, and the steps of those that spawn, watch, quarantine or end an actor. */
 
-import { repeatCall, repeatedBy, dropRepeatedCall } from './repeated-call.js'
 import { normalize } from '../../../../actors/codec/codec.js'
 import { NotStartedError, QuarantinedError, SuspendedError } from '../../../../actors/errors/errors.js'
 import { childAddress, parentOf } from '../../../../actors/model/address.js'
@@ -26,6 +25,7 @@ import { NotStarted, newChild } from './create-actor.js'
 import { type Draft, sendOperation } from './draft.js'
 import { isStillFull } from './full-record.js'
 import { seedActor } from './key-seeds.js'
+import { dropRepeatedCall, repeatCall, repeatedBy } from './repeated-call.js'
 import type { Revised, Revision } from './restored-work.js'
 import type { StepDeps, StepResult } from './step-result.js'
 import { canSuspend, commandsToRelease, dropCommand, endQuarantine, suspend } from './suspension.js'

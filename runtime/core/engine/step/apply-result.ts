@@ -3,10 +3,8 @@
  * apply-command.ts drops a result for which `awaits` is false.
  */
 
-import { copyKnown } from '../../../../actors/codec/codec.js'
-import { ResultGuards } from '../../../../machines/index.js'
-import { hasUnstored } from '../../../../actors/model/unstored-result.js'
 import { createHash } from 'node:crypto'
+import { copyKnown } from '../../../../actors/codec/codec.js'
 import type { ErrorValue } from '../../../../actors/errors/errors.js'
 import { errorAsData } from '../../../../actors/errors/wire-error.js'
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../../actors/model/command.js'
@@ -21,8 +19,10 @@ import {
   type Task,
   taskAt,
 } from '../../../../actors/model/record.js'
+import { hasUnstored } from '../../../../actors/model/unstored-result.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { type ById, itemIn, itemsOf, withoutItem } from '../../../../actors/util/shared-list.js'
+import { ResultGuards } from '../../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState, stepLogic } from './apply-effects.js'
 import { hasKeyOf } from './attempt-commands.js'

@@ -32,12 +32,19 @@ export function repeatableCall(actor: ActorWork, key: string): Required<Unstored
 function pendingCall(record: ActorRecord, { id, idempotencyKey }: UnstoredResult): UnstoredResult['call'] {
   const invocation = itemIn(record.invocations, id)
   if (invocation === undefined) return undefined
-  return itemsOf(invocation.tasks).find(({ state }, index) => state !== 'done' && idempotencyKeyOf(record, invocation, index) === idempotencyKey)
+  return itemsOf(invocation.tasks).find(
+    ({ state }, index) => state !== 'done' && idempotencyKeyOf(record, invocation, index) === idempotencyKey,
+  )
 }
 
 export function repeatCall(draft: Draft, { key }: OperationOf<'repeatCall'>): void {
   const { record } = draft
-  const { id, activity: src, isInline, call } = required(repeatableCall(draft, key), 'a repeated call has a marker')
+  const {
+    id,
+    activity: src,
+    isInline,
+    call,
+  } = required(repeatableCall(draft, key), 'a repeated call has a marker')
   const invoked = { src, ...(isInline && { inline: {} }) }
   const source = required(taskSource(sourceOf(draft.binding.logic, invoked)), `the definition has '${src}'`)
   const invocation: Invocation = {
@@ -62,10 +69,14 @@ export function dropRepeatedCall({ record }: Draft): void {
 }
 
 /** The invocation that repeats a call, if the command is about its attempt. */
-export function repeatedBy({ address, invocations, quarantine }: ActorRecord, command: Command): Invocation | undefined {
+export function repeatedBy(
+  { address, invocations, quarantine }: ActorRecord,
+  command: Command,
+): Invocation | undefined {
   if (quarantine === undefined) return undefined
   const about = command.kind === 'operator' ? command.order : command
-  const invocation = 'token' in about && about.token.actor === address ? invocationIn(invocations, about.token) : undefined
+  const invocation =
+    'token' in about && about.token.actor === address ? invocationIn(invocations, about.token) : undefined
   return invocation?.repeats === undefined ? undefined : invocation
 }
 
@@ -91,16 +102,24 @@ function withResult(
   key: string,
   replace: (result: UnstoredResult) => unknown,
 ): Pick<ActorRecord, 'state' | 'invocations' | 'quarantine'> {
-  const replaceOwn = (result: UnstoredResult) => (result.idempotencyKey === key ? replace(result) : markerOf(result))
+  const replaceOwn = (result: UnstoredResult) =>
+    result.idempotencyKey === key ? replace(result) : markerOf(result)
   const inOutput = <Holder extends object>(holder: Holder, invocation: Invocation | undefined): Holder => {
     const isActivity = invocation && taskSource(sourceOf(binding.logic, invocation))?.kind === 'activity'
-    return isActivity && 'output' in holder ? { ...holder, output: mapUnstored(holder.output, false, replaceOwn) } : holder
+    return isActivity && 'output' in holder
+      ? { ...holder, output: mapUnstored(holder.output, false, replaceOwn) }
+      : holder
   }
   const inCommand = (command: Command): Command =>
-    command.kind === 'result' ? { ...command, outcome: inOutput(command.outcome, invocationIn(invocations, command.token)) } : command
+    command.kind === 'result'
+      ? { ...command, outcome: inOutput(command.outcome, invocationIn(invocations, command.token)) }
+      : command
   return {
     state: binding.logic.mapUnstored?.(joined(state), replaceOwn) ?? state,
-    invocations: itemsOf(invocations).map(invocation => ({ ...invocation, tasks: itemsOf(invocation.tasks).map(task => inOutput(task, invocation)) })),
+    invocations: itemsOf(invocations).map(invocation => ({
+      ...invocation,
+      tasks: itemsOf(invocation.tasks).map(task => inOutput(task, invocation)),
+    })),
     quarantine: quarantine && { ...quarantine, held: quarantine.held.map(inCommand) },
   }
 }

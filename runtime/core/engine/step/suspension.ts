@@ -7,7 +7,6 @@
  * commit/failed-commands.ts suspends actors and holds their commands, and recovery/suspended-actors.ts resumes them.
  */
 
-import { dropRepeatedCall } from './repeated-call.js'
 import {
   CountLimitError,
   type ErrorValue,
@@ -20,8 +19,9 @@ import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import { isReservedType } from '../../../../machines/index.js'
 import { isDelayedEvent } from './actor-instance.js'
-import { awaits } from './apply-result.js'
-import { type Draft, sendResult } from './draft.js'
+import { awaits, currentTask, isStopping } from './apply-result.js'
+import { type Draft, invocationOf, replaceTask, sendResult } from './draft.js'
+import { dropRepeatedCall } from './repeated-call.js'
 import { timerCommand } from './timer-command.js'
 
 type Suspend = OperationOf<'suspend'>
@@ -74,7 +74,7 @@ export function canSuspend({ quarantine }: ActorRecord, { needsOperator }: Suspe
   return needsOperator === true && quarantine.suspension.needsOperator !== true
 }
 
-export function suspend(draft: Draft, { type: _, error: traced, ...details }: Suspend): void {
+export function suspend(draft: Draft, { type: _, error: traced, postponed = [], ...details }: Suspend): void {
   const { record } = draft
   const { quarantine, seq, position, at: since } = record
   // Only the entry holds the stack.
@@ -83,6 +83,11 @@ export function suspend(draft: Draft, { type: _, error: traced, ...details }: Su
   const suspension = { error, seq, position, ...details, ...quarantine?.suspension }
   draft.mayUse(FORMAT_OF.editions)
   draft.addSize([reason, suspension])
+  for (const token of postponed) {
+    const task = awaits(draft, { token }) ? currentTask(record.invocations, token) : undefined
+    if ((task?.state === 'ready' || task?.state === 'started') && !isStopping(record, token))
+      replaceTask(draft, invocationOf(draft, token), token.task, { ...task, state: 'waiting', dueAt: since })
+  }
   record.quarantine = { reason, since, held: [], ...quarantine, suspension }
 }
 

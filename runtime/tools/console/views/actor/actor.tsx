@@ -1,7 +1,7 @@
 /** The view of one actor. The link holds the selected entry (`seq`) and its row (`row`). */
 import './actor.css'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { type DefinitionView, type ChartState } from '../../../../../actors/contract/definition.js'
+import type { ChartState, DefinitionView } from '../../../../../actors/contract/definition.js'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView as Actor } from '../../../../../actors/contract/views.js'
 import { parentOf, rootOf, typeOf } from '../../../../../actors/model/address.js'
@@ -58,7 +58,8 @@ function isAddress(text: string): boolean {
 
 /** The chart of a workflow is loaded again when the run reaches an inline step that it lacks. */
 function useDefinition({ id: address, version, pending }: Actor): DefinitionView | undefined {
-  const describe = (signal: AbortSignal) => call('definition', { type: typeOf(address), ofActor: address }, signal)
+  const describe = (signal: AbortSignal) =>
+    call('definition', { type: typeOf(address), ofActor: address }, signal)
   const { data, refetch } = useLoaded([`definition ${version} ${address}`], describe, { everyMs: 30_000 })
   const steps = data?.kind === 'workflow' ? data.chart?.children : undefined
   const missing = pending?.find(({ src }) => steps?.every(({ key }) => key !== src))?.src

@@ -10,14 +10,25 @@ const note = ({ idempotencyKey }: { idempotencyKey: string }): number => {
   keys.push(idempotencyKey)
   return results++
 }
-const parcel = defineWorkflow({ type: 'parcel', version: '1', reopen: 'ended', *run() {
-  yield* step('ship', note)
-} })
+const parcel = defineWorkflow({
+  type: 'parcel',
+  version: '1',
+  reopen: 'ended',
+  *run() {
+    yield* step('ship', note)
+  },
+})
 const order = defineWorkflow({
   type: 'order',
   version: '1',
   types: { events: {} as { type: 'PAY'; cents: number } },
-  actors: { charge: activity(note), items: each(activity(note)), parcel, parcels: each(parcel.machine), start: starts(parcel) },
+  actors: {
+    charge: activity(note),
+    items: each(activity(note)),
+    parcel,
+    parcels: each(parcel),
+    start: starts(parcel),
+  },
   *run({ receive, charge, items, parcel, parcels, start, continueAsNew, key }) {
     const { cents } = yield* receive('PAY')
     for (let index = 0; index < cents; index++) yield* step(`cent ${index}`, note)
@@ -39,11 +50,13 @@ async function keysOf(orders: string, cents: number, id = 'webhook'): Promise<st
   try {
     for (const key of orders)
       for (const round of [1, 2]) {
-        await rt.actor(order, key).send({ type: 'PAY', cents }, { id: `${id}-${round}`, start: null as never })
+        await rt
+          .actor(order, key)
+          .send({ type: 'PAY', cents }, { id: `${id}-${round}`, start: null as never })
         await rt.advance(0)
         await rt.crash()
       }
-    await assertRefolds(rt)
+    assertRefolds(rt)
     return keys
   } finally {
     await rt.stop()
@@ -58,7 +71,10 @@ test('work that is sent again in another order gets its old keys, and no two cal
 
 test('another start id changes every key, and another event those of inline steps', async () => {
   const first = await keysOf('a', 1)
-  assert.deepEqual((await keysOf('a', 1, 'other')).filter(key => first.includes(key)), [])
+  assert.deepEqual(
+    (await keysOf('a', 1, 'other')).filter(key => first.includes(key)),
+    [],
+  )
   assert.notEqual((await keysOf('a', 2))[0], first[0])
 })
 
