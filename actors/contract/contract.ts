@@ -145,7 +145,7 @@ const newKeys = described(
 )
 const harmless = described(
   array(string),
-  'For a failed actor: steps that ran after the failure and undid nothing, as a JSON array of names.',
+  'For a failed actor: steps that ran after the failure, undid nothing and may run again, as a JSON array of names.',
 )
 const rerun = described(
   boolean,

@@ -195,7 +195,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   erase(options?: { wait?: boolean }): Promise<EraseReply>
   /**
    * Starts the next attempt of its failed activities now, continues it if it is suspended, or resumes it where it has failed. Resolves with
-   * the number of attempts and actors that go on. `harmless` names steps that ran after the failure and undid nothing. `resume: false`
+   * the number of attempts and actors that go on. `harmless` names steps that ran after the failure, undid nothing and may run again. `resume: false`
    * leaves a failed actor, which is the default for `defineActor`, `workflow` and `agent`.
    * @throws PerdureError `NotFound`; `NotHandled` with the reason if it is not safe to resume
    */

@@ -54,7 +54,7 @@ export class NotResumable extends PerdureError {
     const advice =
       steps.length === 0
         ? "Read its history, and choose an entry for 'reset'"
-        : `If ${steps.map(name => `'${name}'`).join(' and ')} undid nothing, retry with the option 'harmless'`
+        : `If ${steps.map(name => `'${name}'`).join(' and ')} undid nothing and may run again, retry with the option 'harmless'`
     super('NotHandled', `${actorId} was not retried: ${reason}. ${advice}`, { actorId })
     this.steps = steps
     this.reason = reason

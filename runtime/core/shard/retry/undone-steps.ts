@@ -52,6 +52,10 @@ export async function undoneSteps(
   const rebuilt = undone[0]!.before!
   const why = otherCall(rebuilt, ended, calls, correctableCall(undone[0]!, calls))
   if (why !== undefined) throw leave(why)
+  // A snapshot or an earlier retry has stored the calls with their old inputs.
+  const problem = rebuilt.binding.logic.replayProblem?.(rebuilt.state, record.address)
+  if (problem !== undefined && problem.isWarning !== true)
+    throw leave(`does not replay the steps that are stored up to entry ${first - 1}`)
   const restored = withOwnContext(undone, ended)
   if (restored === undefined) throw leave('now leads to another state than the one in which it ended')
   return undone.with(0, { ...undone[0]!, before: restored })

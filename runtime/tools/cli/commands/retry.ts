@@ -66,5 +66,5 @@ export function printRetrySummary(
   for (const [type, count] of published)
     printLine(`${count} published '${type}' after the failure: check that no consumer has compensated for it`)
   if (left > 0) printTable(reasons, { left: row => row.count, ...fields('example', 'reason') }, ['left'])
-  for (const name of steps) printLine(`if '${name}' undid nothing, name it with --harmless`)
+  for (const name of steps) printLine(`if '${name}' undid nothing and may run again, name it with --harmless`)
 }

@@ -12,6 +12,7 @@ import { type AnyDefinition, defineActor } from '../../../../machines/index.js'
 import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../../../runtime/core/engine/verify/verify.js'
 import type { Runtime } from '../../../../runtime/index.js'
+import { runtimeFor } from '../../../support/retry-fixture.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 import { approved, delivered, handedOver, purchased } from './order-life.js'
 
@@ -100,4 +101,16 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
         /^order@2 has another structure than the one that .*active actor.* started on: .*delays\.reviewTerm changed from \d+ to 1000\. Give the changed definition a new version and list the old one under 'previous'/,
     })
   })
+})
+
+it('refunds a paid order that an operator cancels', async t => {
+  const refund = t.mock.fn(done.refund)
+  const order = orderV1({ ...done, refund })
+  const runtime = runtimeFor(t, [order, riskProfileActor])
+  const handle = runtime.actor(order, 'o')
+  for (const event of [purchased({ payments: { card: 50 } }), approved]) await handle.send(event)
+  await runtime.advance('1m')
+  await handle.cancel('the customer called')
+  await runtime.advance('1m')
+  assert.deepEqual([(await handle.getSnapshot())?.value, refund.mock.callCount()], ['cancelled', 1])
 })

@@ -221,7 +221,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       Retry now
     </Button>
   ) : (
-    state === 'parked' && <DeadLetterLink address={actor.id} />
+    state === 'parked' && actor.quarantine === undefined && <DeadLetterLink address={actor.id} />
   )
   const hasBody = error !== undefined || heartbeat !== undefined
   const tone = state === 'parked' ? 'danger' : error === undefined ? 'info' : 'warning'
@@ -330,7 +330,7 @@ function Ending({ actor, end }: { actor: ActorView; end: TimelineRow | undefined
         title={title}
       />
     )
-  const actions = parentOf(actor.id) === undefined && (
+  const actions = (
     <>
       <Button verb="retry" variant="primary" icon="retry" onClick={() => resume(actor)}>
         Retry

@@ -92,8 +92,8 @@ function HarmlessSteps({ steps, harmless }: { steps: readonly string[]; harmless
         </label>
       ))}
       <p>
-        Mark a step only if it undid nothing, like a notice. After a refund, a resumed order would ship
-        unpaid.
+        Mark a step only if it undid nothing and may run again, like a notice. After a refund, a resumed order
+        would ship unpaid.
       </p>
     </div>
   )

@@ -377,3 +377,27 @@ for (const changedInput of [undefined, 'warn'] as const)
     assert.deepEqual(outside.done, ['ann', 'bob'])
     assert.deepEqual(outside.keysOf('bob'), outside.keysOf('bbo'))
   })
+
+test('a call whose old input an earlier retry has stored is left, and a reset corrects it', async t => {
+  const outside = new Outside()
+  let payee = 'bbo'
+  const payout = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    actors: { pay: outside.activity() },
+    *run({ pay }) {
+      return yield* pay(payee)
+    },
+  })
+  const runtime = runtimeFor(t, [payout], CHANGED)
+  const handle = runtime.actor(payout, 'may')
+  outside.down.add('bbo')
+  await handle.start(undefined, { until: 'done' })
+  await handle.retry()
+  await assert.rejects(handle.output())
+  payee = 'bob'
+  await runtime.crash()
+  await assert.rejects(handle.retry(), /does not replay the steps that are stored/)
+  await handle.reset({ toSeq: 1, rerun: true, reason: 'a typo' })
+  assert.equal(await handle.output(), 'did bob')
+})
