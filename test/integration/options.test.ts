@@ -69,7 +69,23 @@ const exported: Cases<typeof perdure & typeof testing & typeof agents> = {
   PerdureError: 'no options',
   SetupError: 'no options',
   ExploreError: 'no options',
+  NonRetryableError: 'no options',
   ref: 'no options',
+  sleep: 'no options',
+  undo: 'no options',
+  // Its options are checked within a workflow: see the test of inline steps below.
+  step: [],
+  defineMachine: [[o => perdure.defineMachine({ machine, ...o }), { verison: 'version' }]],
+  defineStore: [
+    [
+      o => perdure.defineStore({ type: 'store', store: { context: {}, on: { a: () => {} } }, ...o }),
+      { verison: 'version' },
+    ],
+  ],
+  defineWorkflow: [[o => perdure.defineWorkflow({ type: 'other', *run() {}, ...o }), { handler: 'run' }]],
+  defineAgent: [
+    [o => agents.defineAgent({ type: 'agent', model: 'model', ...o }), { tool: 'tools' }, 'refused'],
+  ],
   queryJournal: 'no options',
   activity: [
     [
@@ -284,6 +300,17 @@ test('a wrong name in the input of starts or asks fails the invocation', async (
   ])
 })
 
+test('an inline step checks the names of its options', async () => {
+  const typo = perdure.defineWorkflow({
+    type: 'typo',
+    *run() {
+      yield* perdure.step('work', () => {}, { atemptMs: 1 } as object)
+    },
+  })
+  await using own = await testing.createTestRuntime({ actors: [typo], logger })
+  await assert.rejects(own.actor(typo, 'a').start(), /atemptMs.*'attemptMs'/)
+})
+
 test('right options cause no warning', async () => {
   const before = warnings.length
   agents.agent({ type: 'agent', version: '1', model: 'model', instructions: 'Be brief.', retainMs: 1 })
@@ -302,7 +329,7 @@ test('a limit that a runtime does not use gets a warning that says where to set 
     attemptMs: "'attemptMs' in the options of activity",
     overallMs: "'overallMs' in the options of activity",
     eachConcurrency: "'concurrency' in the options of each",
-    snapshotEvery: "'snapshotEvery' in defineActor",
+    snapshotEvery: "'snapshotEvery' in the definition",
     microstepsMax: "'options.maxIterations'",
     payloadDepthMax: 'it is fixed at 500',
   }
