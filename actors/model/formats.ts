@@ -193,6 +193,8 @@ export const FORMAT_OF = {
   inlineSteps: 7,
   /** `ActorRecord.keys`, and `keySeed` of a start, of an invocation and of the operation `spawn`. */
   keySeeds: 7,
+  /** `addedUntil` in the state of a consumer group, and `passedBy` of its events. */
+  addedEventTypes: 7,
   /** `harmless` in the retry of a batch, and a retry of the actors with the status `error`. */
   batchResumes: 7,
   /** `skipping` in the state of a schedule. */

@@ -14,7 +14,7 @@ import type { ActorService } from '../../core/handle/service.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { GroupConsumer, groupStateIn } from './consumer.js'
 import { type DeliveryDeps, sendToGroup } from './delivery.js'
-import { GROUP_TYPE, isSameSource } from './group-actor.js'
+import { covers, GROUP_TYPE, isSameSource, serves } from './group-actor.js'
 import type { GroupSource, GroupState, ShardOffsets } from './group-state.js'
 import type { Consumer, ConsumerGroup, ConsumerGroupOptions, ConsumerOptions } from './types.js'
 
@@ -59,8 +59,21 @@ export class ConsumerGroups {
     if (name.length > NAME_CHARS_MAX)
       throw new InvalidEventError(address, `a name of at most ${NAME_CHARS_MAX} characters`, `${name.length}`)
     const source = sourceOf(address, type, options)
-    const { generation, source: stored } = await this.#create(address, source, options.from ?? 'now')
-    if (!isSameSource(stored, source))
+    let state = await this.#create(address, source, options.from ?? 'now')
+    // After a rollback the group has the new types already, but their second deploy needs its time too.
+    const mayAdd = edition === 2 && (state.addedUntil !== undefined || !isSameSource(state.source, source))
+    if (mayAdd && covers(source, state.source)) {
+      const change = {
+        source,
+        offset: state.offset,
+        deployMs: service.limits.deployWaitMsMax,
+        at: service.clock.now(),
+      }
+      state = (await sendToGroup(service, address, { type: 'CREATE', ...change })).snapshot
+        .context as GroupState
+    }
+    const { generation, source: stored } = state
+    if (!serves(state, source))
       throw new PerdureError(
         'IdConflict',
         `${address} already exists and reads ${JSON.stringify(stored)}, not ${JSON.stringify(source)}: choose another name, or remove the group first`,

@@ -13,7 +13,7 @@ import { inEmptyContext } from '../../core/util/async-context.js'
 import { reconnectDelayMs } from '../../core/util/backoff.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
-import { available, isSameSource, leasesOf } from './group-actor.js'
+import { available, isWanted, leasesOf, serves } from './group-actor.js'
 import { PENDING_MAX } from './group-offsets.js'
 import type { EventResult, GroupState, PendingEvent, Sync } from './group-state.js'
 import { hasOlderConsumer, lacksCut } from './legacy.js'
@@ -51,7 +51,7 @@ export function groupStateIn(
   const state =
     committed?.snapshot.status === 'active' ? (committed.snapshot.context as GroupState) : undefined
   // After an erasure or a restore, a group that reads other events may have the same generation.
-  if (state?.generation === generation && isSameSource(state.source, source)) return state
+  if (state?.generation === generation && serves(state, source)) return state
   throw new PerdureError('NotFound', `${address}: the consumer group was removed`, { actorId: address })
 }
 
@@ -176,7 +176,7 @@ export class GroupConsumer implements Consumer {
     const { service, source, logger, name } = this.#deps
     return new EventBuffer(state, {
       service,
-      source,
+      source: state.source ?? source,
       name,
       onPage: ({ gap, lostUntil, incarnation }) => {
         if (incarnation !== undefined) session().incarnation = incarnation
@@ -277,8 +277,12 @@ export class GroupConsumer implements Consumer {
   }
 
   async #report(session: Session, concurrency: number, report: Partial<Sync>): Promise<void> {
-    const { restore } = groupStateIn(session.newest, this.#deps)
-    const committed = await this.#sync(concurrency, { ...report, ...(restore && { restore }) })
+    const { restore, addedUntil, source } = groupStateIn(session.newest, this.#deps)
+    const committed = await this.#sync(concurrency, {
+      ...report,
+      ...(restore && { restore }),
+      ...(addedUntil !== undefined && { reads: source }),
+    })
     if (groupStateIn(committed, this.#deps).restore !== restore) throw wentBack()
     this.#receive(session, committed)
   }
@@ -335,7 +339,7 @@ export class GroupConsumer implements Consumer {
       }
       this.#results.push(result)
       this.#wakeup.notify()
-      if (result.outcome === 'failed' || result.outcome === 'released') break
+      if (result.outcome !== 'handled' && result.outcome !== 'dead') break
     }
     if (this.#leases.has(lease)) this.#leases.set(lease, undefined)
   }
@@ -344,6 +348,11 @@ export class GroupConsumer implements Consumer {
     try {
       const copy = this.#isErased(event, session) ? undefined : event.retried?.copy
       const logged = copy ?? (await session.buffer.get(event.offset, signal))
+      if (logged !== undefined && !isWanted(this.#deps.source, logged.event.type)) {
+        const { addedUntil = 0, syncedAt = 0 } = groupStateIn(session.newest, this.#deps)
+        // A consumer that lacks the type after the time of a deploy comes from a rollback, and skips the event.
+        return { outcome: syncedAt < addedUntil ? 'passed' : 'handled' }
+      }
       if (this.#phase === 'running' && !signal.aborted)
         return await deliver(event, logged, signal, this.#deps)
     } catch (error) {

@@ -98,7 +98,7 @@ export class EventBuffer {
   /** Whether the group reads other logs now, or this may hold events of an actor that was erased since it read them. */
   isOutdatedBy(state: GroupState): boolean {
     return (
-      (['erasures', 'isDraining', 'incarnation', 'restore'] as const).some(
+      (['erasures', 'isDraining', 'incarnation', 'restore', 'addedUntil'] as const).some(
         key => state[key] !== this.#state[key],
       ) || state.shards?.length !== this.#state.shards?.length
     )

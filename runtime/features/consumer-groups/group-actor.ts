@@ -48,6 +48,9 @@ interface Create {
   readonly journals?: ShardOffsets
   readonly mayUseShards?: boolean
   readonly instance?: number
+  /** Adds the source's event types to a group that exists. This is how long consumers without them are expected to run. */
+  readonly deployMs?: number
+  readonly at?: number
 }
 
 interface Remove {
@@ -155,6 +158,8 @@ function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
   // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
   const at = context.at > 0 ? context.at : given.at
   const event: ActorEvent = { ...given, at, mayUseShards: mayUse(context, FORMAT_OF.shardOffsets) }
+  if (event.deployMs !== undefined && !mayUse(context, FORMAT_OF.addedEventTypes))
+    throw new Error('a consumer group can gain an event type once all members of the cluster are upgraded')
   if (event.type === 'CREATE') return { ...event, instance: context.seed }
   const { readAt, lostUntil, ...older } = event
   // Members that read an older format ignore these fields, and a replay must do the same.
@@ -165,9 +170,11 @@ function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
 
 function create(
   state: GroupState,
-  { source, offset, journals, mayUseShards, instance = 0 }: Create,
+  { source, offset, journals, mayUseShards, instance = 0, deployMs }: Create,
   now: number,
 ): GroupState {
+  if (deployMs !== undefined)
+    return covers(source, state.source) ? { ...state, source, addedUntil: now + deployMs } : state
   if (state.source !== undefined) return state
   const created = { ...EMPTY, source, offset, generation: state.generation + 1 }
   return mayUseShards ? withStartInStream({ ...created, ...journals, instance }, now) : created
@@ -188,6 +195,7 @@ function redeliver(state: GroupState, { generation, offset, actor, reason, copy 
   return { ...state, pending }
 }
 
+const PASSED_BY_MAX = 8
 const MISSED_MAX = 10
 const LEASE_EVENTS_MAX = 64
 /** An event that was lost with this many consumers may be what ends them. A consumer gets one such event at a time. */
@@ -242,8 +250,9 @@ export function applySync(state: GroupState, sync: Sync, now: number): GroupStat
   // After a restore, the ids of leases are used again.
   const own = leasesOf(state, sync.consumer)
   const results = sync.results.filter(({ lease }) => state.restore === undefined || own.has(lease))
-  next = withLoss(withRenewal(withResults(next, results, now), sync, now), sync)
-  const isOutdated = sync.ranges !== undefined && sync.restore !== state.restore
+  next = withLoss(withRenewal(withResults(next, results, sync.consumer, now), sync, now), sync)
+  const lacksTypes = state.addedUntil !== undefined && !isSameSource(sync.reads, state.source)
+  const isOutdated = lacksTypes || (sync.ranges !== undefined && sync.restore !== state.restore)
   return { ...(isOutdated ? next : withNewLeases(withRanges(next, sync, now), sync, now)), syncedAt: now }
 }
 
@@ -254,7 +263,12 @@ function withLoss(state: GroupState, { lostUntil: to }: Sync | Move): GroupState
   return { ...state, missed: [...missed, from === undefined ? { to } : { from, to }].slice(-MISSED_MAX) }
 }
 
-function withResults(state: GroupState, results: readonly EventResult[], now: number): GroupState {
+function withResults(
+  state: GroupState,
+  results: readonly EventResult[],
+  consumer: string,
+  now: number,
+): GroupState {
   const byOffset = new Map(results.map(result => [result.offset, result]))
   const ended = new Set<number | undefined>()
   const pending: PendingEvent[] = []
@@ -268,7 +282,10 @@ function withResults(state: GroupState, results: readonly EventResult[], now: nu
     else {
       ended.add(event.lease)
       const failure = { failures: (event.failures ?? 0) + 1, dueAt: now + (result.delayMs ?? 0) }
-      pending.push({ ...withoutLease(event), ...(result.outcome === 'failed' && failure) })
+      const passed = result.outcome === 'passed' && {
+        passedBy: [...(event.passedBy ?? []), consumer].slice(-PASSED_BY_MAX),
+      }
+      pending.push({ ...withoutLease(event), ...(result.outcome === 'failed' && failure), ...passed })
     }
   }
   const used = new Set(pending.map(event => event.lease))
@@ -328,7 +345,9 @@ export function available(state: GroupState, consumer: string): PendingEvent[] {
   const hasSuspect = state.pending.some(event => isSuspect(event) && own.has(event.lease ?? 0))
   const firsts = new Map<number, PendingEvent>()
   for (const event of state.pending) if (!firsts.has(event.actor)) firsts.set(event.actor, event)
-  return [...firsts.values()].filter(event => event.lease === undefined && !(hasSuspect && isSuspect(event)))
+  return [...firsts.values()]
+    .filter(event => event.lease === undefined && !(hasSuspect && isSuspect(event)))
+    .map(event => (event.passedBy?.includes(consumer) ? { ...event, dueAt: state.addedUntil ?? 0 } : event))
 }
 
 export function leasesOf({ leases }: GroupState, consumer: string): Set<number> {
@@ -337,6 +356,17 @@ export function leasesOf({ leases }: GroupState, consumer: string): Set<number> 
 
 export function isSameSource(stored: GroupSource | undefined, { type, events }: GroupSource): boolean {
   return stored?.type === type && isDeepStrictEqual(stored.events, events)
+}
+
+/** Whether `wider` reads every event that `narrower` reads. */
+export function covers(wider: GroupSource | undefined, narrower: GroupSource | undefined): boolean {
+  if (wider === undefined || wider.type !== narrower?.type) return false
+  return narrower.events?.every(type => isWanted(wider, type)) ?? wider.events === undefined
+}
+
+/** Whether a consumer of that source belongs to the group. It may lack the types that the group has gained. */
+export function serves(state: GroupState, source: GroupSource): boolean {
+  return state.addedUntil === undefined ? isSameSource(state.source, source) : covers(state.source, source)
 }
 
 export function isWanted({ events }: GroupSource, eventType: string): boolean {

@@ -12,6 +12,8 @@ export interface GroupSource {
 export interface GroupState {
   /** Absent once the group is removed. */
   readonly source?: GroupSource
+  /** Set once the group has gained an event type. Until that time, a consumer that does not list a type leaves its events to the others. */
+  readonly addedUntil?: number
   /** Grows when a group is created under this name. */
   readonly generation: number
   /** From format 6 on. Tells it from an erased group of this name, whose generations are counted again. */
@@ -51,6 +53,8 @@ export interface EventReference {
 
 export interface PendingEvent extends EventReference {
   readonly lease?: number
+  /** The last consumers that have left it to others, because they do not list its type. */
+  readonly passedBy?: readonly string[]
   /** Attempts that failed, including `losses`: those whose lease expired. */
   readonly failures?: number
   readonly losses?: number
@@ -71,7 +75,7 @@ interface Lease {
 export interface EventResult {
   readonly lease: number
   readonly offset: string
-  readonly outcome: 'handled' | 'dead' | 'failed' | 'released'
+  readonly outcome: 'handled' | 'dead' | 'failed' | 'released' | 'passed'
   readonly delayMs?: number
 }
 
@@ -100,6 +104,8 @@ export interface Sync {
   readonly results: readonly EventResult[]
   /** Absent only from consumers before format 6. */
   readonly ranges?: readonly LogRange[]
+  /** The source by which the consumer has read, once the group has gained an event type. */
+  readonly reads?: GroupSource | undefined
   /** As in the state by which the consumer has read. */
   readonly restore?: string | undefined
   /** Where the journals take over from the stream, if the group's offset is still `after`. */
