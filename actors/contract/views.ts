@@ -297,6 +297,8 @@ export const TypeView = named(
       kind: oneOf('machine', 'store', 'workflow'),
       /** For each version, a hash of the structure on which the decoding of its states depends. */
       stateHashes: record(string),
+      /** The versions that may be edited under active actors. */
+      editable: array(string),
       /** For machines: the states and tags of all versions, as `a.b` and `#tag`. */
       states: array(string),
       /** Event types, each with the states that handle it (empty if all do). Absent for workflows. */
@@ -430,6 +432,8 @@ export interface WaitingRun {
   readonly srcs: readonly string[]
   /** Its whole encoded state, if that has recorded steps. */
   readonly state?: Uint8Array | undefined
+  /** The encoded parts of its record that an edit of its definition concerns. They lack the state if `state` is set. */
+  readonly parts?: Uint8Array
   /** Ids of some of its children. */
   readonly children: readonly string[]
   /** With `withReplay`, instead of state and children: whether it does not replay with the code of its owner. */

@@ -308,6 +308,8 @@ export interface UpgradeOperation {
   /** Set instead of `migrated` if the workflow kept its recorded steps. */
   readonly isReplayed?: true
   readonly reparsed?: ReparsedValues
+  /** The encoded record after this entry, if the code of the entries before it was gone. */
+  readonly snapshot?: Uint8Array
 }
 
 /**

@@ -42,6 +42,8 @@ export interface Behavior {
   /** The structure without retries and deadlines (machines/define/outline.ts). */
   outline(): Outline
   readonly logic: ActorLogic
+  /** Set by `perdure dev`: each step of a workflow of edition 2 is compared with its replay. */
+  readonly checksReplays?: boolean
   /** Stores only: the event types that the store accepts. */
   readonly storeEvents?: readonly string[]
   /** How the machine is executed; absent for other kinds. */

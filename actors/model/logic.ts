@@ -143,7 +143,7 @@ export interface ActorLogic<State = unknown> {
    * Replays the recorded steps of an active state, which other code may have recorded, and returns what does not match.
    * Runs user code, but has no effects and no logs.
    */
-  replayProblem?(state: State, self: Address): ReplayProblem | undefined
+  replayProblem?(state: State, self: Address, evenIfEnded?: boolean): ReplayProblem | undefined
   /** Detects calls whose input has changed. It is omitted if the logic allows such changes. */
   readonly calls?: RecordedCalls<State> | undefined
   /** Only a workflow has compensations. */

@@ -16,6 +16,7 @@ import { isReservedType } from '../common/schemas.js'
 import { chartOf, machineFromOutline, textOf } from '../statechart/diagram/chart-view.js'
 import type { AnyStateMachine } from '../statechart/interpreter/types.js'
 import { drawnAs, machineOf } from '../statechart/machine-of.js'
+import { partOf } from './outline.js'
 
 export type LogicView = Pick<DefinitionView, 'kind' | 'chart' | 'input' | 'events' | 'activities'>
 
@@ -127,10 +128,6 @@ function storedSource(name: string, source: Outline | undefined): SourceView {
 
 function actorsIn(node: Outline | undefined): Outline | undefined {
   return partOf(partOf(node, 'implementations') ?? node, 'actors')
-}
-
-function partOf(node: Outline | undefined, name: string): Outline | undefined {
-  return Object.hasOwn(branchOf(node), name) ? branchOf(node)[name] : undefined
 }
 
 function branchOf(node: Outline | undefined): Exclude<Outline, string> {

@@ -4,13 +4,14 @@
  */
 import { digest } from '../../actors/codec/digest.js'
 import type { Outline } from '../../actors/model/definition.js'
+import type { Edition } from '../../actors/model/formats.js'
 import { POLICY_FIELDS } from '../../actors/model/logic.js'
 
 type Fields = Readonly<Record<string, unknown>>
 type Branch = Exclude<Outline, string>
 
 export interface OutlineChanges {
-  /** Changes with which no active actor can continue, such as `states.paid was removed`. */
+  /** Changes with which histories no longer replay, such as `states.paid was removed`. */
   readonly breaking: readonly string[]
   /** Names that were removed from the `actors` of a workflow. They affect only the workflows that have used them. */
   readonly removedActors: readonly string[]
@@ -36,7 +37,15 @@ function withoutPolicy(node: Fields): Fields {
   return node.kind === 'ask' ? structural(node) : node
 }
 
-export function outlineChanges(before: Outline, after: Outline): OutlineChanges {
+export function partOf(outline: Outline | undefined, ...path: readonly string[]): Outline | undefined {
+  return path.reduce<Outline | undefined>(
+    (node, name) => (typeof node === 'object' && Object.hasOwn(node, name) ? node[name] : undefined),
+    outline,
+  )
+}
+
+/** In edition 2 the context of a workflow is not compared, since a replay computes it. */
+export function outlineChanges(before: Outline, after: Outline, edition: Edition = 1): OutlineChanges {
   const breaking: string[] = []
   const removedActors: string[] = []
   const compare = (was: Outline, is: Outline, path: readonly string[], actorsOf?: 'workflow' | 'machine') => {
@@ -45,6 +54,7 @@ export function outlineChanges(before: Outline, after: Outline): OutlineChanges 
       return
     }
     for (const [name, part] of Object.entries(was)) {
+      if (edition === 2 && name === 'context' && ownerOf(was, path) === 'workflow') continue
       const inner = [...path, name]
       if (Object.hasOwn(is, name))
         compare(part, is[name]!, inner, name === 'actors' ? ownerOf(was, path) : undefined)

@@ -7,7 +7,7 @@
 import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import { withLegacyValues } from '../../actors/codec/legacy.js'
 import type { Address } from '../../actors/model/address.js'
-import { FORMAT_OF } from '../../actors/model/formats.js'
+import { type Edition, FORMAT_OF } from '../../actors/model/formats.js'
 import type { LogLine, RecordedCalls, ReplayProblem } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { resumeBody, runDeterministically } from '../common/deterministic-window.js'
@@ -63,12 +63,22 @@ export const CONTEXT_WARNING: LogLine = {
 }
 
 /** To be called in the window of a step, before the body runs. True at most once after a replay. */
-export function hasChangedContext({ recorder, context }: Body, { data }: WorkflowState): boolean {
+export function hasChangedContext(
+  { recorder, context }: Body,
+  { data }: WorkflowState,
+  edition: Edition,
+): boolean {
   if (!recorder.hasUncheckedContext) return false
   recorder.hasUncheckedContext = false
   resumeBody(recorder)
   try {
-    return inputHash(normalize(context)) !== inputHash(data.context)
+    const [now, stored] = [normalize(context), data.context] as [object, object]
+    // In edition 2 a deploy may add or remove fields.
+    const compared = (own: object, other: object) =>
+      edition === 1
+        ? own
+        : Object.fromEntries(Object.entries(own).filter(([name]) => Object.hasOwn(other, name)))
+    return inputHash(compared(now, stored)) !== inputHash(compared(stored, now))
   } catch {
     // It cannot be stored. The step fails by itself if that is still so at its end.
     return true
@@ -104,7 +114,7 @@ export function replayProblem(
   self: Address,
 ): ReplayProblem | undefined {
   try {
-    const body = restoredBody(definition, state, self)
+    const body = (state.data.status === 'active' ? restoredBody : replayedBody)(definition, state, self)
     const dropped = state.data.receives.find(type => body.waits.pending.receiversOf(type) === undefined)
     if (dropped !== undefined) return changedStep(`receive ${dropped}`, body)
     const id = body.recorder.changedStep
@@ -183,6 +193,10 @@ function isSameEntry(a: Recorded | undefined, b: Recorded | undefined): boolean 
   return a !== undefined && a.at === b?.at && a.seed === b.seed
 }
 
+export const UNREPLAYED_VALUE =
+  'reads a value that is not replayed, such as a random value of lodash, nanoid or uuid v7, or a variable of its module: get that value in a step'
+const IF_UNCHANGED = `If the code is unchanged, it ${UNREPLAYED_VALUE}`
+
 export function changedStep(recorded: string, body: Body): WorkflowMistake {
   const waits =
     body.waits.pending.all.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
@@ -190,7 +204,7 @@ export function changedStep(recorded: string, body: Body): WorkflowMistake {
   const { result } = body.scheduler
   return new WorkflowMistake(
     `the code of this workflow changed while it was running: its history has '${recorded}' next, but the code waits for ${waits}. ` +
-      "Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'",
+      `Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'. ${IF_UNCHANGED}`,
     result?.ok === false ? { cause: result.error } : {},
   )
 }
@@ -198,7 +212,7 @@ export function changedStep(recorded: string, body: Body): WorkflowMistake {
 function changedInput(id: string): WorkflowMistake {
   return new WorkflowMistake(
     `${inputDiffers(id)}. Guard the change with patched('…'), or give the new code a new version and list the old one under ` +
-      "'previous'. If the change is harmless, set changedInput: 'warn'",
+      `'previous'. ${IF_UNCHANGED}. If the change is harmless, set changedInput: 'warn'`,
   )
 }
 

@@ -244,8 +244,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     return pending.all.filter(({ isDated }) => isDated).map(({ id }) => id)
   }
 
-  replayProblem(state: WorkflowState, self: string): ReplayProblem | undefined {
-    return state.data.status === 'active' ? replayProblem(this.definition, state, self) : undefined
+  replayProblem(state: WorkflowState, self: string, evenIfEnded = false): ReplayProblem | undefined {
+    return evenIfEnded || state.data.status === 'active'
+      ? replayProblem(this.definition, state, self)
+      : undefined
   }
 
   #proceed(state: WorkflowState, context: StepContext, input: BodyInput): Step<WorkflowState> {
@@ -261,7 +263,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     let step: Step<WorkflowState> | undefined
     const outer = openWindow(context)
     try {
-      if (hasChangedContext(body, state) && progress.logs.length === 0) progress.logs = [CONTEXT_WARNING]
+      if (hasChangedContext(body, state, progress.edition) && progress.logs.length === 0)
+        progress.logs = [CONTEXT_WARNING]
       body.open(context.at, progress)
       body.take(input)
       step = finish(body, state.recorded, context, progress)

@@ -9,6 +9,7 @@ import { copyKnown, encode } from '../../../actors/codec/codec.js'
 import { isQueued, queueName } from '../../../actors/contract/queues.js'
 import { type Address, Reference } from '../../../actors/model/address.js'
 import type { OldActor, Resumed } from '../../../actors/model/definition.js'
+import { editionOf } from '../../../actors/model/formats.js'
 import type { ActorLogic, Effect, Source, StepContext } from '../../../actors/model/logic.js'
 import { type Child, childInstance, type Invocation, type Timer } from '../../../actors/model/record.js'
 import { WorkInProgressError } from '../../../actors/model/revision.js'
@@ -17,6 +18,7 @@ import type { StoredChild } from '../interpreter/stored-state.js'
 import { type Rest, readStored, storedNodes } from '../interpreter/stored-state.js'
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
 import { machineOf } from '../machine-of.js'
+import { type Delay, delaysOf, enteredAt, movedTimer, pair, SAME_DELAY } from './pairing.js'
 
 export interface MigratedState {
   /** Absent: the value that the actor has. */
@@ -78,7 +80,9 @@ export function resumeMachine(
     step,
     resolve: value => (typeof value === 'function' ? value(args()) : value),
   }
-  assertNotFinal(change)
+  const done = finishedState(change.to.nodes)
+  if (done !== undefined)
+    throw new Error(`migrate returned a final state of '${done.id}', which only a transition can enter`)
   const [work, delays] = runDeterministically(
     step,
     () => [pairWork(change, stored?.rest.children ?? []), pairDelays(change, machine)] as const,
@@ -105,8 +109,8 @@ export function resumeMachine(
   }
 }
 
-/** Only a transition into a final state raises the done event: without it the machine would wait there forever. */
-function assertNotFinal({ to: { nodes } }: Change): void {
+/** Finds a state that is done, and would wait forever: only a transition into a final state raises the done event. */
+export function finishedState(nodes: readonly AnyStateNode[]): AnyStateNode | undefined {
   const isDone = (node: AnyStateNode): boolean => {
     const inside = nodes.filter(candidate => candidate.parent === node)
     if (node.type === 'parallel') return inside.every(child => child.type === 'final' || isDone(child))
@@ -117,25 +121,7 @@ function assertNotFinal({ to: { nodes } }: Change): void {
     transitions
       .get(`xstate.done.state.${id}`)
       ?.some(transition => transition.target !== undefined && !transition.guard) === true
-  const done = nodes.find(node => isAwaited(node) && isDone(node))
-  if (done !== undefined)
-    throw new Error(`migrate returned a final state of '${done.id}', which only a transition can enter`)
-}
-
-/** Pairs old items with new ones, by the first of the keys on which they agree. */
-function pair<Item>(
-  olds: readonly Item[],
-  news: readonly Item[],
-  keys: readonly ((item: Item) => unknown)[],
-): { readonly successors: ReadonlyMap<Item, Item>; readonly added: readonly Item[] } {
-  const successors = new Map<Item, Item>()
-  const added = [...news]
-  for (const key of keys)
-    for (const old of olds) {
-      const index = successors.has(old) ? -1 : added.findIndex(candidate => key(candidate) === key(old))
-      if (index !== -1) successors.set(old, added.splice(index, 1)[0]!)
-    }
-  return { successors, added }
+  return nodes.find(node => isAwaited(node) && isDone(node))
 }
 
 interface Work {
@@ -194,37 +180,55 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
 }
 
 /** Equal for sources whose tasks go through the same states. */
-export function kindOf(source: Source | undefined): string | undefined {
-  if (source?.kind === 'each') return `each ${kindOf(source.of)}`
+export function kindOf(source: Source | undefined, withLimits = true): string | undefined {
+  if (source?.kind === 'each') return `each ${kindOf(source.of, withLimits)}`
   if (source?.kind !== 'activity') return source?.kind
-  return `activity ${source.policy.once} ${queueName(source.policy)} ${isQueued(source.policy)}`
+  return `activity ${source.policy.once} ${queueName(source.policy)} ${withLimits && isQueued(source.policy)}`
 }
 
 function pairDelays(
-  { from, to, record, resolve }: Change,
+  { from, to, record, resolve, step }: Change,
   machine: AnyStateMachine,
 ): Pick<Resumed, 'timers' | 'effects'> {
-  // A delay with several guarded transitions is one timer.
-  const declared = ({ nodes }: Side) => [
-    ...new Map(nodes.flatMap(node => node.after.map(({ eventType, delay }) => [eventType, delay] as const))),
-  ]
-  const { successors, added } = pair(declared(from), declared(to), [([id]) => id, ([, delay]) => delay])
-  const renamed = new Map([...successors].map(([[before], [after]]) => [before, after]))
+  const named = machine.implementations.delays
+  const msOf = ({ key }: Delay) => resolve(typeof key === 'string' ? named[key] : key) as number
+  const olds = delaysOf(from.nodes, machineOf(from.logic)?.implementations.delays)
+  // In edition 1, a changed delay begins again.
+  const countsFromEntry = editionOf(step) === 2
+  const sameKeys = countsFromEntry ? SAME_DELAY : [({ id }: Delay) => id]
+  const same = pair(olds, delaysOf(to.nodes, named), [...sameKeys, ({ key }) => key])
+  const running = olds.filter(
+    old => !same.successors.has(old) && record.timers.some(({ id }) => id === old.id),
+  )
+  const similar = pair(
+    running,
+    same.added,
+    countsFromEntry ? [({ targets }) => targets, ({ state }) => state] : [],
+  )
   const timers = record.timers.flatMap(timer => {
-    const id = renamed.get(timer.id)
-    return id === undefined ? [] : { ...timer, id, event: { type: id } }
+    const old = olds.find(({ id }) => id === timer.id)
+    const next = old && (same.successors.get(old) ?? similar.successors.get(old))
+    if (old === undefined || next === undefined) return []
+    if (!countsFromEntry) return { ...timer, id: next.id, event: { type: next.id } }
+    const moved = movedTimer(timer, old, next)
+    if (old.key === next.key && Object.is(old.ms, next.ms)) return moved
+    const [entry, ms] = [enteredAt(timer, old), msOf(next)]
+    if (!Number.isFinite(ms))
+      throw new Error(`the delay of '${next.id}' is ${ms}, expected a number of milliseconds`)
+    const dueAt = Number.isNaN(entry) ? Math.min(timer.dueAt, step.at + ms) : entry + ms
+    return { ...moved, dueAt }
   })
-  const effects = added.map(([id, delay]): Effect => {
-    const delayMs = resolve(
-      typeof delay === 'string' ? machine.implementations.delays[delay] : delay,
-    ) as number
-    return { type: 'timer', id, delayMs, event: { type: id } }
-  })
+  const effects = similar.added.map(
+    (delay): Effect => ({ type: 'timer', id: delay.id, delayMs: msOf(delay), event: { type: delay.id } }),
+  )
   return { timers, effects }
 }
 
 /** What history states remember, as far as the new machine has those states. */
-function knownHistory(machine: AnyStateMachine, history: Rest['history'] = {}): NonNullable<Rest['history']> {
+export function knownHistory(
+  machine: AnyStateMachine,
+  history: Rest['history'] = {},
+): NonNullable<Rest['history']> {
   const states = statesById(machine)
   return Object.fromEntries(
     Object.entries(history).filter(

@@ -93,14 +93,14 @@ export function assertCompatibleDefinitions(bindings: Bindings, { types, path }:
   }
 }
 
-/** A state cannot be decoded, nor a predicate evaluated, with a definition of another structure. */
+/** In edition 1, a client decodes states only with a definition of the same structure. */
 function assertSameStructure(
   bindings: Bindings,
   { type, fingerprints, stateHashes }: TypeView,
   path: string,
 ): void {
   for (const { version, fingerprint, outline } of bindings.all.filter(
-    definition => definition.type === type,
+    definition => definition.type === type && definition.edition === 1,
   )) {
     const there = fingerprints[version]
     if (there === fingerprint) continue

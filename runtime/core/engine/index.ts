@@ -69,15 +69,16 @@ export {
   structureChanged,
   unpackOutline,
   type VersionHistory,
-  versionStateOf,
   withDefinition,
 } from './verify/version-history.js'
 export {
   assertVersioned,
   bindHistories,
+  bindHistory,
   checkDefinitions,
   copyHistories,
   historyIn,
+  missingVersions,
   type SharedHistories,
   warnOfMissingVersions,
 } from './verify/versions.js'
@@ -153,7 +154,9 @@ export {
   withState,
 } from './step/actor-instance.js'
 export { digestDifference, effectsDiffer, outsideEffectsOf } from './step/entry.js'
+export { snapshotIn } from './step/entry-snapshots.js'
 export {
+  baseOf,
   entriesOf,
   entryFrom,
   foldOnto,
@@ -166,5 +169,6 @@ export {
   startOf,
 } from './step/history.js'
 export { callIdOf, linkedAddress, startedAddress, timeOfCall } from './step/linked-actors.js'
+export { fitted } from './step/outdated-actors.js'
 export { commandHash } from './step/recent-commands.js'
 export { listedActor, withoutCode } from './step/without-code.js'

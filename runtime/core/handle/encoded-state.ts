@@ -72,8 +72,10 @@ class EncodedState implements CommittedState {
       if (snapshot.status === status) return snapshot
       return Object.create(snapshot, { status: { value: status, enumerable: true } })
     } catch (error) {
-      if (status === 'active' && !this.#bindings.readsAnyVersion) throw error
-      // The client lacks its version, or the version has had another structure since the actor ended.
+      const mayBeEdited = () =>
+        this.#bindings.definitionOf(idOf(this.address).type, this.version).edition === 2
+      if (status === 'active' && !this.#bindings.readsAnyVersion && !mayBeEdited()) throw error
+      // The client lacks its version, or has that version with another structure.
       const snapshot = endedSnapshot(this.state, this.#outline)
       return status === 'active' ? Object.assign(snapshot, { can: () => this.#canWithoutCode() }) : snapshot
     }

@@ -103,7 +103,7 @@ async function changedInHistory(
   history: History,
 ): Promise<string | undefined> {
   const { seq, invocations, children } = record
-  const first = firstToReplay(record, seq, history.journal)
+  const first = firstToReplay(record, seq, history)
   if (first > seq) return undefined
   const withoutResults = new Set([...invocations, ...children].map(({ epoch }) => epoch))
   for (const { epoch } of partlyDone) withoutResults.delete(epoch)

@@ -10,6 +10,7 @@ import {
   type ActorInstance,
   type Applied,
   type Bindings,
+  baseOf,
   effectsDiffer,
   entryFrom,
   outsideEffectsOf,
@@ -144,8 +145,9 @@ function sentBy({ sends, deferred }: Applied): string | undefined {
 }
 
 /** The first entry to replay for the state after entry `seq`: it follows the nearest stored record, or starts the actor. */
-export function firstToReplay({ address, incarnation }: ActorRecord, seq: number, journal: Journal): number {
-  const stored = journal.recordAt(address, seq)
+export function firstToReplay({ address, incarnation }: ActorRecord, seq: number, history: History): number {
+  const { journal } = history
+  const stored = baseOf(address, seq, history)
   if (stored?.incarnation === incarnation) return stored.seq + 1
   return entryFrom(journal, address, incarnation, seq)?.seq ?? seq + 1
 }

@@ -163,7 +163,8 @@ export class OwnerRevisions {
 
   async previewUpgrade(address: Address): Promise<UpgradePreview> {
     const { journal, bindings, limits, clock } = this.#service
-    return previewUpgrade(this.#record(address), { journal, bindings, limits, now: clock.now() })
+    this.#record(address)
+    return previewUpgrade(journal.read(address)!.record, { journal, bindings, limits, now: clock.now() })
   }
 
   #nextStep(address: Address, withinMs: number): Promise<void> {
@@ -202,6 +203,8 @@ export class OwnerRevisions {
     const now = this.#record(address)
     const seq = atSeq ?? now.seq
     if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
+    if (seq === now.seq && this.#service.history.instance(address)?.binding.problem)
+      this.#service.bindings.assertCode(now)
     const rebuilt = seq === now.seq ? undefined : await this.#service.history.instanceAt(address, seq)
     const then = seq === now.seq ? now : rebuilt?.record
     if (then?.seq !== seq) throw this.#notKept(now, seq)
@@ -243,8 +246,9 @@ export class OwnerRevisions {
     this.#service.bindings.current(typeOf(address))
     const instance = this.#service.history.instance(address)
     if (instance === undefined) throw new NotStartedError(address)
-    this.#service.bindings.assertCode(instance.record)
-    return instance.record
+    if (!this.#service.bindings.isOutdated(instance.record))
+      this.#service.bindings.assertCode(instance.record)
+    return (instance.binding.upgrade ?? instance).record
   }
 
   #submit(

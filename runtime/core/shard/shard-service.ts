@@ -32,6 +32,7 @@ import {
   rememberedCommand,
   revive,
   type ShardHost,
+  snapshotIn,
   snapshotOf,
   withState,
 } from '../engine/index.js'
@@ -312,7 +313,8 @@ export class ShardService implements ActorService {
     if (journal.historyFrom === 1) {
       if (after > 0 && journal.entries(address, after, 1).length === 0) return
     } else if ((this.readSync(address)?.seq ?? 0) <= after) return
-    let instance = await this.#stateToResumeFrom(address, after)
+    let instance =
+      (await this.#stateAfterEdit(address, after)) ?? (await this.#stateToResumeFrom(address, after))
     if (instance !== undefined && instance.record.seq > after) yield stateOf(instance)
     for await (const entry of this.#keptEntries(address, instance?.record.seq ?? 0)) {
       // Pruning has overtaken a slow reader.
@@ -322,6 +324,17 @@ export class ShardService implements ActorService {
       if (instance !== undefined && entry.seq > after && !isHeartbeat(entry.command))
         yield stateAfter(entry, instance)
     }
+  }
+
+  /** If the actor's code has changed since that entry: the first state that the present code can read. */
+  async #stateAfterEdit(address: Address, after: number): Promise<ActorInstance | undefined> {
+    const { bindings, clock } = this.#deps
+    if (!bindings.hasEarlierCode(address)) return undefined
+    const present = this.#open().host.cache.get(address, clock.now())
+    if (present === undefined || !bindings.hasCode(present.record)) return present
+    let record: ActorInstance['record'] | undefined
+    for await (const entry of this.#keptEntries(address, after)) record = snapshotIn(entry) ?? record
+    return record && revive(record, bindings.of(record))
   }
 
   /** The state after that entry. If the entries that follow were pruned, or are older than the journal's checkpoint, the first state it knows. */

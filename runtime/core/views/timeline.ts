@@ -21,9 +21,11 @@ import {
   type Applied,
   type Bindings,
   digestDifference,
+  effectsDiffer,
   isStartEntry,
   replay,
   revive,
+  snapshotIn,
   snapshotOf,
 } from '../engine/index.js'
 import { lastSeqOf } from './history-window.js'
@@ -142,11 +144,14 @@ class Replayer {
     const { bindings, journal, limits } = this.#deps
     const before = entry.seq === this.seq + 1 ? this.instance : undefined
     this.instance = undefined
-    if (bindings === undefined || (before === undefined && !isStartEntry(entry))) return undefined
+    if (bindings === undefined || (before === undefined && !isStartEntry(entry) && !snapshotIn(entry)))
+      return undefined
     const applied = this.#attempt(() => {
       const again = replay(before, entry, bindings, limits, journal())
       if (again.kind === 'applied' && again.entry.outcome === entry.outcome)
-        if (digestDifference(entry, again.entry) === undefined) return again
+        if (!(again.instance.binding.edition === 2 ? effectsDiffer : digestDifference)(entry, again.entry))
+          // In edition 2 the context may change within a version, and a timeline does not show it.
+          return again
       throw new Error(
         `entry ${entry.seq} has another result with the present code: 'perdure verify' shows the difference`,
       )

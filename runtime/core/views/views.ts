@@ -90,6 +90,7 @@ export function typeView(bindings: Bindings, type: string): TypeView {
     definition => bindings.stateOf(type, definition.version)?.hasChanged !== true,
   )
   const queues = queuesOf(current)
+  const editable = [current, ...previous].flatMap(({ edition, version }) => (edition === 2 ? version : []))
   return {
     type,
     version,
@@ -100,6 +101,7 @@ export function typeView(bindings: Bindings, type: string): TypeView {
     stateHashes: Object.fromEntries(
       [current, ...previous].map(definition => [definition.version, stateHashOf(definition.outline())]),
     ),
+    ...(editable.length > 0 && { editable }),
     selectors: Object.keys(selectors),
     kind,
     ...namesIn([current, ...previous]),

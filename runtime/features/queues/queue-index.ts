@@ -589,7 +589,7 @@ export class QueueIndex {
 
   #actorOf({ record, stale }: StoredRecord): ActorWork | undefined {
     try {
-      return stale === undefined
+      return stale === undefined && !this.#options.bindings.isOutdated(record)
         ? { record, binding: this.#options.bindings.of(record) }
         : this.#host.read(record.address)
     } catch {

@@ -343,8 +343,9 @@ function clientFor(member: string, parts: ConnectedParts): ClusterClient {
 
 /** Compares the member's definitions with the cluster's, and follows those of the other members. */
 async function versioningOf(parts: ConnectedParts, client: ClusterClient, membership: Membership) {
-  const tryCode = async () => {
-    if (parts.isTried !== true) await assertRunsReplay(shardOwners({ ...parts, client }), parts)
+  const tryCode = async (superseded: readonly string[]) => {
+    if (parts.isTried !== true)
+      await assertRunsReplay(shardOwners({ ...parts, client }), { ...parts, superseded })
   }
   const histories = await shareVersions({ ...parts, client }, tryCode).catch((error: unknown) => {
     client.close()

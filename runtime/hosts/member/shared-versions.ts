@@ -16,13 +16,14 @@ import { DESCRIBE } from '../../api/nats/shard-requests.js'
 import {
   assertActorsContinue,
   type Bindings,
+  bindHistory,
   historyIn,
+  missingVersions,
   packOutline,
   readHistory,
   structureChanged,
   unpackOutline,
   type VersionHistory,
-  versionStateOf,
   withDefinition,
 } from '../../core/engine/index.js'
 import { shardsIn } from '../../core/shard/directory-mode.js'
@@ -43,12 +44,12 @@ interface RunningShard {
 
 /**
  * Adds the member's definitions to the shared histories.
- * @param tryCode a further check, once their structures are accepted
+ * @param tryCode a further check, once their structures are accepted. It gets the types of which running members have a newer version.
  * @throws SetupError `InvalidDefinition`; UnavailableError
  */
 export async function shareVersions(
   deps: SharedVersionsDeps,
-  tryCode: () => Promise<void>,
+  tryCode: (superseded: readonly string[]) => Promise<void>,
 ): Promise<Map<Behavior, VersionHistory>> {
   const { bindings } = deps
   const own = new OwnJournals(deps)
@@ -66,17 +67,19 @@ export async function shareVersions(
       for (const journal of own.all)
         assertActorsContinue(historyIn(journal, definition, history), definition, journal)
       if (known.at(-1)!.generation !== history.at(-1)!.generation)
-        assertUnused(definition, known, await runningShards())
+        assertMayChange(definition, known, await runningShards())
     }
     histories.set(definition, history)
+    bindHistory(bindings, definition, history)
     return { definition, history, sharedLength: shared.length }
   }
+  const owners = bindings.defined.some(({ edition }) => edition === 2) ? await runningShards() : []
   let trial: Promise<void> | undefined
   try {
     // Nothing is shared unless all definitions are accepted. If another member has added to a history meanwhile, it is checked again.
     for (let left = bindings.defined; left.length > 0; ) {
       const checked = await waitForServers(deps, () => Promise.all(left.map(check)))
-      trial ??= tryCode()
+      trial ??= tryCode(supersededTypes(bindings, owners))
       await trial
       const areWritten = await waitForServers(deps, () =>
         Promise.all(checked.map(definition => writeShared(definition, deps))),
@@ -86,8 +89,20 @@ export async function shareVersions(
   } finally {
     own.close()
   }
-  for (const [definition, history] of histories) bindings.setState(definition, versionStateOf(history))
+  // `migrate` needs the outline of a missing version, which an empty disk lacks.
+  for (const { type, version } of missingVersions(bindings, () => owners.flatMap(({ actors }) => actors))) {
+    if ([...histories.keys()].some(known => known.type === type && known.version === version)) continue
+    const missing = { ...bindings.current(type), version }
+    histories.set(missing, await waitForServers(deps, () => readShared(missing, deps)))
+  }
   return histories
+}
+
+function supersededTypes(bindings: Bindings, running: readonly RunningShard[]): readonly string[] {
+  return running
+    .flatMap(({ types }) => types)
+    .filter(({ type, previous }) => bindings.has(type) && previous.includes(bindings.current(type).version))
+    .map(({ type }) => type)
 }
 
 /** For a restored cluster, whose members have empty directories: shares the histories of the versions that a journal has actors of. */
@@ -165,6 +180,24 @@ function firstHistory(
     .map(({ types }) => types.find(({ type }) => type === definition.type)?.fingerprints[definition.version])
     .find(found => found !== undefined)
   return fingerprint === undefined ? [] : [{ fingerprint }]
+}
+
+function assertMayChange(
+  definition: Behavior,
+  known: VersionHistory,
+  running: readonly RunningShard[],
+): void {
+  const { type, version, edition } = definition
+  if (edition === 1) return assertUnused(definition, known, running)
+  const users = running
+    .flatMap(({ types }) => types)
+    .filter(there => there.type === type && [there.version, ...there.previous].includes(version))
+  if (users.some(({ editable }) => !editable?.includes(version)))
+    throw structureChanged(
+      definition,
+      known.at(-1)!,
+      'running members have under a deprecated name (deploy the new name first, then the edit)',
+    )
 }
 
 function assertUnused(definition: Behavior, known: VersionHistory, running: readonly RunningShard[]): void {

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { attempts, doorEndingIn, paymentWith } from '../../support/changing-code.js'
-import { deployments, owningAll } from '../../support/deployments.js'
+import { deployments, keyOn, owningAll } from '../../support/deployments.js'
+import { orderWith } from '../../support/edited-code.js'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 
@@ -46,4 +47,45 @@ test('a member with another structure is refused until no actor and no member us
   assert.deepEqual(await member.actor(locked, 'a').output(), { last: 'shut' })
   await member.actor(locked, 'z').send({ type: 'GO' }, { start: undefined })
   assert.deepEqual(await member.actor(locked, 'z').output(), { last: 'locked' })
+})
+
+test('an edited machine is rolled out and back, with old and new code on different members', async t => {
+  const deploy = await deployments(t)
+  const before = orderWith()
+  const after = orderWith({ on: { HOLD: 'review' }, states: { review: { on: { OK: 'paid' } } } })
+  const old = await deploy('old', [before])
+  await owningAll(old)
+  await Promise.all(Array.from({ length: 16 }, (_, index) => old.actor(before, `k${index}`).start(undefined)))
+  const member = await deploy('new', [after])
+  await owningAll(old, member)
+  const [stayed, moved] = [old, member].map(owner => old.actor(before, keyOn(owner, 'order')))
+  assert.equal((await stayed!.ask({ type: 'HOLD' })).handled, false)
+  assert.equal((await moved!.ask({ type: 'HOLD' })).snapshot.value, 'review')
+  const young = old.actor(before, keyOn(member, 'order', 'young'))
+  await young.start(undefined)
+  await assert.rejects(deploy('third', [before]), /does not fit the edited order@1/)
+
+  await member.stop()
+  await owningAll(old)
+  assert.equal((await young.ask({ type: 'PAY' })).snapshot.value, 'charging')
+  await moved!.send({ type: 'OK' })
+  await assert.rejects(moved!.ask({ type: 'OK' }), /does not fit/)
+
+  await owningAll(old, await deploy('new', [after], { isEmpty: true }))
+  await moved!.waitFor('paid')
+})
+
+test('a member without `previous` is refused unless it has `migrate`, which works on an empty disk', async t => {
+  const deploy = await deployments(t)
+  const before = orderWith()
+  const old = await deploy('old', [before])
+  await owningAll(old)
+  await old.actor(before, 'o').start(undefined)
+  await assert.rejects(deploy('new', [orderWith({ options: { version: '2' } })]), /order@1, which is missing/)
+  const after = orderWith({ options: { version: '2', migrate: () => ({ value: 'paid', context: {} }) } })
+  const member = await deploy('new', [after])
+  await old.stop()
+  await owningAll(member)
+  await member.actor(after, 'o').upgrade()
+  assert.equal((await member.actor(after, 'o').getSnapshot())?.value, 'paid')
 })

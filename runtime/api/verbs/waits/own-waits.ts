@@ -47,7 +47,8 @@ const IDLE: Found = { kind: 'idle' }
 /** For an active actor. @param linksMax how many of the actors that it waits for are named */
 export function ownWaits(record: ActorRecord, deps: WaitDeps, linksMax: number): OwnWaits {
   const { address, version, quarantine } = record
-  if (deps.bindings?.hasCode(record) === false)
+  const isEdited = deps.bindings?.isOutdated(record) && deps.bindings.hasVersion(typeOf(address), version)
+  if (deps.bindings?.hasCode(record) === false && !isEdited && quarantine?.suspension === undefined)
     return { waits: [{ kind: 'noCode', names: [`${typeOf(address)}@${version}`] }], otherwise: IDLE }
   if (quarantine?.suspension !== undefined) {
     const { error, needsOperator } = quarantine.suspension

@@ -6,12 +6,14 @@
 
 import { SetupError } from '../../../../actors/errors/errors.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Address } from '../../../../actors/model/address.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import { foldOnto } from '../step/history.js'
+import { loadActor } from '../step/outdated-actors.js'
 import { withoutCode } from '../step/without-code.js'
 
 interface CacheEntry {
@@ -36,6 +38,7 @@ export class ActorCache {
   readonly #journal: Journal
   readonly #bindings: Bindings
   readonly #limits: Limits
+  readonly #deploy: ShardOptions['deploy']
   hits = 0
   misses = 0
   /** The number of shards currently running in the process. */
@@ -49,12 +52,13 @@ export class ActorCache {
     journal: Journal,
     bindings: Bindings,
     limits: Limits,
-    { hosts = () => 1, time }: Pick<ShardOptions, 'hosts' | 'time'> = {},
+    { hosts = () => 1, time, deploy }: Pick<ShardOptions, 'hosts' | 'time' | 'deploy'> = {},
   ) {
     this.#journal = journal
     this.#bindings = bindings
     this.#limits = limits
     this.#hosts = hosts
+    this.#deploy = deploy
     this.#keepsEndedRoots = time === 'event'
     this.#capacity = this.#currentCapacity()
   }
@@ -171,6 +175,13 @@ export class ActorCache {
     return this.#entries.size
   }
 
+  /** Whether the actor waits for another member that has its version (held-for-code.ts). One that `migrate` can take over does not. */
+  #awaitsMember({ address, version }: ActorRecord): boolean {
+    const type = typeOf(address)
+    if (this.#bindings.hasVersion(type, version) || !this.#deploy?.isAnnounced(type, version)) return false
+    return this.#deploy.isNewer(type, version) || !this.#bindings.current(type).migration.isDefined
+  }
+
   #activate(address: Address): ActorInstance | undefined {
     const stored = this.#journal.read(address)
     if (stored === undefined) return undefined
@@ -180,6 +191,12 @@ export class ActorCache {
       !this.#bindings.hasCode(stored.record)
     )
       return withoutCode(stored.record, this.#journal, this.#bindings)
+    if (
+      stored.stale === undefined &&
+      this.#bindings.isOutdated(stored.record) &&
+      !this.#awaitsMember(stored.record)
+    )
+      return loadActor(stored.record, this.#journal, this.#bindings)
     const instance = revive(stored.record, this.#bindings.of(stored.record))
     if (stored.stale === undefined) return instance
     const folded = foldOnto(instance, stored.stale.seq, this.#journal, this.#bindings, this.#limits)

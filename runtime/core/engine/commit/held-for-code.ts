@@ -142,10 +142,11 @@ export class HeldForCode implements Extension, Inbox {
   /** Asks are not held: their senders get an error immediately. */
   #lacksVersion(command: Command): boolean {
     if (command.kind === 'message' && command.ask !== undefined) return false
+    const { record } = this.#targetOf(command.target)
+    // An outdated actor holds its commands itself.
+    if (record !== undefined && this.#options.bindings.isOutdated(record)) return false
     const version =
-      command.kind === 'operator' && command.order.type === 'spawn'
-        ? command.order.version
-        : this.#targetOf(command.target).record?.version
+      command.kind === 'operator' && command.order.type === 'spawn' ? command.order.version : record?.version
     return version !== undefined && !this.#options.bindings.hasVersion(typeOf(command.target), version)
   }
 
@@ -339,6 +340,8 @@ export class HeldForCode implements Extension, Inbox {
   ): MissingCode | undefined {
     const { bindings, deploy } = this.#options
     const type = typeOf(command.target)
+    if (record !== undefined && bindings.isOutdated(record) && bindings.hasVersion(type, record.version))
+      return undefined
     if (record?.status === 'active')
       return isLoaded || bindings.hasCode(record) ? undefined : { type, version: record.version }
     if (!bindings.has(type)) return record === undefined ? { type } : undefined

@@ -17,6 +17,7 @@ import { applyCommand, failCommand } from '../step/apply-command.js'
 import { implicitStartFor, NotStarted } from '../step/create-actor.js'
 import { repetition } from '../step/recent-commands.js'
 import type { Applied, StepResult } from '../step/step-result.js'
+import { bringUpToDate } from './code-changes.js'
 import { withoutCondition } from './conditions.js'
 import { isDeadLetterCommand } from './dead-letters.js'
 import type { ExtensionsWith, Steps } from './extension.js'
@@ -146,6 +147,7 @@ export class Stepper implements Steps {
 
   /** Applies a command for an extension. If that needs a start of its actor, the start is added to the commit; the command's own result is not. */
   step(command: Command): StepResult {
+    bringUpToDate(this, command)
     const stepped = this.#stepOrReopen(command, undefined)
     return 'held' in stepped ? this.#stepAfter(stepped.held, command) : stepped
   }
@@ -259,6 +261,7 @@ export class Stepper implements Steps {
 
   /** Steps the commands that extensions need the target to get before this one. */
   prepare(command: Command): void {
+    bringUpToDate(this, command)
     for (const extension of this.#extensions.beforeStep) {
       const given = extension.beforeStep?.(command, this.open)
       if (given === undefined) continue

@@ -14,7 +14,8 @@ import type { AttributeIndexProgress } from '../../../../actors/ports/journal.js
 import { runDeterministically } from '../../../../machines/index.js'
 import type { Extension } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import { revive, snapshotOf } from '../step/actor-instance.js'
+import { snapshotOf } from '../step/actor-instance.js'
+import { loadActor } from '../step/outdated-actors.js'
 
 type BackfillDeps = Pick<ShardOptions, 'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'format'>
 type Definition = NonNullable<Behavior['attributes']>
@@ -113,8 +114,8 @@ export class AttributeBackfill implements Extension {
       const stored = journal.read(address)
       if (stored === undefined || stored.stale !== undefined) return undefined
       const { record } = stored
-      if (!bindings.hasCode(record)) return record.attributes
-      const snapshot = snapshotOf(revive(record, bindings.of(record)))
+      if (!bindings.hasCode(record) && !bindings.isOutdated(record)) return record.attributes
+      const snapshot = snapshotOf(loadActor(record, journal, bindings))
       const computed = runDeterministically({ at: record.at, seed: 0 }, () => definition.of(snapshot))
       return storedAttributes(computed, limits)
     } catch (error) {

@@ -5,7 +5,7 @@
  * Reads ahead a bounded number of records. Invariant: an actor is dispatched as last committed.
  */
 
-import { toErrorValue } from '../../../../actors/codec/codec.js'
+import { toErrorValue, toTracedError } from '../../../../actors/codec/codec.js'
 import { type Address, BUILT_IN_PREFIX, isBuiltIn } from '../../../../actors/model/address.js'
 import type { Loss } from '../../../../actors/model/commit.js'
 import { type ActorRecord, taskAt } from '../../../../actors/model/record.js'
@@ -15,6 +15,7 @@ import type { Extension, Host } from '../commit/extension.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import type { PoolKind } from '../step/attempt-commands.js'
 import { type ActorWork, SUSPENDING_CRASHES } from '../step/lost-attempts.js'
+import { suspendCommand } from '../step/suspension.js'
 import type { LostAttempts } from './lost-attempts.js'
 
 interface ScanDeps extends Pick<ShardOptions, 'journal' | 'bindings' | 'limits' | 'logger' | 'time'> {
@@ -172,6 +173,9 @@ export class PendingWorkScan implements Extension {
     if (isBuiltIn(stored.record.address)) return this.#builtIn.begin(stored)
     const actor = actorOf(stored, this.#deps)
     if (actor === undefined) return
+    // Its work cannot begin, so no command would come to suspend it.
+    if (actor.binding.problem !== undefined)
+      return this.#deps.host.submit(suspendCommand(actor.record, toTracedError(actor.binding.problem)))
     const counted = this.#lostAttempts.counted(actor)
     if (!this.#isRecovery || !this.#lostAttempts.hasLosses(actor)) return this.#deps.runner.run(counted)
     const { record } = actor
@@ -279,7 +283,7 @@ function actorOf(
   { record, stale }: StoredRecord,
   { host, bindings, logger }: ScanDeps,
 ): ActorWork | undefined {
-  if (stale !== undefined) return host.read(record.address)
+  if (stale !== undefined || bindings.isOutdated(record)) return host.read(record.address)
   try {
     return { record, binding: bindings.of(record) }
   } catch (error) {

@@ -143,9 +143,10 @@ function remainingBug(
   release: Command,
   open: OpenCommit,
 ): ErrorValue | undefined {
+  if (binding.problem !== undefined) return toErrorValue(binding.problem)
   const deps = open.stepDeps()
   try {
-    const resumed = applyCommand(revive(record, binding), release, deps)
+    const resumed = applyCommand(revive(binding.upgrade?.record ?? record, binding), release, deps)
     if (resumed.kind !== 'applied') return undefined
     if (resumed.thrown !== undefined) return resumed.thrown
     let actor = resumed.instance

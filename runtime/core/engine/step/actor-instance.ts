@@ -41,7 +41,11 @@ export interface Binding {
   /** The generation of this code, which must equal `ActorRecord.generation` of the actors that run it. */
   readonly generation?: string | undefined
   readonly changedPolicies?: ChangedPolicies | undefined
-  /** Set for an ended actor whose code is not registered: its logic only reads its last state. */
+  /** Set for an outdated actor (outdated-actors.ts) that fits the present code: what it has after its upgrade. */
+  readonly upgrade?: Pick<ActorInstance, 'record' | 'binding'>
+  /** Set for an outdated actor that does not fit. It also `hasNoCode`. */
+  readonly problem?: Error
+  /** Set for an actor whose code is not registered: its logic only reads its last state. */
   readonly hasNoCode?: true
 }
 

@@ -38,6 +38,7 @@ import { addCaller, isActorCall, keptCall, settleCallers } from './callers.js'
 import { mayReopen, NotStarted, startSubject } from './create-actor.js'
 import { Draft, seedOf, sendResult } from './draft.js'
 import { digestOf, isSampled } from './entry.js'
+import { withSnapshot } from './entry-snapshots.js'
 import { failed, threw } from './failed-step.js'
 import { checkRecordSize } from './full-record.js'
 import { holdForSuccessor, isForSuccessor, releaseUndelivered } from './held-commands.js'
@@ -153,7 +154,8 @@ function messageSubject(
   if (before === undefined || (mayStart && mayReopen(before.record, deps)))
     return instance === undefined ? new NotStarted(target) : DROPPED
   // An ask runs a selector, which needs the code of the actor's own version.
-  if (before.binding.hasNoCode && ask !== undefined) deps.bindings.assertCode(before.record)
+  if (before.binding.hasNoCode && ask !== undefined && before.record.quarantine === undefined)
+    deps.bindings.assertCode(before.record)
   return instance === undefined || isInstance(before.record, instance) ? before : DROPPED
 }
 
@@ -399,7 +401,8 @@ function applyRevision(
     if (revised === undefined) return { kind: 'existing' }
     if (revised.draft.record.quarantine?.suspension !== undefined) endQuarantine(revised.draft)
     complete(before, revised.draft, command)
-    return applied(before, revised.draft, revised.recorded, true)
+    const step = applied(before, revised.draft, revised.recorded, !revised.draft.binding.hasNoCode)
+    return before?.binding.problem === undefined ? step : withSnapshot(step)
   } catch (cause) {
     if (cause instanceof PerdureError) return { kind: 'refused', error: cause }
     const { target: actorId, order: operation } = command

@@ -178,8 +178,9 @@ export function duringQuarantine(
   const rules = operation && rulesOf(operation)
   const rule = (suspension && rules?.inSuspension) ?? rules?.inQuarantine
   // A delayed event only sets a timer, whose time must count from now.
-  if (suspension !== undefined && command.kind === 'message' && command.delayMs !== undefined) return actor
-  if (repeatedBy(actor.record, command) !== undefined) return actor
+  const isDelayed = command.kind === 'message' && command.delayMs !== undefined
+  if (suspension !== undefined && isDelayed && !actor.binding.hasNoCode) return actor
+  if (repeatedBy(actor.record, command) !== undefined && !actor.binding.hasNoCode) return actor
   const runsCleanUp = operation?.type === 'stop' && operation.cleansUp && isCancellable(actor.binding)
   if (rule === 'applied' && !runsCleanUp) return actor
   if (rule === 'dropped' || command.kind === 'timer') return { kind: 'dropped' }

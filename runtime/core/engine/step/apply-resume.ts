@@ -7,6 +7,7 @@
 
 import { decode } from '../../../../actors/codec/codec.js'
 import { NotStartedError, PerdureError } from '../../../../actors/errors/errors.js'
+import { typeOf } from '../../../../actors/model/address.js'
 import type { OperationOf } from '../../../../actors/model/command.js'
 import { originOf } from '../../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
@@ -62,7 +63,9 @@ function hasChanged({ address: actorId }: ActorRecord): PerdureError {
 function resumeAt(encoded: Uint8Array, ended: ActorRecord, { command, deps, perform }: Revision): Revised {
   const point = decode(encoded) as ResumePoint
   const record = { ...recordAt(point, ended), timers: [], invocations: [], children: [] }
-  const draft = new Draft(revive(record, deps.bindings.of(record)), command, deps)
+  // The point was made with the present code, also for an actor that has ended before an edit.
+  const generation = deps.bindings.stateOf(typeOf(record.address), record.version)?.generation
+  const draft = new Draft(revive(record, deps.bindings.of({ ...record, generation })), command, deps)
   draft.mayUse(FORMAT_OF.resume)
   if (point.freedIds !== undefined) forgetIds(draft, point.freedIds)
   if (point.start !== undefined) startLogic(draft, point.start.input)

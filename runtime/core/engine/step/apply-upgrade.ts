@@ -11,6 +11,7 @@ import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import { plainRecord } from '../../../../actors/model/record.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { required } from '../../../../actors/util/invariant.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { runDeterministically } from '../../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import { applyEffects, stepLogic } from './apply-effects.js'
@@ -38,6 +39,9 @@ export function upgraded(
       actorId: address,
       details: { status },
     })
+  // Without its code, the actor needs the stored outline.
+  if (before.binding.hasNoCode && typeof deps.bindings.outlineOf(record) !== 'object')
+    deps.bindings.assertCode(record)
   const [from, to] = [before.binding.behavior, binding.behavior]
   const moment = { address, position: deps.position, at: timeOf(record, command, deps) }
   const reparser = deps.isReplay
@@ -46,6 +50,11 @@ export function upgraded(
   const upgrading = { ...revision, old: { behavior: from, record }, binding, reparser }
   const isReplayed = deps.isReplay ? operation.isReplayed === true : upgradesByReplay(from, to)
   const { draft, ...how } = isReplayed ? byReplay(upgrading) : byMigrate(before, upgrading)
+  const kept = itemsOf(draft.record.children).find(({ epoch }) => epoch <= record.epoch)
+  if (kept !== undefined && !deps.bindings.hasVersion(to.type, record.version))
+    throw new Error(
+      `its child '${kept.id}' continues on version ${record.version}: list that version under 'previous'`,
+    )
   const reparsed = reparser.changed
   draft.mayUse(FORMAT_OF.revisions)
   if ((isReplayed || reparsed !== undefined) && !draft.mayUse(FORMAT_OF.workflowUpgrades))

@@ -5,11 +5,16 @@
 import { joined } from '../../../../actors/codec/split-bytes.js'
 import { SetupError, UnavailableError, UnknownTypeError } from '../../../../actors/errors/errors.js'
 import { idOf, typeOf } from '../../../../actors/model/address.js'
-import { type Behavior, behavior, type Definition } from '../../../../actors/model/definition.js'
+import {
+  type Behavior,
+  behavior,
+  type Definition,
+  type Outline,
+} from '../../../../actors/model/definition.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ChildSource, Policies } from '../../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
-import { findingLostWrites, frozenLogic, readerOf } from '../../../../machines/index.js'
+import { checkingReplays, frozenLogic, readerOf } from '../../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 import { changedPolicies } from './policies.js'
 
@@ -33,10 +38,15 @@ interface ActorVersion
   readonly generation?: string | undefined
 }
 
+type Outlines = ReadonlyMap<string | undefined, Outline | undefined>
+
 export class Bindings {
   readonly #given: ConstructorParameters<typeof Bindings>
   readonly #states = new Map<string, VersionState>()
+  /** By type and version: the outline of each generation. Only for versions of edition 2 that were edited or are missing. */
+  readonly #earlier = new Map<string, Map<string, Outlines>>()
   #lacksActors = false
+  #ignoresEdits = false
   readonly #current = new Map<string, Behavior>()
   readonly #versions = new Map<string, Behavior>()
   /** Code of root actors by type and version. Nested maps avoid building a string key for each lookup. */
@@ -147,6 +157,37 @@ export class Bindings {
     this.#children.clear()
   }
 
+  /** A copy whose `of` gives the present code also to the records from before an edit. */
+  ignoringEdits(): Bindings {
+    const copy = this.copy()
+    for (const [name, state] of this.#states) copy.setState(this.#versions.get(name)!, state)
+    copy.#ignoresEdits = true
+    return copy
+  }
+
+  setEarlierCode(type: string, version: string, outlines: Outlines): void {
+    this.#earlier.set(type, (this.#earlier.get(type) ?? new Map<string, Outlines>()).set(version, outlines))
+  }
+
+  /** Whether actors of the type of this address may be outdated. */
+  hasEarlierCode(address: string): boolean {
+    return this.#earlier.size > 0 && this.#earlier.has(typeOf(address))
+  }
+
+  /** See outdated-actors.ts. */
+  isOutdated({ address, version, generation, status }: ActorVersion & Pick<ActorRecord, 'status'>): boolean {
+    if (status !== 'active' || this.#earlier.size === 0) return false
+    return (
+      this.#earlier.get(typeOf(address))?.has(version) === true &&
+      !this.hasCode({ address, version, generation })
+    )
+  }
+
+  /** The outline with which an outdated actor took its last step, if that is known. */
+  outlineOf({ address, version, generation }: ActorVersion): Outline | undefined {
+    return this.#earlier.get(typeOf(address))?.get(version)?.get(generation)
+  }
+
   stateOf(type: string, version: string): VersionState | undefined {
     return this.#states.get(`${type}@${version}`)
   }
@@ -207,7 +248,7 @@ export class Bindings {
         address,
         false,
       )
-    if (root.generation === generation)
+    if (root.generation === generation || (this.#ignoresEdits && root.edition === 2))
       return child === undefined ? root : this.find(type, version, child.srcs, address)
     throw new UnavailableError(
       `it ran ${type}@${version} with another structure than this runtime has, so its history cannot be replayed: ` +
@@ -242,9 +283,10 @@ export class Bindings {
     srcs: readonly string[],
   ): Binding {
     const { generation, originalPolicies } = this.stateOf(root.type, root.version) ?? {}
+    const checked = this.#isFrozen || root.checksReplays ? checkingReplays(logic, edition) : logic
     return {
       behavior: root,
-      logic: this.#isFrozen ? frozenLogic(findingLostWrites(logic)) : logic,
+      logic: this.#isFrozen ? frozenLogic(checked) : checked,
       edition,
       cancelEvent,
       parser,

@@ -75,7 +75,8 @@ export class Decisions implements FormatGate {
   adoptsChange(change: string): boolean {
     const { recorded } = this.#deps
     if (recorded !== undefined && !recorded.patches?.includes(change)) return false
-    if (this.mayUse(FORMAT_OF.patches)) this.#patches = appended(this.#patches, change)
+    if (this.mayUse(FORMAT_OF.patches) && !this.#patches.includes(change))
+      this.#patches = appended(this.#patches, change)
     return true
   }
 

@@ -5,7 +5,7 @@
 
 import { decode } from '../../../../actors/codec/codec.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Address } from '../../../../actors/model/address.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import { FIRST_FORMAT } from '../../../../actors/model/formats.js'
@@ -16,7 +16,9 @@ import { required } from '../../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyCommand } from './apply-command.js'
 import type { Bindings } from './bindings.js'
+import { Draft } from './draft.js'
 import { coversState } from './entry.js'
+import { snapshotIn } from './entry-snapshots.js'
 import { failed } from './failed-step.js'
 import { hold } from './held-commands.js'
 import { withStartVersion } from './legacy.js'
@@ -50,6 +52,11 @@ export function replay(
   const version = versionBegunBy(entry)
   if (version !== undefined)
     bindings.assertCode({ address: entry.address, version, generation: entry.generation })
+  const snapshot = snapshotIn(entry)
+  if (snapshot !== undefined) {
+    const instance = revive(snapshot, bindings.of(snapshot))
+    return { ...new Draft(instance, entry.command, deps).finish({ ...entry }), instance }
+  }
   // The held command is stored unchanged: adding a time to it would make the record differ.
   if (entry.outcome === 'held' && before !== undefined) return hold(before, entry.command, deps)
   const command = { ...entry.command, at: entry.at }
@@ -176,8 +183,23 @@ export function foldTowards(
   bindings: Bindings,
   limits: Limits,
 ): Fold {
-  const base = journal.recordAt(address, seq)
+  const base = baseOf(address, seq, { journal, bindings, limits })
   return new Fold(base && revive(base, bindings.of(base)), { journal, bindings, limits })
+}
+
+/** The nearest record at or before `seq`: a stored snapshot, or that of an entry (entry-snapshots.ts). */
+export function baseOf(
+  address: Address,
+  seq: number,
+  { journal, bindings, limits }: FoldDeps & { readonly journal: Journal },
+): ActorRecord | undefined {
+  const type = typeOf(address)
+  let base = journal.recordAt(address, seq)
+  const isOfPresentCode = base !== undefined && bindings.hasCode(base) && !bindings.hasEarlierCode(address)
+  if (isOfPresentCode || !bindings.has(type) || bindings.current(type).edition === 1) return base
+  for (const entry of entriesOf(journal, address, base?.seq ?? 0, limits, seq))
+    base = snapshotIn(entry) ?? base
+  return base
 }
 
 interface FoldDeps {

@@ -11,17 +11,17 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import { PerdureError, SetupError, UnavailableError } from '../../../../actors/errors/errors.js'
-import type { Address } from '../../../../actors/model/address.js'
+import { type Address, addressOf, typeOf } from '../../../../actors/model/address.js'
 import type { Behavior } from '../../../../actors/model/definition.js'
 import type { ReplayProblem } from '../../../../actors/model/logic.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
+import type { ActorCount, Journal } from '../../../../actors/ports/journal.js'
 import { within } from '../../../../actors/ports/timers.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { Bindings } from '../step/bindings.js'
 import { type EarlierOwner, isBrokenAtEarlierRelease, readOfEarlierRelease } from './legacy.js'
 import { type RunLister, type SampledRun, sampleOf } from './run-sample.js'
-import { logicAt, mayReplay, replayProblemOf } from './waiting-run.js'
+import { logicAt, mayReplay, problemOf } from './waiting-run.js'
 
 /** A runtime, or the owner of one shard. */
 export type RunOwner = RunLister & EarlierOwner & Pick<Api, 'stats' | 'waitingRun'>
@@ -30,6 +30,8 @@ interface TrialDeps {
   readonly bindings: Bindings
   readonly clock: Clock
   readonly logger: HostLogger
+  /** The types of which the owners have a newer version. A member that restarts during a rolling deploy may lack that version. */
+  readonly superseded?: readonly string[]
 }
 
 /** The number of roots in a sample. It is divided among versions and owners, each of which gets a minimum. */
@@ -54,9 +56,24 @@ interface TriedRun {
   readonly weight: number
 }
 
-/** The versions of the user's types that have anything to replay. */
-function replayingVersions({ defined }: Bindings): readonly Behavior[] {
-  return defined.filter(({ logic }) => mayReplay(logic))
+/** The versions of the user's types that have anything to replay, or may have outdated actors. */
+function replayingVersions(bindings: Bindings): readonly Behavior[] {
+  return bindings.defined.filter(
+    ({ type, logic }) => mayReplay(logic) || bindings.hasEarlierCode(addressOf(type, 'any')),
+  )
+}
+
+/** The types whose actors are stranded if their version is missing. Machines and stores with `migrate` are not: an upgrade takes them over. */
+function needingPrevious({ bindings, superseded = [] }: TrialDeps): readonly string[] {
+  return bindings.types.filter(type => {
+    const { edition, versioned, kind, migration } = bindings.current(type)
+    return (
+      edition === 2 &&
+      versioned &&
+      !superseded.includes(type) &&
+      (kind === 'workflow' || !migration.isDefined)
+    )
+  })
 }
 
 /**
@@ -69,7 +86,13 @@ export async function assertRunsReplay(
   owners: readonly RunOwner[],
   deps: TrialDeps & { readonly acceptBrokenRuns?: boolean | undefined },
 ): Promise<void> {
-  const tried = await tryRuns(owners, replayingVersions(deps.bindings), SAMPLE_RUNS, deps)
+  const tried = await tryRuns(
+    owners,
+    replayingVersions(deps.bindings),
+    SAMPLE_RUNS,
+    deps,
+    needingPrevious(deps),
+  )
   const refusing = deps.acceptBrokenRuns === true ? [] : await newlyBroken(tried, deps)
   if (refusing.length > 0) throw refusal(refusing, tried.length)
   logProblems(tried, deps.logger)
@@ -128,8 +151,13 @@ async function tryRuns(
   versions: readonly Behavior[],
   size: number,
   deps: TrialDeps,
+  typesWithMissing: readonly string[] = [],
 ): Promise<readonly TriedRun[]> {
-  if (versions.length === 0) return []
+  if (versions.length + typesWithMissing.length === 0) return []
+  const isTried = ({ type, version }: ActorCount): boolean =>
+    deps.bindings.hasVersion(type, version)
+      ? versions.some(candidate => candidate.type === type && candidate.version === version)
+      : typesWithMissing.includes(type)
   const tried: TriedRun[] = []
   const roots = new Set<Address>()
   /** Returns whether the share has more. */
@@ -143,7 +171,7 @@ async function tryRuns(
     return true
   }
   await inPhase(deps, async phase => {
-    const waiting = await sharesOf(owners, versions, size, deps.clock)
+    const waiting = await sharesOf(owners, isTried, size, deps.clock)
     for (let share = waiting.shift(); share !== undefined && !phase.isOver; share = waiting.shift())
       if (await tryNext(share).catch(phase.failed)) waiting.push(share)
   })
@@ -153,7 +181,7 @@ async function tryRuns(
 /** A shard without an owner is left out. Its next owner tries it as at any start. */
 async function sharesOf(
   owners: readonly RunOwner[],
-  versions: readonly Behavior[],
+  isTried: (actors: ActorCount) => boolean,
   size: number,
   clock: Clock,
 ): Promise<Share[]> {
@@ -161,9 +189,7 @@ async function sharesOf(
   const groups = owners.flatMap((owner, index) =>
     (stats[index]?.actors ?? [])
       .filter(({ status, count }) => status === 'active' && count > 0)
-      .filter(({ type, version }) =>
-        versions.some(candidate => candidate.type === type && candidate.version === version),
-      )
+      .filter(isTried)
       .map(actors => ({ owner, actors })),
   )
   const shareSize = Math.max(SHARE_RUNS_MIN, Math.floor(size / groups.length))
@@ -184,9 +210,13 @@ async function* tryFamily(
     // An owner in this process responds at once, and must be able to serve others too.
     await new Promise<void>(resolve => clock.soon(resolve))
     const run = await owner.waitingRun({ address }).catch(() => readOfEarlierRelease(owner, address))
-    const logic = run && logicAt(bindings, address, run)
-    if (run === undefined || logic === undefined || !mayReplay(logic)) continue
-    if (run.state !== undefined) yield { address, problem: replayProblemOf(logic, address, run.state) }
+    if (run === undefined) continue
+    const logic = logicAt(bindings, address, run)
+    const mayBeOutdated =
+      logic === undefined ? bindings.current(typeOf(address)).edition === 2 : bindings.hasEarlierCode(address)
+    if (!mayBeOutdated && (logic === undefined || !mayReplay(logic))) continue
+    if (mayBeOutdated || run.state !== undefined)
+      yield { address, problem: problemOf(bindings, address, run) }
     family.push(...run.children.slice(0, FAMILY_RUNS_MAX - family.length))
   }
 }

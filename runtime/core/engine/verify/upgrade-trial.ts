@@ -10,9 +10,10 @@ import { type ActorRecord, plainRecord } from '../../../../actors/model/record.j
 import { isWorkInProgress } from '../../../../actors/model/revision.js'
 import { required } from '../../../../actors/util/invariant.js'
 import { mayCallAgain } from '../../../../machines/index.js'
-import { type ActorInstance, revive } from '../step/actor-instance.js'
+import type { ActorInstance } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import { startOf } from '../step/history.js'
+import { loadActor } from '../step/outdated-actors.js'
 import { awaitReparsing } from '../step/reparse.js'
 import { listAll, type VerifyDeps } from './verify.js'
 
@@ -51,8 +52,9 @@ export async function tryUpgrades(by: UpgradePreview['by'], deps: TrialDeps): Pr
   const { journal, bindings } = deps
   const trials: UpgradeTrial[] = []
   for (const { type, version: from, status } of journal.counts()) {
-    if (status !== 'active' || !bindings.hasVersion(type, from)) continue
+    if (status !== 'active' || !bindings.has(type)) continue
     const newest = bindings.current(type)
+    if (newest.edition === 1 && !bindings.hasVersion(type, from)) continue
     const isPossible =
       by === 'migrate'
         ? newest.migration.isDefined
@@ -84,7 +86,9 @@ async function count(trial: UpgradeTrial, actor: Address, deps: TrialDeps): Prom
 
 export async function previewUpgrade(record: ActorRecord, deps: TrialDeps): Promise<UpgradePreview> {
   const newest = deps.bindings.current(typeOf(record.address))
-  const by = upgradesByReplay(deps.bindings.of(record).behavior, newest) ? 'replay' : 'migrate'
+  const by = upgradesByReplay(deps.bindings.definitionOf(newest.type, record.version), newest)
+    ? 'replay'
+    : 'migrate'
   const upgrade = { from: record.version, to: newest.version, by } as const
   if (upgrade.from === upgrade.to) return { ...upgrade, status: 'current', ...NO_REPEATS }
   return { ...upgrade, ...(await outcomeOf(() => record, deps)) }
@@ -100,7 +104,8 @@ async function outcomeOf(read: () => ActorRecord, deps: TrialDeps): Promise<Outc
   try {
     // A quarantined actor is tried as it will be after its release.
     const { quarantine: _, ...record } = read()
-    const before = revive(record, deps.bindings.of(record))
+    const loaded = loadActor(record, deps.journal, deps.bindings)
+    const before = { ...loaded, ...loaded.binding.upgrade }
     const newest = deps.bindings.current(typeOf(record.address))
     await awaitReparsing(before, newest)
     const restarts = isRestarted(before.binding.behavior, newest)
@@ -146,7 +151,14 @@ function upgraded(before: ActorInstance, { journal, bindings, limits, now }: Tri
 }
 
 function repeatsAfter(before: ActorInstance, { record, state, binding }: ActorInstance): RepeatedSteps {
-  const { behavior } = before.binding
+  const { behavior, hasNoCode, logic } = before.binding
+  if (hasNoCode) {
+    const names = new Set(logic.reader?.stepNames(joined(before.record.state)))
+    return {
+      repeats: [],
+      mayRepeat: [...names].filter(name => mayCallAgain(name, behavior.logic, binding.logic)),
+    }
+  }
   const workflow = required(binding.behavior.migration.workflow, 'only a workflow repeats steps')
   const context = {
     self: record.address,

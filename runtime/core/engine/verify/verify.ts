@@ -5,20 +5,25 @@
 
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { digest } from '../../../../actors/codec/digest.js'
+import { joined } from '../../../../actors/codec/split-bytes.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../../actors/model/address.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
-import { plainRecord } from '../../../../actors/model/record.js'
+import { type ActorRecord, plainRecord } from '../../../../actors/model/record.js'
 import type { Journal, ListedActor, StoredRecord } from '../../../../actors/ports/journal.js'
 import { inputHash } from '../../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import { coversEffects, coversState, digestDifference } from '../step/entry.js'
+import { snapshotIn } from '../step/entry-snapshots.js'
 import { entriesOf, isStartEntry, lastEntryLost, replay, versionBegunBy } from '../step/history.js'
 import type { Applied } from '../step/step-result.js'
+import { type DifferenceKind, isAllowedChange } from './allowed-changes.js'
+import { problemOf, waitingRunOf } from './waiting-run.js'
 
 const REPLAYS_MAX = 5
+const RECORD_DIFFERS = 'the replayed record differs from the committed one'
 
 export interface VerifyReport {
   readonly actors: number
@@ -80,6 +85,12 @@ function verifyActor(
   address: Address,
   deps: VerifyDeps,
 ): { verified: VerifyingReplay; difference?: Difference } {
+  const present = deps.bindings.hasEarlierCode(address) ? readableRecord(address, deps.journal) : undefined
+  if (present !== undefined && present.stale === undefined && deps.bindings.isOutdated(present.record))
+    return {
+      verified: new VerifyingReplay(address, undefined, deps),
+      difference: unfit(present.record, deps),
+    }
   const firstPosition = () => deps.journal.entries(address, 0, 1)[0]?.position
   for (let tries = 1; ; tries++) {
     const first = firstPosition()
@@ -88,6 +99,17 @@ function verifyActor(
     if (difference === undefined || first === firstPosition() || tries === REPLAYS_MAX)
       return { verified, difference }
   }
+}
+
+/** An outdated actor has no history to replay, so it is tried as at a deploy. `tryUpgrades` tries one that waits for `migrate`. */
+function unfit({ address, version, seq, child }: ActorRecord, deps: VerifyDeps): Difference | undefined {
+  const { type, migration } = deps.bindings.current(typeOf(address))
+  if (migration.isDefined && child === undefined && !deps.bindings.hasVersion(type, version)) return undefined
+  const run = waitingRunOf({ address }, deps)
+  const problem = run && problemOf(deps.bindings, address, run)
+  return problem === undefined || problem.isWarning
+    ? undefined
+    : { actor: address, seq, agreedUntil: 0, what: problem.message }
 }
 
 /** The actors of a query, read in pages of its `limit`. */
@@ -137,7 +159,9 @@ export class VerifyingReplay {
   readonly #deps: VerifyDeps
   #instance: ActorInstance | undefined
   #agreedUntil = 0
-  /** The last entry taken, while entries of a retired version are skipped. */
+  /** The position of the first entry after `#agreedUntil`. */
+  #uncomparedFrom: number | undefined
+  /** The last entry taken, while entries of earlier code are skipped. */
   #skippedTo: number | undefined
 
   /** @param base the instance to start from; undefined to start at the first retained entry. */
@@ -177,18 +201,29 @@ export class VerifyingReplay {
     this.entries++
     try {
       if (this.#skips(entry)) return undefined
-      if (this.#instance === undefined && entry.seq > 1) this.#instance = baseBefore(entry, journal, bindings)
+      this.#uncomparedFrom ??= entry.position
+      if (this.#instance === undefined && entry.seq > 1 && !snapshotIn(entry))
+        this.#instance = baseBefore(entry, journal, bindings)
       const stepResult = replay(this.#instance, entry, bindings, limits, journal)
       if (stepResult.kind !== 'applied')
-        return this.#differs(entry.seq, `the command is ${stepResult.kind} now, and was ${entry.outcome}`)
+        return this.#unlessAllowed(
+          'other',
+          entry.seq,
+          `the command is ${stepResult.kind} now, and was ${entry.outcome}`,
+        )
       const what = difference(entry, stepResult.entry)
-      if (what !== undefined) return this.#differs(entry.seq, what)
+      if (what !== undefined) return this.#unlessAllowed('other', entry.seq, what)
+      const inDigest = digestDifference(entry, stepResult.entry)
+      const setsTimer = stepResult.instance.record.timer > (this.#instance?.record.timer ?? 0)
+      if (inDigest !== undefined)
+        return this.#unlessAllowed(setsTimer ? 'delay' : 'other', entry.seq, inDigest)
       const hadEffects = hasEffects(stepResult, this.#instance)
       if (hadEffects) this.effects++
       if (hadEffects && coversEffects(entry)) this.effectsCompared++
       if (coversState(entry)) {
         this.digests++
         this.#agreedUntil = entry.seq
+        this.#uncomparedFrom = undefined
       }
       this.#instance = stepResult.instance
       return undefined
@@ -207,10 +242,11 @@ export class VerifyingReplay {
     const isReplaced = (version: string | undefined, generation: string | undefined): boolean => {
       if (version === undefined || bindings.hasCode({ address, version, generation })) return false
       const now = journal.read(address)?.record
-      return now?.version !== version || now.generation !== generation
+      return now?.version !== version || bindings.isOutdated(now) || now.generation !== generation
     }
-    let skips = isReplaced(versionBegunBy(entry), entry.generation)
-    if (!skips && this.#instance === undefined && !isStartEntry(entry)) {
+    let skips = isReplaced(versionBegunBy(entry) ?? this.record?.version, entry.generation)
+    if (!skips && snapshotIn(entry) !== undefined) this.#instance = undefined
+    else if (!skips && this.#instance === undefined && !isStartEntry(entry)) {
       const base = journal.recordAt(address, seq - 1)
       skips =
         isReplaced(base?.version, base?.generation) ||
@@ -225,7 +261,38 @@ export class VerifyingReplay {
   end(stored?: StoredRecord): Difference | undefined {
     if (this.#skippedTo !== undefined) return undefined
     const what = recordDifference(this.#address, this.#deps.journal, this.#instance, stored)
+    if (what === RECORD_DIFFERS && this.#hasOtherState()) return this.#unlessAllowed('other', this.seq, what)
     return what === undefined ? undefined : this.#differs(this.seq, what)
+  }
+
+  #hasOtherState(): boolean {
+    const {
+      state,
+      binding: { logic },
+    } = this.#instance!
+    const stored = readableRecord(this.#address, this.#deps.journal)?.record.state
+    return (
+      stored !== undefined &&
+      inputHash(logic.canonical(logic.decode(joined(stored)))) !== inputHash(logic.canonical(state))
+    )
+  }
+
+  /** After a change that a deploy allows, the replay continues at the next snapshot. */
+  #unlessAllowed(kind: DifferenceKind, seq: number, what: string): Difference | undefined {
+    const { journal, bindings } = this.#deps
+    const stored = readableRecord(this.#address, journal)
+    const present = stored?.stale === undefined ? stored?.record : undefined
+    const since = this.#uncomparedFrom ?? Number.POSITIVE_INFINITY
+    if (
+      !present ||
+      !bindings.hasCode(present) ||
+      !isAllowedChange(kind, since, present, bindings.of(present), journal)
+    )
+      return this.#differs(seq, what)
+    this.#instance = undefined
+    this.#uncomparedFrom = undefined
+    this.#skippedTo = seq
+    return undefined
   }
 
   #differs(seq: number, what: string): Difference {
@@ -253,7 +320,7 @@ function recordDifference(
     // Compare only as many recent command ids as both have, since that limit may have changed.
     const idsMax = Math.min(instance.record.recent.length, stored.record.recent.length)
     if (recordDigest(instance, idsMax) === recordDigest(committed, idsMax)) return undefined
-    return 'the replayed record differs from the committed one'
+    return RECORD_DIFFERS
   } catch (error) {
     return toErrorValue(error).message
   }
@@ -269,7 +336,7 @@ function difference(was: JournalEntry, is: JournalEntry): string | undefined {
   if (is.seq !== was.seq) return `the entry number is ${is.seq} now, and was ${was.seq}`
   if (digest(is.value) !== digest(was.value))
     return `it leads to state ${formatState(is.value)} now, and led to ${formatState(was.value)}`
-  return digestDifference(was, is)
+  return undefined
 }
 
 /** Ignores stack frames, which differ between a live step and its replay. */

@@ -1,11 +1,12 @@
 /**
  * The outlines with which a version of a type has run, and the rules for changing a definition within its version.
  *
- * Outlines with which the same actors can continue form a **generation**. Any other change starts a new generation, which is
- * allowed only while the version has no active actors. A record names its generation, so an ended actor of another one is read
+ * Outlines with which the same actors can continue form a **generation**. Any other change starts a new generation, which
+ * edition 1 allows only while the version has no active actors. Edition 2 upgrades them (step/outdated-actors.ts).
+ * A record names its generation, so an ended actor of another one is read
  * like one whose version is not registered.
  *
- * Invariants: a history only grows; all active actors of a version in a journal have the same generation.
+ * Invariants: a history only grows; in edition 1, all active actors of a version in a journal have the same generation.
  */
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
@@ -83,10 +84,12 @@ export function withDefinition(history: VersionHistory, definition: Behavior): V
   // If an earlier release stored only this definition's fingerprint, the full outline replaces it.
   const isFirst = last === undefined || (history.length === 1 && last.fingerprint === fingerprint)
   const earlier = isFirst ? [] : history
-  const compatible = earlier.findLast(
-    stored =>
-      stored === lastOf(earlier, stored.generation) && breakingChanges(stored, definition)?.length === 0,
-  )
+  const compatible =
+    earlier.findLast(
+      stored =>
+        stored === lastOf(earlier, stored.generation) && breakingChanges(stored, definition)?.length === 0,
+    ) ??
+    (definition.edition === 2 ? earlier.findLast(stored => stored.fingerprint === fingerprint) : undefined)
   const generation =
     isFirst || compatible !== undefined ? compatible?.generation : fingerprint.slice(0, GENERATION_CHARS)
   const hasPolicies = earlier.some(
@@ -119,7 +122,7 @@ function breakingChanges(
 ): readonly string[] | undefined {
   if (fingerprint === definition.fingerprint) return []
   if (typeof outline === 'string') return outline === digest(definition.outline()) ? [] : undefined
-  return outline && outlineChanges(outline, definition.outline()).breaking
+  return outline && outlineChanges(outline, definition.outline(), definition.edition).breaking
 }
 
 /** @param history ends with the definition that runs */
@@ -138,6 +141,7 @@ export function versionStateOf(history: VersionHistory): VersionState {
  * @throws SetupError `InvalidDefinition` if active actors of the journal cannot continue with the definition
  */
 export function assertActorsContinue(history: VersionHistory, definition: Behavior, journal: Journal): void {
+  if (definition.edition === 2) return
   assertSameGeneration(history, definition, journal)
   assertNoneRemoved(history, definition, journal)
 }

@@ -1,10 +1,11 @@
 /** Checks the registered definitions against a journal: that they match those on which its actors were started. */
 
 import { SetupError } from '../../../../actors/errors/errors.js'
-import type { Behavior } from '../../../../actors/model/definition.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
+import type { Behavior, Outline } from '../../../../actors/model/definition.js'
+import type { ActorCount, Journal } from '../../../../actors/ports/journal.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { Bindings } from '../step/bindings.js'
+import { noteDeploy } from './allowed-changes.js'
 import {
   assertActorsContinue,
   assertSameGeneration,
@@ -28,7 +29,9 @@ export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logg
     if (status === 'active' && bindings.has(type) && !bindings.hasVersion(type, version))
       logger.warn(
         { type, version, actors: count },
-        "active actors wait for a version that is missing: list it under 'previous' in the definition",
+        bindings.current(type).edition === 2
+          ? "active actors run a version that is missing, and are suspended at their next command: list it under 'previous', or upgrade them"
+          : "active actors wait for a version that is missing: list it under 'previous' in the definition",
       )
 }
 
@@ -40,7 +43,7 @@ export function warnOfMissingVersions(bindings: Bindings, journal: Journal, logg
 export function checkDefinitions(bindings: Bindings, journal: Journal, shared?: SharedHistories): void {
   const histories = bindHistories(bindings, journal, shared)
   for (const [definition, history] of histories) {
-    if (shared === undefined) {
+    if (shared === undefined || definition.edition === 2) {
       assertActorsContinue(history, definition, journal)
       continue
     }
@@ -50,7 +53,10 @@ export function checkDefinitions(bindings: Bindings, journal: Journal, shared?: 
     if (missingActors.size > 0) bindings.setState(definition, { ...versionStateOf(history), missingActors })
   }
   for (const [definition, history] of histories) {
-    writeHistory(journal, definition, history)
+    // During a rolling deploy an older member must not append its definition again, or the journal would leave the cluster's history.
+    const agreed = definition.edition === 2 ? shared?.get(definition) : undefined
+    writeHistory(journal, definition, agreed !== undefined && isPrefix(agreed, history) ? agreed : history)
+    if (definition.edition === 2) noteDeploy(definition, journal)
     const { type, version, fingerprint, sources } = definition
     // code-trial.ts compares later code with the code that the version first ran.
     if (fingerprint === history[0]?.fingerprint) journal.fingerprint(type, `${version} sources`, sources)
@@ -66,10 +72,43 @@ export function bindHistories(
   const histories = new Map<Behavior, VersionHistory>()
   for (const definition of [...bindings.defined, ...continuedVersions(bindings, journal)]) {
     const history = historyIn(journal, definition, shared?.get(definition))
-    bindings.setState(definition, versionStateOf(history))
+    bindHistory(bindings, definition, history)
     histories.set(definition, history)
   }
+  for (const { type, version } of missingVersions(bindings, () => journal.counts())) {
+    const [, agreed = []] =
+      [...(shared ?? [])].find(([known]) => known.type === type && known.version === version) ?? []
+    bindings.setEarlierCode(
+      type,
+      version,
+      outlinesIn([...agreed, ...readHistory(journal, { type, version })]),
+    )
+  }
   return histories
+}
+
+/** @param history ends with the definition */
+export function bindHistory(bindings: Bindings, definition: Behavior, history: VersionHistory): void {
+  const outlines = outlinesIn(history)
+  bindings.setState(definition, versionStateOf(history))
+  if (definition.edition === 2 && outlines.size > 1)
+    bindings.setEarlierCode(definition.type, definition.version, outlines)
+}
+
+function outlinesIn(history: VersionHistory): Map<string | undefined, Outline | undefined> {
+  return new Map(history.map(({ generation, outline }) => [generation, outline]))
+}
+
+/** The versions that have active actors and are not registered, for the types of edition 2. */
+export function missingVersions(
+  bindings: Bindings,
+  counts: () => readonly ActorCount[],
+): readonly ActorCount[] {
+  const types = bindings.types.filter(type => bindings.current(type).edition === 2)
+  return (types.length === 0 ? [] : counts()).filter(
+    ({ type, version, status }) =>
+      status === 'active' && types.includes(type) && !bindings.hasVersion(type, version),
+  )
 }
 
 /** Returns the version history that applies to a journal, ending with the definition. */
@@ -112,6 +151,7 @@ function continuedVersions(bindings: Bindings, journal: Journal): readonly Behav
     const definition = { ...bindings.current(type), version }
     const own = readHistory(journal, definition)
     if (own[0]?.fingerprint !== version) return []
+    if (definition.edition === 2) return [definition]
     const history = withDefinition(own, definition)
     try {
       assertActorsContinue(history, definition, journal)

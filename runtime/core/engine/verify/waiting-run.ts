@@ -3,16 +3,16 @@
  * (code-trial.ts).
  */
 
-import { joined } from '../../../../actors/codec/split-bytes.js'
+import { decodeReceived, encode } from '../../../../actors/codec/codec.js'
 import type { Input } from '../../../../actors/contract/contract.js'
 import type { WaitingRun } from '../../../../actors/contract/views.js'
 import { type Address, childAddress, typeOf } from '../../../../actors/model/address.js'
 import type { ActorLogic, ReplayProblem } from '../../../../actors/model/logic.js'
-import type { Child } from '../../../../actors/model/record.js'
+import { type Child, plainRecord } from '../../../../actors/model/record.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
-import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { readerOf } from '../../../../machines/index.js'
 import type { Bindings } from '../step/bindings.js'
+import { fitted, missingVersion, type VersionedParts } from '../step/outdated-actors.js'
 
 /** The maximum number of children that are sampled for each actor and source name. */
 const CHILDREN_MAX = 8
@@ -45,12 +45,17 @@ export function mayReplay(logic: ActorLogic, seen = new Set<ActorLogic>()): bool
   })
 }
 
-export function replayProblemOf(
-  logic: ActorLogic,
-  address: Address,
-  state: Uint8Array | undefined,
-): ReplayProblem | undefined {
-  return state && logic.replayProblem?.(logic.decode(state), address)
+/** Why the run cannot continue with these definitions, if it cannot. */
+export function problemOf(bindings: Bindings, address: Address, run: WaitingRun): ReplayProblem | undefined {
+  const { version, srcs, state, parts } = run
+  if (!bindings.hasVersion(typeOf(address), version)) return missingVersion(typeOf(address), version)
+  const record =
+    parts && ({ state, ...(decodeReceived(parts) as object), address, version } as VersionedParts)
+  const edited =
+    record && bindings.isOutdated({ ...record, status: 'active' }) && fitted(record, srcs, bindings)
+  if (edited instanceof Error) return edited
+  const logic = logicAt(bindings, address, run)
+  return state && logic?.replayProblem?.(logic.decode(state), address)
 }
 
 /** The verb `waitingRun`. It reads the journal, so that a trial fills no cache. */
@@ -60,13 +65,22 @@ export function waitingRunOf(
 ): WaitingRun | undefined {
   const record = journal.read(address)?.record
   if (record?.status !== 'active') return undefined
-  const run = { version: record.version, srcs: record.child?.srcs ?? [] }
-  const state = replayable(joined(record.state))
-  if (withReplay !== true) return { ...run, state, children: someChildren(address, itemsOf(record.children)) }
-  const logic = logicAt(bindings, address, run)
-  const problem = logic && replayProblemOf(logic, address, state)
-  const isBroken = logic === undefined || (problem !== undefined && problem.isWarning !== true)
-  return { ...run, children: [], isBroken }
+  const { version, generation, state: whole, timers, invocations, children } = plainRecord(record)
+  const state = replayable(whole)
+  const calls = invocations.map(invocation => ({ ...invocation, tasks: [] }))
+  const parts = encode({ generation, timers, invocations: calls, children, ...(!state && { state: whole }) })
+  const run = {
+    version,
+    srcs: record.child?.srcs ?? [],
+    state,
+    parts,
+    children: someChildren(address, children),
+  }
+  if (withReplay !== true) return run
+  const problem = problemOf(bindings, address, run)
+  const isBroken =
+    logicAt(bindings, address, run) === undefined || (problem !== undefined && problem.isWarning !== true)
+  return { version, srcs: run.srcs, children: [], isBroken }
 }
 
 /** The state, if it has recorded steps. */

@@ -18,6 +18,7 @@ import { defined } from '../../../../actors/util/defined.js'
 import { type ActorInstance, awaitSchemas } from '../../engine/index.js'
 import type { ActorService } from '../../handle/service.js'
 import { type History, NotResumable } from '../replayed-steps.js'
+import { acrossEdits } from './across-edits.js'
 import { planOf } from './plan.js'
 import type { RepeatedCall } from './unfinished-tasks.js'
 
@@ -177,12 +178,12 @@ export class Retries {
     const toPlan = [{ address: root, waiter: rootWaiter }]
     for (const { address, waiter } of toPlan)
       try {
-        const history = this.#deps.history()
+        const history = acrossEdits(this.#deps.history(), address)
         const ended = history.instance(address)
         if (ended === undefined && waiter === undefined) throw new NotStartedError(address)
         const why = ended === undefined ? 'it does not exist' : whyNotWaitedFor(ended, waiter)
         if (why !== undefined) throw new NotResumable(address, why)
-        const { record } = ended!
+        const { record } = this.#deps.history().instance(address)!
         const { point, children, started, calls, published } = await planOf(
           ended!,
           waiter,

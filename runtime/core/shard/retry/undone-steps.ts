@@ -33,7 +33,7 @@ export async function undoneSteps(
   const { record } = ended
   const { entry, before } = steps[index]!
   if (before === undefined || replacesState(entry)) return steps.slice(index)
-  const first = firstToReplay(record, entry.seq - 1, history.journal)
+  const first = firstToReplay(record, entry.seq - 1, history)
   const replayed =
     first === steps[0]!.entry.seq ? steps : stepsBetween(record, first, steps.at(-1)!.entry.seq, history)
   const calls = new ChangedCalls(history.storeId)

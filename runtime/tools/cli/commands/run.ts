@@ -180,7 +180,7 @@ async function run(module: string, flags: Flags): Promise<void> {
     })
     return { runtime, actors }
   }
-  const begun = flags.dev ? withNewVersions(definitions, begin) : begin(definitions)
+  const begun = flags.dev ? withNewVersions(definitions.map(checkingReplays), begin) : begin(definitions)
   const { runtime, actors } = await begun
   let server: HttpServer | undefined
   let page: HttpServer | undefined
@@ -340,4 +340,8 @@ export function startHttpServer(
     )
   }
   return serveLocally(listener, '--http', port, listening)
+}
+
+function checkingReplays(definition: Definition): Definition {
+  return { ...definition, [behavior]: { ...definition[behavior], checksReplays: true } }
 }

@@ -1,11 +1,15 @@
 /**
- * Wraps a workflow's logic for tests: finds writes of a step's function to the workflow's variables, which a replay would lose.
- * Once a function has run, each command is also applied to a replayed copy of the run, whose functions never run. Both must agree.
+ * Wraps a workflow's logic for tests and development: each command is also applied to a copy of the run, whose step functions never run.
+ * Both must agree. That finds values that a replay does not repeat, and writes of a step's function that a replay would lose.
+ * In edition 1 the comparison begins only once such a function has run.
  */
-import type { FormatGate } from '../../actors/model/formats.js'
+
+import { copyKnown } from '../../actors/codec/codec.js'
+import type { Edition } from '../../actors/model/formats.js'
 import type { ActorLogic, Step, StepContext } from '../../actors/model/logic.js'
 import { wrapLogic } from '../statechart/machine-of.js'
 import { inputHash } from '../workflow/input-hash.js'
+import { UNREPLAYED_VALUE } from '../workflow/replay.js'
 import { WorkflowMistake } from '../workflow/steps.js'
 
 /** Shared by the successive states of one workflow. */
@@ -17,7 +21,7 @@ interface Run {
 
 type Apply = (state: unknown, context: StepContext) => Step<unknown>
 
-export function findingLostWrites(logic: ActorLogic): ActorLogic {
+export function checkingReplays(logic: ActorLogic, edition: Edition): ActorLogic {
   if (logic.inlineStep === undefined) return logic
   const runs = new WeakMap<object, Run>()
   const runOf = (state: unknown): Run => {
@@ -28,21 +32,30 @@ export function findingLostWrites(logic: ActorLogic): ActorLogic {
     const run = runOf(state)
     const live = apply(state, context)
     runs.set(live.state as object, run)
-    if (run.lastStep === undefined || live.effects.some(({ type }) => type === 'upgrade')) return live
+    if ((edition === 1 && run.lastStep === undefined) || live.effects.some(({ type }) => type === 'upgrade'))
+      return live
     let replayed: Step<unknown>
     try {
       const copy = run.copy?.of === state ? run.copy?.state : logic.decode(logic.encode(state))
-      replayed = apply(copy, unrecorded(context))
+      replayed = apply(copy, { ...context, upgrader: undefined })
     } catch (cause) {
-      throw lostWrite(run.lastStep, { cause })
+      throw differs(run.lastStep, { cause })
     }
-    if (hashOf(logic, replayed) !== hashOf(logic, live)) throw lostWrite(run.lastStep)
+    if (hashOf(logic, replayed) !== hashOf(logic, live)) throw differs(run.lastStep)
     run.copy = { of: live.state, state: replayed.state }
     return live
   }
   return wrapLogic(logic, {
+    initial(input, context) {
+      if (edition === 1) return logic.initial(input, context)
+      const live = logic.initial(copyKnown(input), context)
+      const again = logic.initial(input, context)
+      if (hashOf(logic, again) !== hashOf(logic, live)) throw differs(undefined)
+      runOf(live.state).copy = { of: live.state, state: again.state }
+      return live
+    },
     step: (state, stimulus, context) =>
-      compared(state, context, (from, own) => logic.step(from, stimulus, own)),
+      compared(state, context, (from, own) => logic.step(from, copyKnown(stimulus), own)),
     cancel: (state, context, reason) =>
       compared(state, context, (from, own) => logic.cancel!(from, own, reason)),
     inlineStep(state, self, call) {
@@ -52,27 +65,20 @@ export function findingLostWrites(logic: ActorLogic): ActorLogic {
   })
 }
 
-/** A context that gives the answers of a live step, but adds nothing to its entry. */
-function unrecorded({ formats: gate, upgrader: _, ...context }: StepContext): StepContext {
-  if (gate === undefined) return context
-  const formats: FormatGate = {
-    mayUse: format => gate.mayUse(format),
-    edition: () => gate.edition?.() ?? 1,
-    capacity: () => gate.capacity?.(),
-    adoptsChange: () => true,
-  }
-  return { ...context, formats }
-}
-
 function hashOf(logic: ActorLogic, { state, effects }: Step<unknown>): number {
   const { status, value, context, output } = logic.snapshot(state)
   return inputHash([effects, status, value, context, output])
 }
 
-function lostWrite(id: string, options?: ErrorOptions): WorkflowMistake {
+function differs(id: string | undefined, options?: ErrorOptions): WorkflowMistake {
+  if (id === undefined)
+    return new WorkflowMistake(
+      `a replay of this workflow differs from its run: it ${UNREPLAYED_VALUE}`,
+      options,
+    )
   return new WorkflowMistake(
     `a replay of this workflow differs from its run: the function of '${id}' or of an earlier step may have changed a variable or the context. ` +
-      'A replay does not run that function, so return the value, and assign it outside: value = yield* step(…)',
+      `A replay does not run that function, so return the value, and assign it outside: value = yield* step(…). Otherwise the workflow ${UNREPLAYED_VALUE}`,
     options,
   )
 }

@@ -1,0 +1,74 @@
+/** Reads from a stored outline what an upgrade must know about code that is no longer registered. */
+
+import type { Behavior, Outline } from '../../actors/model/definition.js'
+import type { ActorLogic, Source } from '../../actors/model/logic.js'
+import { machineFromOutline, textOf } from '../statechart/diagram/chart-view.js'
+import { type AnyStateMachine, statesById } from '../statechart/interpreter/types.js'
+import { rememberMachine } from '../statechart/machine-of.js'
+import { partOf } from './outline.js'
+
+export interface OutlinedCode {
+  readonly kind: Behavior['kind']
+  /** Has the states, invocations and constant delays, but no function. */
+  readonly machine: AnyStateMachine | undefined
+  readonly context: Outline | undefined
+  /** Has only the fields that `kindOf` compares, and cannot be run. */
+  source(src: string): Source | undefined
+}
+
+const known = new WeakMap<object, OutlinedCode>()
+
+/** The code of a root, or of the child with that path of names. Undefined if the outline does not describe it. */
+export function outlinedCode(
+  root: Outline | undefined,
+  srcs: readonly string[] = [],
+): OutlinedCode | undefined {
+  const outline = srcs.reduce(sourceOutline, root)
+  if (typeof outline !== 'object' || outline.kind !== undefined) return undefined
+  if (!known.has(outline))
+    known.set(outline, {
+      kind: outline.config ? 'machine' : outline.workflow ? 'workflow' : 'store',
+      machine: machineIn(outline),
+      context: partOf(outline.config ?? outline, 'context'),
+      source: src => sourceFrom(sourceOutline(outline, src)),
+    })
+  return known.get(outline)
+}
+
+/** Adds the machine and the sources of that code to a logic that only reads a stored state. */
+export function outlinedLogic(reading: ActorLogic, { machine, source }: OutlinedCode): ActorLogic {
+  const logic = { ...reading, source }
+  if (machine !== undefined) rememberMachine(logic, machine)
+  return logic
+}
+
+function machineIn(outline: Outline): AnyStateMachine | undefined {
+  const config = partOf(outline, 'config')
+  const delays = Object.entries(partOf(outline, 'implementations', 'delays') ?? {})
+  return config === undefined
+    ? undefined
+    : machineFromOutline(config)?.provide({
+        delays: Object.fromEntries(delays.map(([name, ms]) => [name, Number(ms)])),
+      })
+}
+
+function sourceOutline(outline: Outline | undefined, src: string): Outline | undefined {
+  const [, index, stateId] = /^xstate\.invoke\.(\d+)\.(.*)$/s.exec(src) ?? []
+  const machine = stateId === undefined ? undefined : outlinedCode(outline)?.machine
+  // An `each` of children has one source.
+  if (machine === undefined)
+    return partOf(outline, 'child') ?? partOf(partOf(outline, 'implementations') ?? outline, 'actors', src)
+  const path = statesById(machine).get(stateId!)?.path ?? []
+  const invoke = partOf(outline, 'config', ...path.flatMap(key => ['states', key]), 'invoke')
+  return partOf(partOf(invoke, index!) ?? invoke, 'src')
+}
+
+function sourceFrom(outline: Outline | undefined): Source | undefined {
+  if (typeof outline !== 'object') return undefined
+  const { kind, child, of, once, queue, isLimited } = outline
+  return {
+    kind: (child === undefined && textOf(kind)) || 'child',
+    of: sourceFrom(of),
+    policy: { once: once === 'true', queue: textOf(queue), throttle: isLimited && {} },
+  } as unknown as Source
+}

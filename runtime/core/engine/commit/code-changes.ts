@@ -1,0 +1,37 @@
+/** Upgrades or suspends an outdated actor (step/outdated-actors.ts) before it takes a command. */
+
+import { toTracedError } from '../../../../actors/codec/codec.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+import { Draft } from '../step/draft.js'
+import { withSnapshot } from '../step/entry-snapshots.js'
+import { suspendCommand } from '../step/suspension.js'
+import type { Steps } from './extension.js'
+
+const NEEDS_NO_CODE: ReadonlySet<string> = new Set(['upgrade', 'reset', 'terminate', 'quarantine', 'suspend'])
+
+export function bringUpToDate(steps: Steps, next: Command): void {
+  const { open } = steps
+  const actor = open.options.bindings.hasEarlierCode(next.target) ? open.tryActor(next.target) : undefined
+  if (actor?.record.status !== 'active') return
+  const { upgrade, problem } = actor.binding
+  const { address, incarnation, seq, version, quarantine } = actor.record
+  if (upgrade !== undefined) {
+    const command = steps.observe({
+      kind: 'operator',
+      commandId: `${address}.${incarnation}.${seq}.upgrade`,
+      sender: address,
+      target: address,
+      ...defined({ at: next.at }),
+      order: { type: 'upgrade', version },
+    })
+    const draft = new Draft(revive(upgrade.record, upgrade.binding), command, open.stepDeps())
+    return steps.record(withSnapshot(draft.finish(draft.entry(command, 'applied'))), command)
+  }
+  if (problem === undefined || quarantine !== undefined) return
+  if (next.kind === 'operator' && NEEDS_NO_CODE.has(next.order.type)) return
+  const command = steps.observe(suspendCommand(actor.record, toTracedError(problem)))
+  steps.record(applyCommand(actor, command, open.stepDeps()), command)
+}

@@ -1,0 +1,52 @@
+/**
+ * Decides which differences of a replay come from a change that a deploy allows, so that `verify` and the sampler agree with the trial
+ * (code-trial.ts). A machine or store continues from its stored state, and a workflow from its recorded steps.
+ */
+
+import { joined } from '../../../../actors/codec/split-bytes.js'
+import type { Behavior } from '../../../../actors/model/definition.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import type { Binding } from '../step/actor-instance.js'
+import { replayable } from './waiting-run.js'
+
+/** `delay`: only the digest differs, in a step that sets a timer. Edition 1 allows no other kind. */
+export type DifferenceKind = 'delay' | 'other'
+
+/** Stores the position from which the journal's entries come from the definition's present source. */
+export function noteDeploy(definition: Behavior, journal: Journal): void {
+  const { type, version, sources } = definition
+  const last = lastDeploy(definition, journal)
+  if (last.sources !== sources)
+    journal.fingerprint(type, `${version} deploy ${last.count}`, `${journal.position} ${sources}`)
+}
+
+function lastDeploy(
+  { type, version }: Behavior,
+  journal: Journal,
+): { count: number; position: number; sources: string | undefined } {
+  for (let count = 0, last = '0'; ; count++) {
+    const next = journal.findFingerprint(type, `${version} deploy ${count}`)
+    const [position, sources] = last.split(' ')
+    if (next === undefined) return { count, position: Number(position), sources }
+    last = next
+  }
+}
+
+/** @param since the position from which the replay was not compared with a committed state */
+export function isAllowedChange(
+  kind: DifferenceKind,
+  since: number,
+  present: ActorRecord,
+  { behavior, logic, edition }: Binding,
+  journal: Journal,
+): boolean {
+  if (edition === 1 && kind !== 'delay') return false
+  const state = replayable(joined(present.state))
+  const { position, sources = behavior.sources } = lastDeploy(behavior, journal)
+  if (state === undefined) return edition === 2 && (since <= position || sources !== behavior.sources)
+  // Code may drop what only ended runs have needed, such as the old branch of a `patched`.
+  if (edition === 2 && present.status !== 'active') return true
+  const problem = logic.replayProblem?.(logic.decode(state), present.address, true)
+  return problem === undefined || problem.isWarning === true
+}

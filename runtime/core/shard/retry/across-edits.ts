@@ -1,0 +1,36 @@
+/**
+ * The history from which a retry is planned. An actor may have failed before its definition was edited under its version. Its entries
+ * are then replayed with the edited code, as after any change of a function: undone-steps.ts refuses the retry unless that leads to
+ * the recorded calls and the stored state.
+ */
+
+import { type ActorRecord, plainRecord } from '../../../../actors/model/record.js'
+import { type ActorInstance, baseOf, fitted, foldOnto, instanceAt, revive } from '../../engine/index.js'
+import { type History, NotResumable } from '../replayed-steps.js'
+
+export function acrossEdits(history: History, address: string): History {
+  if (!history.bindings.hasEarlierCode(address)) return history
+  const { journal, limits } = history
+  const bindings = history.bindings.ignoringEdits()
+  const revived = (stored: ActorRecord): ActorInstance => {
+    const record = history.bindings.hasCode(stored)
+      ? stored
+      : fitted(plainRecord(stored), stored.child?.srcs ?? [], history.bindings)
+    if (record instanceof Error) throw new NotResumable(address, record.message)
+    return revive(record, bindings.of(record))
+  }
+  return {
+    ...history,
+    bindings,
+    instance(of) {
+      const actor = history.instance(of)
+      return actor?.binding.hasNoCode ? revived(actor.record) : actor
+    },
+    async instanceAt(of, seq) {
+      const base = baseOf(of, seq, history)
+      return base === undefined
+        ? instanceAt(of, seq, journal, bindings, limits)
+        : foldOnto(revived(base), seq, journal, bindings, limits)
+    },
+  }
+}

@@ -1,0 +1,131 @@
+/** A machine and a workflow that tests edit under their version, and a directory on which they deploy them in virtual time. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import { type AnyStateMachine, createMachine } from 'xstate'
+import { limits } from '../../actors/limits/limits.js'
+import { openJournal } from '../../journal/index.js'
+import { thisProcess } from '../../runtime/compose.js'
+import { Bindings, checkDefinitions, verifyJournal } from '../../runtime/core/engine/index.js'
+import {
+  type ActivityOptions,
+  type ActorDefinition,
+  type AnyDefinition,
+  activity,
+  defineMachine,
+} from '../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
+
+type Order = ActorDefinition<AnyStateMachine>
+
+export const HOUR_MS = 3_600_000
+
+export interface OrderEdit {
+  readonly context?: object
+  readonly on?: object
+  readonly open?: object
+  readonly states?: object
+  readonly policy?: ActivityOptions
+  readonly actors?: object
+  readonly options?: object
+}
+
+/** Its first attempt fails, and the second follows within half an hour. */
+export function flakyCharge(policy: ActivityOptions = {}) {
+  return activity(async ({ attempt }) => (attempt === 1 ? Promise.reject(new Error('down')) : 'charged'), {
+    retry: { initialMs: '20m', maxMs: '20m' },
+    ...policy,
+  })
+}
+
+/** It is open for ten hours, and `PAY` charges it. */
+export function orderWith({ context, on, open, states, policy, actors, options }: OrderEdit = {}): Order {
+  const config = {
+    id: 'order',
+    context: { total: 5, address: { city: 'Oslo' }, ...context },
+    initial: 'open',
+    states: {
+      open: { on: { PAY: 'charging', ...on }, after: { [10 * HOUR_MS]: 'expired' }, ...open },
+      charging: { invoke: { src: 'charge', onDone: 'paid' } },
+      paid: {},
+      expired: {},
+      ...states,
+    },
+  }
+  const machine: AnyStateMachine = createMachine(config as never, {
+    actors: { charge: flakyCharge(policy), ...actors },
+  })
+  return defineMachine({ machine, version: '1', ...options })
+}
+
+export class Deploys {
+  readonly path = mkdtempSync(join(tmpdir(), 'perdure-edits-'))
+  readonly logged: string[] = []
+  runtime!: VirtualTimeRuntime
+  #definition!: AnyDefinition
+  #ids = 0
+
+  constructor(t: TestContext) {
+    t.after(async () => {
+      await this.runtime?.stop()
+      rmSync(this.path, { recursive: true, force: true })
+    })
+  }
+
+  async deploy(definition: AnyDefinition): Promise<void> {
+    const now = this.runtime && new Date(this.runtime.clock.now()).toISOString()
+    await this.runtime?.stop()
+    const note = (_: object, message: string) => void this.logged.push(message)
+    this.#definition = definition
+    this.runtime = new VirtualTimeRuntime(
+      { actors: [definition], now, logger: { warn: note, error: note }, limits: { digestEvery: 1 } },
+      {
+        activity: source => source,
+        journal: () => openJournal({ path: this.path, holder: thisProcess() }),
+        isBusy: () => false,
+        stalledMs: () => undefined,
+      },
+    )
+    await this.runtime.advance(0)
+  }
+
+  /** Each test runtime would mint the same ids. */
+  get id(): string {
+    return `c-${++this.#ids}`
+  }
+
+  actor(key: string) {
+    return this.runtime.actor(this.#definition as Order, key)
+  }
+
+  /** Starts the actor if need be. */
+  async send(key: string, ...types: readonly string[]): Promise<void> {
+    await this.actor(key).start(undefined, { id: this.id })
+    for (const type of types) await this.actor(key).send({ type }, { id: this.id })
+    await this.runtime.advance(0)
+  }
+
+  async state(key: string) {
+    return (await this.actor(key).getSnapshot())!
+  }
+
+  /** The error with which the actor is suspended. */
+  suspension(address: string): string {
+    return this.runtime.engine.shard.journal.read(address)?.record.quarantine?.suspension?.error.message ?? ''
+  }
+
+  /** What `perdure verify` finds. */
+  differences(definition = this.#definition): string[] {
+    const journal = openJournal({ path: this.path, readOnly: true })
+    try {
+      const bindings = new Bindings([definition])
+      checkDefinitions(bindings, journal)
+      return verifyJournal(journal, bindings, limits).differences.map(
+        ({ actor, what }) => `${actor}: ${what}`,
+      )
+    } finally {
+      journal.close()
+    }
+  }
+}
