@@ -69,8 +69,8 @@ function correctableCall(step: ReplayedStep, calls: ChangedCalls): Invocation | 
   const [result, invocation] = [resultIn(step), invocationOf(step)]
   if (result?.outcome.status !== 'error' || invocation?.id !== result.token.id) return undefined
   const { logic, edition } = step.before!.binding
-  // In a machine the id of a call does not name its activity, and `defineActor` promises that no other call gets its key.
-  if (logic.reader === undefined && edition !== 2) return undefined
+  // Under the released names a key never comes with another input.
+  if (edition !== 2) return undefined
   const { error, ends } = result.outcome
   const isRejected = ends === undefined && !UNKNOWN_OUTCOMES.has(error.code)
   const isOnlyChange = calls.others.every(({ epoch }) => epoch === invocation.epoch)
