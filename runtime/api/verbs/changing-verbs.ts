@@ -204,7 +204,8 @@ export function operationVerbs(deps: CommandDeps, retries: Retries) {
   const operate = async (request: Input<'release'>, order: Operation, caller: Caller | undefined) => {
     const { address } = request
     // A child is suspended apart from its root.
-    if (order.type === 'dropCommand') assertKnown(service, address)
+    if (order.type === 'dropCommand' || (order.type === 'release' && isSuspendedAt(address, service)))
+      assertKnown(service, address)
     else root(service, address, QUARANTINE_IS_FOR_ROOTS)
     const commandId = request.commandId ? operationId(order.type, request.commandId) : service.mintId()
     if (request.seenAt !== undefined && rememberedCommand(service, address, commandId) === undefined)

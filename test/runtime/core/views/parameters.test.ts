@@ -242,7 +242,8 @@ suite('a request that names a child', () => {
         const parent = await historyOf(`order/${key}`)
         if (name === 'call')
           await assert.rejects(send(name, key), { message: /\/item: expected a workflow/ }, transport)
-        else if (verbOf(name).http.takesChild) {
+        // Only a suspended child can be released apart from its root.
+        else if (verbOf(name).http.takesChild && name !== 'release') {
           assert.doesNotMatch(await send(name, key), new RegExp(`"(id|address)":"order/${key}"`))
           const entries = await historyOf(`order/${key}/item`)
           assert.equal(entries.length, verbOf(name).isCommand ? 2 : 1, transport)
