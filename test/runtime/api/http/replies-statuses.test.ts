@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { COMPENSATION_FAILED } from '../../../../actors/model/problem.js'
 import { requestStatuses } from '../../../../runtime/api/http/replies.js'
 import { sourceRoot } from '../../../support/source-root.js'
 
@@ -20,6 +21,7 @@ test('the docs list every error code that the engine passes to a machine', () =>
   const given = new Set(
     sources.flatMap(text => [...text.matchAll(/\bcode: '(\w+)'/g)].map(([, code]) => code!)),
   )
+  given.add(COMPENSATION_FAILED)
   const told = new Set([...ofMachines.matchAll(/`([A-Z]\w+)`/g)].map(([, code]) => code!))
   assert.ok(given.size >= 5)
   assert.deepEqual(
