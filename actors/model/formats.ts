@@ -189,6 +189,8 @@ export const FORMAT_OF = {
 
   /** `JournalEntry.edition`, and everything that only a step of edition 2 writes. */
   editions: 7,
+  /** Members own equal shares of the shards (cluster/members/assignment.ts). */
+  evenShards: 7,
   /** `Invocation.inline`, and its `keyPrefix`. */
   inlineSteps: 7,
   /** `ActorRecord.keys`, and `keySeed` of a start, of an invocation and of the operation `spawn`. */
@@ -208,7 +210,7 @@ export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT
 
 /**
  * Maps the format that a cluster writes to the schema that its journals keep, so that a member can be
- * downgraded to the release of that format.
+ * downgraded to the release of that format. A format whose release has the present schema needs no entry.
  */
 export const DOWNGRADE_SCHEMAS: Readonly<Record<number, number>> = { 4: 11, 5: 12 }
 

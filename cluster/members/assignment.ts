@@ -1,12 +1,13 @@
 /**
  * Decides which member should own each shard and which should stand by, by rendezvous hashing (highest random weight): every
- * member gets a score for every shard from a hash of both; the highest owns the shard, the next stands by. The same members, in
- * any order, give the same result everywhere, so no member has to be asked. Claiming a shard is the work of owned-shards.ts.
+ * member gets a score for every shard from a hash of both. Going from the highest score down, a member gets the shard unless it has its
+ * share already. Of the other members, the one with the highest score stands by. The same members, in any order, give the same result
+ * everywhere, so no member has to be asked. Claiming a shard is the work of owned-shards.ts.
  *
- * Invariants: a new member takes shards and moves none between others; when a member leaves, each of its shards goes to that
- * shard's standby, and no other shard moves.
+ * Invariants: members of equal weight are within one shard of each other; when a shard's owner leaves, its standby becomes its successor.
  */
 import { createHash } from 'node:crypto'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
 
 export interface Candidate {
   readonly id: string
@@ -18,19 +19,58 @@ export interface Candidate {
 export interface ShardAssignment {
   readonly owner: string | undefined
   readonly standby: string | undefined
+  /** The member with the highest score, which is one of those two. It takes the shard over when that has lost its owner. */
+  readonly successor: string | undefined
 }
 
-/** The assignment of each shard, by its number. */
-export function assign(candidates: readonly Candidate[], shards: number): readonly ShardAssignment[] {
-  return Array.from({ length: shards }, (_, shard) => assignmentOf(candidates, shard))
+interface Score {
+  readonly id: string
+  readonly shard: number
+  readonly score: number
 }
 
-function assignmentOf(candidates: readonly Candidate[], shard: number): ShardAssignment {
-  const [owner, standby] = candidates
-    .map(({ id, weight = 1 }) => ({ id, score: weight > 0 ? score(id, shard, weight) : 0 }))
-    .filter(ranked => ranked.score > 0)
-    .sort((a, b) => b.score - a.score || (a.id < b.id ? -1 : 1))
-  return { owner: owner?.id, standby: standby?.id }
+/**
+ * The assignment of each shard, by its number.
+ * @param format that the cluster writes. Members of earlier formats know no shares: the highest score always wins.
+ */
+export function assign(
+  candidates: readonly Candidate[],
+  shards: number,
+  format: number = CURRENT_FORMAT,
+): readonly ShardAssignment[] {
+  const members = candidates.map(({ id, weight = 1 }) => ({ id, weight })).filter(({ weight }) => weight > 0)
+  const rankings = Array.from({ length: shards }, (_, shard) =>
+    members.map(({ id, weight }) => ({ id, shard, score: score(id, shard, weight) })).sort(highestFirst),
+  )
+  const owners = format >= FORMAT_OF.evenShards ? evenOwners(members, rankings) : undefined
+  return rankings.map((ranking, shard) => {
+    const successor = ranking[0]?.id
+    const owner = owners?.get(shard) ?? successor
+    return { owner, standby: ranking.find(({ id }) => id !== owner)?.id, successor }
+  })
+}
+
+/** Shares are rounded down. Each of the remaining shards goes to a different member. */
+function evenOwners(
+  members: readonly Required<Candidate>[],
+  rankings: readonly Score[][],
+): Map<number, string> {
+  const total = members.reduce((sum, { weight }) => sum + weight, 0)
+  const room = new Map(members.map(({ id, weight }) => [id, Math.floor((rankings.length * weight) / total)]))
+  let remainder = [...room.values()].reduce((rest, share) => rest - share, rankings.length)
+  const owners = new Map<number, string>()
+  for (const { id, shard } of rankings.flat().sort(highestFirst)) {
+    const free = room.get(id) ?? 0
+    if (owners.has(shard) || free < 0 || (free === 0 && remainder === 0)) continue
+    if (free === 0) remainder--
+    room.set(id, free - 1)
+    owners.set(shard, id)
+  }
+  return owners
+}
+
+function highestFirst(a: Score, b: Score): number {
+  return b.score - a.score || a.shard - b.shard || (a.id < b.id ? -1 : 1)
 }
 
 const HASHES = 2 ** 48

@@ -12,7 +12,7 @@ import type { Pause } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { MemberSession } from '../../actors/model/command.js'
-import { CURRENT_FORMAT } from '../../actors/model/formats.js'
+import { CURRENT_FORMAT, FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { within } from '../../actors/ports/timers.js'
 import { type ClusterConnection, StalledServer } from '../connection/connection.js'
@@ -290,14 +290,20 @@ export class Membership {
     return [owner, standby].filter(member => member !== undefined)
   }
 
-  /** Shards that can be claimed now: those this member should own, and those that were released to it when it should have. */
+  /** Shards that can be claimed now: those that fall to this member, and those that were released to it. */
   claimable(): readonly number[] {
     if (!this.isValid()) return []
-    const { own } = this.wanted()
     const assigned = Array.from({ length: this.#deps.shards }, (_, shard) => shard).filter(
-      shard => own.has(shard) || this.#ownedShards.isReleasedToMe(shard),
+      shard => this.#claimantOf(shard) === this.id || this.#ownedShards.isReleasedToMe(shard),
     )
     return assigned.filter(shard => !this.#ownedShards.epochs.has(shard) && this.#ownedShards.isFree(shard))
+  }
+
+  /** A shard that has lost its owner goes to the member that stood by, since the assigned owner may have no copy yet. */
+  #claimantOf(shard: number): string | undefined {
+    const { owner, successor } = this.#assignment()[shard] ?? {}
+    const record = this.#table.get(shard)?.value
+    return record === undefined || record.owner === owner ? owner : successor
   }
 
   /**
@@ -371,7 +377,7 @@ export class Membership {
     const eligible = this.#failureDetector.members
       .filter(member => member.isEligible)
       .map(({ record: { id, weight } }) => ({ id, weight }))
-    return assign(eligible, this.#deps.shards)
+    return assign(eligible, this.#deps.shards, this.#failureDetector.formats.written?.written ?? FIRST_FORMAT)
   }
 
   #seesOwnHeartbeat(): boolean {

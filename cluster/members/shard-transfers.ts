@@ -73,6 +73,7 @@ export class ShardTransfers {
     while (this.#again) {
       this.#again = false
       const { me, table, limits } = this.#deps
+      await this.#withdrawRequests()
       let asked = 0
       for (let shard = 0; shard < table.shards; shard++) if (this.#isComing(shard)) asked++
       const assignments = this.#deps.assignments()
@@ -82,6 +83,17 @@ export class ShardTransfers {
         else if (owner === me && asked < limits.shardMovesMax && (await this.#ask(shard))) asked++
       }
       await this.#correctEntries(assignments)
+    }
+  }
+
+  /** A request for a shard that is no longer assigned to this member would count against `shardMovesMax` for ever. */
+  async #withdrawRequests(): Promise<void> {
+    const { me, table } = this.#deps
+    for (let shard = 0; shard < table.shards; shard++) {
+      const entry = table.get(shard)
+      if (entry?.value.wantedBy !== me || this.#deps.assignments()[shard]?.owner === me) continue
+      const { wantedBy: _, ...record } = entry.value
+      if (this.#isComing(shard)) await table.write(shard, record, entry)
     }
   }
 

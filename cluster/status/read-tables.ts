@@ -7,6 +7,7 @@
 import { Kvm } from '@nats-io/kv'
 import type { Pause } from '../../actors/contract/views.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
+import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
@@ -123,7 +124,7 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
   const formats = members.entries.find(({ key }) => key === WRITTEN_FORMAT)
   const written = formats === undefined ? undefined : readWrittenFormat(formats.bytes)
   const eligible = live.map(member => member.record).filter(member => mayOwn(member, written))
-  const assignments = assign(eligible, count)
+  const assignments = assign(eligible, count, written?.written ?? FIRST_FORMAT)
   const records = new Map(owners.entries.map(({ key, bytes }) => [key, shardRecord(bytes)]))
   const shards = assignments.map((shardAssignment, shard): ShardRow => {
     const record = records.get(String(shard))

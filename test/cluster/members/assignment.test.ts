@@ -32,11 +32,11 @@ test('the order of the members does not matter', () => {
   )
 })
 
-test('a joining member only gains shards; those of a leaving member go to their standbys', () => {
+test('before format 7 a joining member only gains shards; those of a leaving member go to their standbys', () => {
   fc.assert(
     fc.property(idsArb(2), ids => {
       const [joined, ...others] = ids as [string, ...string[]]
-      const [without, within] = [assign(named(others), 64), assign(named(ids), 64)]
+      const [without, within] = [assign(named(others), 64, 6), assign(named(ids), 64, 6)]
       for (const [shard, shardAssignment] of within.entries()) {
         if (shardAssignment.owner === joined) assert.equal(without[shard]?.owner, shardAssignment.standby)
         else assert.equal(without[shard]?.owner, shardAssignment.owner)
@@ -73,5 +73,27 @@ test('a member with weight 0 gets no shards', () => {
   const seats = assign([{ id: 'a' }, { id: 'b', weight: 0 }], 64)
   assert.ok(
     seats.every(shardAssignment => shardAssignment.owner === 'a' && shardAssignment.standby === undefined),
+  )
+})
+
+test('members are within one shard of each other', () => {
+  fc.assert(
+    fc.property(idsArb(1), fc.integer({ min: 1, max: 40 }), (ids, shards) => {
+      const assignments = assign(named(ids), shards)
+      const counts = ids.map(id => assignments.filter(({ owner }) => owner === id).length)
+      assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, String(counts))
+    }),
+  )
+})
+
+test('the standby succeeds an owner that fails, and stays assigned to the shard', () => {
+  fc.assert(
+    fc.property(idsArb(2), ids => {
+      const before = assign(named(ids), 16)
+      for (const [shard, { owner, standby, successor }] of assign(named(ids.slice(1)), 16).entries()) {
+        if (before[shard]?.owner === ids[0]) assert.equal(successor, before[shard]?.standby)
+        assert.ok(successor === owner || successor === standby)
+      }
+    }),
   )
 })

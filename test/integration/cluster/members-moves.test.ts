@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
+import { Kvm } from '@nats-io/kv'
 import { assign } from '../../../cluster/members/assignment.js'
 import { gapsMs, OwnersFixture, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
+import { connectionTo, jetstreamOf } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS, stopwatch } from '../../support/timeouts.js'
 import { ended } from '../../support/until.js'
 
@@ -105,4 +107,46 @@ test('the only member leaves without waiting, and the next member owns all shard
   await until('b owns all', () => isSettled([b]))
   const tenures = tenuresOf(fixture.samples)
   assert.ok(tenures.filter(one => one.member === 'b').every(one => one.epoch === 2))
+})
+
+test('shards keep their uneven assignment beside a member of format 6, and are evened out after it', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: 12, limits: { leaseMs: 20_000, formatWaitMs: 1 } })
+  const old = await fixture.join('orders-0', { format: 6 })
+  const others = [await fixture.join('orders-1'), await fixture.join('orders-2')]
+  const own = (owners: readonly ShardOwner[], counts: readonly number[]) =>
+    until(`they own ${counts}`, () =>
+      isDeepStrictEqual(
+        owners.map(({ owned }) => owned.length),
+        counts,
+      ),
+    )
+  await own([old, ...others], [2, 6, 4])
+  await old.leave()
+  await own([await fixture.join('orders-0'), ...others], [4, 4, 4])
+  tenuresOf(fixture.samples)
+})
+
+test('after a failure the standbys take over, and planned moves then even the shards out', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: NO_EXPIRY })
+  const ids = ['a', 'b', 'c', 'd']
+  for (const id of ids) await fixture.join(id)
+  await until('all share', () => isSettled(fixture.owners))
+  const [failed, ...survivors] = fixture.owners as [ShardOwner, ...ShardOwner[]]
+  const epochs = [...failed.membership.epochs]
+  const before = assign(
+    ids.map(id => ({ id })),
+    SHARDS,
+  )
+  assert.ok(epochs.some(([shard]) => before[shard]?.standby !== ownersOf(ids.slice(1))[shard]))
+  await failed.membership.abandon()
+  // As when its lease has expired.
+  const bucket = await new Kvm(jetstreamOf(await connectionTo(t, fixture.server.url))).open('perdure_members')
+  await bucket.purge('a')
+  await until('the survivors share', () => isSettled(survivors))
+  const tenures = tenuresOf(fixture.samples)
+  for (const [shard, epoch] of epochs)
+    assert.equal(
+      tenures.find(next => next.shard === shard && next.epoch > epoch)?.member,
+      before[shard]?.standby,
+    )
 })
