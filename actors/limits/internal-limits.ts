@@ -115,7 +115,7 @@ export const internalLimits = {
   leaseMarginMs: 200,
   /** Timeout for connecting to a server. */
   clusterConnectMs: 5_000,
-  /** Time for the owner of a shard to write its open commit before it hands the shard over. After that its attempts are aborted. */
+  /** How long a hand-over waits for its commit. The wait is repeated while the member's lease and the grace of its stop last. */
   handOverMsMax: 1_000,
   /** Timeout for a message or request to the log, and the pause before it is retried. */
   clusterAckMs: 1_000,

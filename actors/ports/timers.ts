@@ -23,15 +23,22 @@ export function repeat(
   }
 }
 
-/** Resolves with whether `work` finished in time. A timeout does not cancel it. */
+/**
+ * Resolves with whether `work` finished in time. A timeout does not cancel it.
+ * @param mayWaitLonger is asked at each timeout, and may grant another `ms`.
+ */
 export async function within(
   clock: Pick<Clock, 'after'>,
   ms: number,
   work: () => Promise<unknown>,
+  mayWaitLonger?: () => boolean,
 ): Promise<boolean> {
   let cancel = () => {}
   const timeout = new Promise<boolean>(resolve => {
-    cancel = clock.after(ms, () => resolve(false))
+    const wait = (): void => {
+      cancel = clock.after(ms, () => (mayWaitLonger?.() ? wait() : resolve(false)))
+    }
+    wait()
   })
   try {
     return await Promise.race([work().then(() => true), timeout])

@@ -16,7 +16,6 @@ export const testLimits = {
   askTimeoutMs: TIMEOUT_MS,
   remoteAwayMsMax: TIMEOUT_MS,
   clusterConnectMs: REQUEST_TIMEOUT_MS,
-  handOverMsMax: REQUEST_TIMEOUT_MS,
 }
 
 /** Like `testLimits`, for the members of tests that are not about leases: a busy machine does not cost them their shards. */

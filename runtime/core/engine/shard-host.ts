@@ -249,18 +249,24 @@ export class ShardHost implements Host {
    * If it did not, the attempts are aborted. A commit may still say that they continue, so the next owner is
    * told that they are lost.
    */
-  async leave(withinMs: number, at: MemberSession): Promise<boolean> {
+  async leave(withinMs: number, at: MemberSession, mayWaitLonger?: () => boolean): Promise<boolean> {
     let isDetached = false
     this.#workScan.leave()
     await this.#stopAfter(async () => {
       this.runner.close()
       let leaving: readonly Command[] = []
-      const isInTime = await within(this.#options.clock, withinMs, async () => {
+      const commit = async (): Promise<void> => {
         await this.whenIdle()
         leaving = this.runner.leaving(at)
         for (const operation of leaving) this.submit(operation)
         await this.whenIdle()
-      })
+      }
+      const isInTime = await within(
+        this.#options.clock,
+        withinMs,
+        commit,
+        () => !this.isOver && mayWaitLonger?.() === true,
+      )
       isDetached = isInTime && !this.isOver
       if (isDetached) return
       this.runner.abort('the shard is moving to another member')

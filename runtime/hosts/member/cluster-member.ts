@@ -120,6 +120,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
   /** Sessions of the members that were alive at the last change. */
   #sessions: ReadonlySet<string> = new Set()
   readonly #ends: (() => void)[] = []
+  /** Set by a stop, on the monotonic clock. */
+  #handOverDeadline = Number.POSITIVE_INFINITY
   #isStopping = false
   #stopped: Promise<void> | undefined
 
@@ -276,6 +278,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       const to = wanted.leaving.get(number)
       return to === undefined ? undefined : () => this.#handOver(number, to)
     }
+    if (shard !== undefined && !wanted.isOwn) shard.isReady = false
     if (wanted.claimable.has(number)) return () => this.#takeOver(number)
     if (isOrphan && recreatedLog.mayContinue(number)) return () => this.#continueIfLongest(number)
     if (!wanted.isWanted) return shard === undefined ? undefined : () => this.#drop(number)
@@ -407,13 +410,24 @@ export class ClusterMember extends RemoteClient implements Runtime {
   async #handOver(number: number, to: string | undefined): Promise<void> {
     const { membership, limits } = this.#deps
     this.#shardEndpoints.shut(number)
-    const isInOrder = await this.#shards.get(number)?.release(limits.handOverMsMax)
+    const isInOrder = await this.#shards
+      .get(number)
+      ?.release(limits.handOverMsMax, at => this.#mayWaitForCommit(at.life))
     this.#shardEndpoints.leave(number)
     await membership.release(number, {
       to,
       ...(isInOrder === true ? { isInOrder } : {}),
     })
     this.counts.given++
+  }
+
+  /** A hand-over without its commit aborts the running attempts. That is right only if the commit cannot be expected in time. */
+  #mayWaitForCommit(session: string): boolean {
+    const { membership, storage, clock } = this.#deps
+    const isFull = (storage.problemAt('journal') ?? storage.problemAt('cluster')) !== undefined
+    return (
+      !isFull && !membership.hasLeft && membership.lasts(session) && clock.elapsed() < this.#handOverDeadline
+    )
   }
 
   /** An owner releases the shard first, and takes it again like any other. */
@@ -487,11 +501,13 @@ export class ClusterMember extends RemoteClient implements Runtime {
         { waitedMs: STOP_DISCONNECTED_MS_MAX },
         'the member is stopping without a connection to NATS: its lease will expire',
       )
+      this.#handOverDeadline = 0
       return disconnect()
     })
     // Attempts are signaled first, so they have all the time until the end.
     this.#interrupt(grace)
     const graceEndsAt = clock.elapsed() + grace.ms
+    this.#handOverDeadline = clock.elapsed() + Math.max(grace.ms, this.#deps.limits.stopMsMax)
     const cancelGrace = clock.after(grace.ms, () => this.#interrupt(NO_GRACE))
     try {
       await this.#leave(outage, () => ({ ...grace, ms: graceEndsAt - clock.elapsed() }))

@@ -91,14 +91,18 @@ export class DetachedAttempts {
   }
 
   /**
-   * Waits for their results during the grace period and up to `withinMs` after it, then
+   * Waits until their results are stored, during the grace period and up to `withinMs` after it, then
    * gives back the attempts without one: the new owners repeat them as the same attempts.
    * Nothing runs when this resolves.
    */
   async end(withinMs: number, grace = NO_GRACE): Promise<void> {
     const { clock, limits } = this.#deps
-    const allEnded = async () => void (await Promise.all([...this.#runners].map(({ ended }) => ended)))
-    if (grace.ms > 0 && this.interrupt(grace)) await within(clock, grace.ms, allEnded)
+    const allEnded = async (): Promise<void> => {
+      await Promise.all([...this.#runners].map(({ ended }) => ended))
+      await this.#sent()
+    }
+    if (grace.ms > 0 && (this.interrupt(grace) || this.#sending.size > 0))
+      await within(clock, grace.ms, allEnded)
     this.interrupt()
     await within(clock, withinMs, allEnded)
     for (const { runner } of this.#runners) runner.abandon()

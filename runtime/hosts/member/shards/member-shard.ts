@@ -437,14 +437,14 @@ export class MemberShard {
    * Commits what was taken, releases the shard, and becomes a standby. Returns whether the log records that all running attempts
    * continue on this member; otherwise none of them runs any more.
    */
-  async release(withinMs: number): Promise<boolean> {
+  async release(withinMs: number, mayWaitLonger?: (at: MemberSession) => boolean): Promise<boolean> {
     const owned = this.#owned
     if (owned === undefined) return false
     // No more commands are taken: the next owner continues reading from what was committed.
     await owned.inboxes.stop()
     const { host } = owned.shard
     const { at } = owned
-    const isInOrder = at !== undefined && (await host.leave(withinMs, at))
+    const isInOrder = at !== undefined && (await host.leave(withinMs, at, () => mayWaitLonger?.(at) === true))
     if (isInOrder) this.#deps.detachedAttempts.take(host.runner, at, command => host.submit(command))
     await host.stop(0)
     if (this.#owned !== owned) return false
