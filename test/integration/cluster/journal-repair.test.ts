@@ -105,6 +105,21 @@ test('a log that lost acknowledged commits stops the shard until its store is re
   assert.equal(await add(await fixture.start('m1'), 's-1', 1), 11)
 })
 
+test('the error for lost commits names the way that keeps them', async t => {
+  const fixture = await aheadOfLog(t)
+  const { message } = await brokenIn(await fixture.start('m1'))
+  assert.match(
+    message,
+    /to continue from the longest journal, stop all members, delete the streams, and start/,
+  )
+  await fixture.stop('m1')
+  await removeStreams(await managerOf(await connectionTo(t, fixture.server.url)), /^PERDURE_/)
+  assert.equal(
+    await add(await fixture.start('m1', { acceptLogLoss: true }, { logRemadeWaitMs: 1 }), 's-1', 1),
+    11,
+  )
+})
+
 test('acceptLogLoss continues without the lost commits and sets aside the journal with them', async t => {
   const fixture = await aheadOfLog(t)
   await brokenIn(await fixture.start('m1'))

@@ -53,7 +53,8 @@ export interface ShardRepairDeps {
 }
 
 const WHAT_TO_DO =
-  'restore the servers from a backup that holds it, or start with cluster.acceptLogLoss to continue without it'
+  'to continue from the longest journal, stop all members, delete the streams, and start the members together with cluster.acceptLogLoss. ' +
+  'Otherwise restore the servers from a backup that holds it, or keep the streams and start with cluster.acceptLogLoss to continue without it'
 const OF_LOST_COMMANDS =
   'restore the servers from a backup that holds it; or start with cluster.acceptLogLoss to read the current stream from its beginning'
 const OF_AN_EMPTY_LOG =
