@@ -1,14 +1,17 @@
 /**
- * Upgrades a cluster under load, from a built checkout of a release to this one: `npm run test:upgrade -- DIR`. Its client, its worker and
+ * Upgrades a cluster under load, from a built checkout of a release to this one, back, and forth again: `npm run test:upgrade -- DIR`. Its client, its worker and
  * some consumers stay on the release. This process is the outside world, which deduplicates by idempotency key.
  */
 import assert from 'node:assert/strict'
-import { fork } from 'node:child_process'
+import { execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { withCluster } from '../../../runtime/tools/cli/sources/source.js'
 import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { until } from '../../support/until.js'
 import type { Report, Setup } from './program.js'
@@ -60,8 +63,36 @@ async function underLoad(step: string): Promise<void> {
   console.log(`${step}: ${orders.length} orders`)
 }
 
+interface Member {
+  readonly path: string
+  stop(): Promise<void>
+}
+
+async function replace(members: Member[], build: string, step: string): Promise<void> {
+  for (const [index, { path, stop }] of members.entries()) {
+    await stop()
+    members[index] = { path, ...(await start(build, 'member', path)) }
+    await underLoad(`${index + 1} of ${members.length} members ${step}`)
+  }
+}
+
+function perdure(...words: string[]): Promise<unknown> {
+  return promisify(execFile)(process.execPath, [
+    fileURLToPath(new URL('main.js', NEW)),
+    ...words,
+    '--nats',
+    nats.url,
+  ])
+}
+
+async function isUpgraded(): Promise<boolean> {
+  const { format, members } = await withCluster({ nats: nats.url }, cluster => cluster.tables())
+  const counts = members.map(({ owns }) => owns.length)
+  return format?.written === CURRENT_FORMAT && Math.max(...counts) - Math.min(...counts) <= 1
+}
+
 async function upgrade(): Promise<void> {
-  const members = []
+  const members: Member[] = []
   for (const path of ['a', 'b', 'c'].map(name => join(directory, name)))
     members.push({ path, ...(await start(OLD, 'member', path)) })
   await start(OLD, 'worker')
@@ -69,11 +100,13 @@ async function upgrade(): Promise<void> {
   const client = await start(OLD, 'client')
   await start(NEW, 'consumer', 'mixed')
   await underLoad('on the release')
-  for (const [index, { path, stop }] of members.entries()) {
-    await stop()
-    await start(NEW, 'member', path)
-    await underLoad(`${index + 1} of ${members.length} members upgraded`)
-  }
+  await perdure('format', 'hold')
+  await replace(members, NEW, 'upgraded under a hold')
+  await replace(members, OLD, 'rolled back')
+  await perdure('format', 'release')
+  await replace(members, NEW, 'upgraded')
+  await until(async () => (await isUpgraded()) || undefined)
+  await underLoad(`format ${CURRENT_FORMAT}, with even shards`)
   consumers.at(-1)?.kill()
   await underLoad('a consumer killed')
   await start(NEW, 'consumer', 'replaced')
