@@ -8,6 +8,7 @@ export { CheckpointDamagedError, CheckpointStore } from './checkpoints/checkpoin
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'
 export { SentRetention } from './checkpoints/sent-retention.js'
 export { ClusterClient, type CommandOptions } from './client/cluster-client.js'
+export type { ExportedEvents } from './client/exported-events.js'
 export type { OwnerFeed, OwnerFeedListener, OwnerRequestOptions } from './client/owners.js'
 export { ShardCount } from './client/shard-count.js'
 export {
@@ -79,7 +80,10 @@ export {
   type AccountUse,
   accountUse,
   CANNOT_STORE,
+  isLogShortOfSpace,
   isUnanswered,
+  type LostStream,
+  lostStreams,
   missingStreamsMessage,
   streamInfo,
 } from './streams/check-streams.js'

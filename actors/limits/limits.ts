@@ -155,7 +155,7 @@ export const documentedLimits = {
   clockSkewMsMax: 2_000,
   /** Shards that a member takes over from live members, or hands over to them, at a time. */
   shardMovesMax: 4,
-  /** How long consumer groups wait for a history that no running member has, before they skip its events. */
+  /** How long consumer groups wait for a history that no running member has, before they read its events from the stream. */
   historyAwayMsMax: 60_000,
   /** How long a request waits for a shard that has no owner. */
   shardAwayMsMax: 5_000,

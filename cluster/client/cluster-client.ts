@@ -49,6 +49,7 @@ import { type EncodedCommand, encodeCommand } from '../wire/command-message.js'
 import { readReply } from '../wire/reply.js'
 import { type CommandPlace, CommandReply, type CommandReplyDeps } from './command-reply.js'
 import { LiveEvents, PublishedEvents } from './events.js'
+import { ExportedEvents } from './exported-events.js'
 import { type Outgoing, OutgoingCommands, type StoreError, type StoreFailure } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
 import { assertShards, type ShardCount } from './shard-count.js'
@@ -454,6 +455,10 @@ export class ClusterClient {
 
   firstOmitted(type: string, shard: number, after: string): Promise<number | undefined> {
     return firstOmitted(this.#deps, type, shard, after).catch(this.#eventsUnavailable)
+  }
+
+  exportedEvents(shard: number): ExportedEvents {
+    return new ExportedEvents(shard, this.#deps)
   }
 
   readonly #eventsUnavailable = (error: unknown): never => {

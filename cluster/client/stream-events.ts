@@ -33,7 +33,7 @@ import { eventIn, sourceOf } from './events.js'
 const WAITING_MESSAGES_MAX = 2_000
 const WAITING_BYTES_MAX = 4 * 1024 * 1024
 const MESSAGES_AT_ONCE = 100
-const PAGE_MESSAGES_MAX = 500
+export const PAGE_MESSAGES_MAX = 500
 /** A subscription that was lost with its server is noticed within about this time. */
 const PULL_MS = 4_000
 
@@ -113,22 +113,30 @@ export async function streamPage(
   const { sequence, gap } = await continuation(after, info, deps)
   const end = { events: [], offset: after, isLast: true, ...gap }
   if (sequence === info.state.last_seq) return end
+  const { messages, isLast } = await fetchAfter(sequence, type, deps)
+  if (messages.length === 0)
+    return isLast
+      ? { ...end, offset: `${eventIdOf(after)}.${info.state.last_seq}.${created}` }
+      : { ...end, isLast }
+  const omitted = messages.some(message => isNewNotice(message, after)) && { gap: true }
+  return { ...pageOf(messages, after, created, deps), ...omitted, ...gap, isLast }
+}
+
+/** One batch of a type's messages after a sequence of the stream. */
+export async function fetchAfter(
+  sequence: number,
+  type: string,
+  deps: Deps,
+): Promise<{ messages: readonly JsMsg[]; isLast: boolean }> {
   const consumer = await consumerAfter(sequence, type, deps)
   try {
     const pending = (await consumer.info()).num_pending
-    if (pending === 0) return { ...end, offset: `${eventIdOf(after)}.${info.state.last_seq}.${created}` }
+    if (pending === 0) return { messages: [], isLast: true }
     const max_messages = Math.min(pending, await messagesAtOnce(consumer, PAGE_MESSAGES_MAX))
     const messages: JsMsg[] = []
     for await (const message of await consumer.fetch({ max_messages, expires: PULL_MS }))
       messages.push(message)
-    if (messages.length === 0) return { ...end, isLast: false }
-    const omitted = messages.some(message => isNewNotice(message, after)) && { gap: true }
-    return {
-      ...pageOf(messages, after, created, deps),
-      ...omitted,
-      ...gap,
-      isLast: messages.length === pending,
-    }
+    return { messages, isLast: messages.length === pending }
   } finally {
     consumer.delete().catch(() => {})
   }

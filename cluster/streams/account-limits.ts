@@ -11,6 +11,8 @@ import type { StreamShape } from './stream-plans.js'
 export interface AccountCapacity {
   /** Bytes for new streams in all, for each replica; Infinity without a limit. */
   readonly bytes: number
+  /** The numbers of replicas that the account allows, as 'R3'; empty if it allows any. */
+  readonly tiers: readonly string[]
   readonly streamBytesMax: number
   /** Whether streams without a bound are refused. */
   readonly mustBound: boolean
@@ -34,22 +36,45 @@ const CONSUMERS_PER_SHARD = 4
 export async function accountCapacity(jsm: JetStreamManager, replicas: number): Promise<AccountCapacity> {
   const account = await jsm.getAccountInfo()
   const tier = account.tiers?.[`R${replicas}`]
-  const { limits, reserved_storage: reserved = 0 } = tier ?? account
+  const { limits, storage: used, reserved_storage: reserved = 0 } = tier ?? account
   const { max_storage: max = -1 } = limits
   const most = (limit: number | undefined) =>
     limit !== undefined && limit > 0 ? limit : Number.POSITIVE_INFINITY
   return {
     // The limit of a tier counts each byte once; that of an account counts it in every replica.
     bytes:
-      max < 0 ? Number.POSITIVE_INFINITY : Math.max(0, max - reserved) / (tier === undefined ? replicas : 1),
+      max < 0 ? Number.POSITIVE_INFINITY : freeBytes(max, used, reserved, tier === undefined ? replicas : 1),
+    tiers: Object.keys(account.tiers ?? {}),
     streamBytesMax: most(limits.storage_max_stream_bytes),
     mustBound: limits.max_bytes_required === true,
     consumersMax: most(limits.max_consumers),
   }
 }
 
+/**
+ * The servers report reservations without their replicas, and a member may not list the streams of others. So these are taken to have
+ * as many replicas as the cluster's, unless that would leave no space.
+ */
+function freeBytes(max: number, used: number, reserved: number, replicas: number): number {
+  const freeBeside = (taken: number): number => Math.max(0, max - Math.max(used, taken)) / replicas
+  const cautious = freeBeside(reserved * replicas)
+  return cautious >= BYTES_MIN ? cautious : freeBeside(reserved)
+}
+
 /** @throws SetupError `ServerUnfit` when there is too little space for a cluster. */
-export function assertSpace(capacity: AccountCapacity): void {
+export function assertSpace(capacity: AccountCapacity, replicas: number): void {
+  if (capacity.tiers.length > 0 && !capacity.tiers.includes(`R${replicas}`))
+    throw unsuitable(
+      'replicas',
+      `the tier R${replicas}`,
+      `${capacity.tiers.join(', ')}: set --replicas (cluster.replicas) to match`,
+    )
+  if (capacity.streamBytesMax < STREAM_BYTES_MIN)
+    throw unsuitable(
+      'each stream (disk_max_stream_bytes)',
+      `at least ${STREAM_BYTES_MIN} bytes`,
+      `${capacity.streamBytesMax}`,
+    )
   if (capacity.bytes < BYTES_MIN)
     throw unsuitable(
       'space for streams (max_storage)',
@@ -58,19 +83,21 @@ export function assertSpace(capacity: AccountCapacity): void {
     )
 }
 
-/** Sizes for new streams, which leave space for streams without a bound. */
+/** Sizes for new streams. They reserve at most about half of the free space, and leave the rest to the account's other streams. */
 export function sizesWithin(capacity: AccountCapacity, shape: StreamShape): StreamShape {
   const share = (part: number, most: number) => shareOf(capacity, part, most)
+  const part = capacity.mustBound ? 1 / 16 : 1 / 8
   const sizes = {
     ...shape,
-    commandBytesMax: share(1 / 8, shape.commandBytesMax),
-    eventBytesMax: share(1 / 8, shape.eventBytesMax),
+    streamBytesMax: capacity.streamBytesMax,
+    commandBytesMax: share(part, shape.commandBytesMax),
+    eventBytesMax: share(part, shape.eventBytesMax),
   }
   if (!capacity.mustBound) return sizes
   const journalBytes = Number.isFinite(capacity.bytes) ? capacity.bytes : JOURNAL_BYTES
   return {
     ...sizes,
-    journalBytesMax: share(1 / 2, journalBytes),
+    journalBytesMax: share(1 / 4, journalBytes),
     checkpointBytesMax: share(1 / 8, journalBytes),
     ...bucketSize(capacity),
   }
@@ -78,12 +105,12 @@ export function sizesWithin(capacity: AccountCapacity, shape: StreamShape): Stre
 
 /** Also for a bucket that is recreated. */
 export function bucketSize(capacity: AccountCapacity): Pick<StreamShape, 'bucketBytesMax'> {
-  return capacity.mustBound ? { bucketBytesMax: shareOf(capacity, 1 / 32, BUCKET_BYTES_MAX) } : {}
+  return capacity.mustBound ? { bucketBytesMax: shareOf(capacity, 1 / 128, BUCKET_BYTES_MAX) } : {}
 }
 
 /** The bound of the object store, which is created after the streams; -1: none. */
 export function blobBucketBytes(capacity: AccountCapacity): number {
-  return capacity.mustBound ? shareOf(capacity, 3 / 4, JOURNAL_BYTES) : -1
+  return capacity.mustBound ? shareOf(capacity, 1 / 8, JOURNAL_BYTES) : -1
 }
 
 function shareOf({ bytes, streamBytesMax }: AccountCapacity, part: number, most: number): number {

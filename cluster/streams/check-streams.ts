@@ -3,7 +3,12 @@
  * an idle member would not notice that the streams were deleted.
  */
 
-import { JetStreamApiCodes, JetStreamApiError, type StreamInfo } from '@nats-io/jetstream'
+import {
+  JetStreamApiCodes,
+  JetStreamApiError,
+  type JetStreamManager,
+  type StreamInfo,
+} from '@nats-io/jetstream'
 import { RequestError, TimeoutError } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
@@ -71,6 +76,35 @@ export async function missingStreamsMessage(
   return gone.length === 0 ? undefined : gone.map(streamGone).join('; ')
 }
 
+export interface LostStream {
+  readonly stream: string
+  readonly advice: string
+}
+
+/** The streams and buckets of a cluster that do not exist, each with what to do. */
+export async function lostStreams(
+  jsm: JetStreamManager,
+  names: ClusterLayout['names'],
+): Promise<LostStream[]> {
+  const essential = [names.commandsStream, names.journalStream]
+  const streams = [
+    ...essential,
+    names.eventsStream,
+    names.checkpointsStream,
+    `KV_${names.membersBucket}`,
+    `KV_${names.shardsBucket}`,
+  ]
+  const infos = await Promise.all(streams.map(stream => unlessGone(jsm.streams.info(stream))))
+  return streams
+    .filter((_, index) => infos[index] === undefined)
+    .map(stream => ({
+      stream,
+      advice: essential.includes(stream)
+        ? streamGone(stream)
+        : `stream ${stream} does not exist: start or restart a member to create it`,
+    }))
+}
+
 export interface AccountUse {
   /** Bytes in its streams. */
   readonly bytes: number
@@ -85,6 +119,22 @@ export async function accountUse(connection: ClusterConnection, replicas: number
   const { max_storage: max = -1 } = limits
   if (max < 0) return { bytes, bytesMax: undefined, isFull: false }
   return { bytes, bytesMax: max, isFull: max - bytes < FREE_BYTES_MIN }
+}
+
+/** Whether the log has used a third of the space that it can get. A purge takes two checkpoints, and commits go on meanwhile. */
+export async function isLogShortOfSpace(
+  connection: ClusterConnection,
+  { names, durability }: ClusterLayout,
+): Promise<boolean> {
+  const [log, account] = await Promise.all([
+    streamInfo(connection, names.journalStream),
+    accountUse(connection, durability.replicas),
+  ])
+  if (log === 'gone') return false
+  const { config, state } = log
+  const inStream = config.max_bytes > 0 ? config.max_bytes - state.bytes : Number.POSITIVE_INFINITY
+  const inAccount = ((account.bytesMax ?? Number.POSITIVE_INFINITY) - account.bytes) / config.num_replicas
+  return 2 * state.bytes > Math.min(inStream, inAccount)
 }
 
 const FULL_CODES: readonly number[] = [10002, 10023, 10028, 10047]

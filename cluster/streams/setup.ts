@@ -27,7 +27,7 @@ import {
   shardsWithin,
   sizesWithin,
 } from './account-limits.js'
-import { isRestored, requestFailed, streamGone, unlessGone } from './check-streams.js'
+import { isRestored, lostStreams, requestFailed, unlessGone } from './check-streams.js'
 import {
   bucketPlan,
   type ClusterLayout,
@@ -92,13 +92,12 @@ export async function prepareStreams(
     timeout: limits.clusterConnectMs,
     checkAPI: false,
   })
-  const [existing, capacity] = await Promise.all([
-    infoOf(jsm, names.commandsStream),
-    accountCapacity(jsm, shape.replicas ?? DEFAULTS.replicas).catch(error => {
-      throw requestFailed(names.commandsStream, error)
-    }),
-  ])
-  const wanted = wantedShape(shape, existing, capacity)
+  const existing = await infoOf(jsm, names.commandsStream)
+  const replicas = shape.replicas ?? existing?.config.num_replicas ?? DEFAULTS.replicas
+  const capacity = await accountCapacity(jsm, replicas).catch(error => {
+    throw requestFailed(names.commandsStream, error)
+  })
+  const wanted = wantedShape({ ...shape, replicas }, existing, capacity)
   const accountWarnings = consumerWarnings(capacity, wanted.shards)
   const infos = new Map<string, StreamInfo>()
   if (shape.mustExist === true) await assertNoneGone(jsm, names)
@@ -165,21 +164,29 @@ function wantedShape(
   if (shards > SHARDS_MAX)
     throw new SetupError('InvalidDefinition', `shards: expected at most ${SHARDS_MAX}, found ${shards}`)
   const wanted = { ...DEFAULTS, ...given, shards }
-  if (existing === undefined) assertSpace(capacity)
+  if (existing === undefined) assertSpace(capacity, wanted.replicas)
   return sizesWithin(capacity, wanted)
 }
 
 /** If some of the cluster's streams exist, the missing ones were deleted. @throws SetupError with what to do */
-async function assertNoneGone(
-  jsm: JetStreamManager,
-  { commandsStream, journalStream }: Names,
-): Promise<void> {
-  const streams = [commandsStream, journalStream]
-  const infos = await Promise.all(streams.map(stream => infoOf(jsm, stream)))
-  const gone = streams.find((_, index) => infos[index] === undefined)
-  if (gone === undefined || infos.every(info => info === undefined)) return
-  const details = { stream: gone, field: 'it', expected: 'there', found: NO_STREAM, isGone: true }
-  throw new SetupError('StreamMismatch', streamGone(gone), details)
+async function assertNoneGone(jsm: JetStreamManager, names: Names): Promise<void> {
+  const { commandsStream, journalStream, eventsStream, checkpointsStream } = names
+  const lost = await lostStreams(jsm, names).catch((error: unknown) => {
+    throw requestFailed(commandsStream, error)
+  })
+  const [first] = lost
+  const isLost = (name: string): boolean => lost.some(({ stream }) => stream === name)
+  if (first === undefined || [commandsStream, journalStream, eventsStream, checkpointsStream].every(isLost))
+    return
+  const details = {
+    stream: first.stream,
+    field: 'it',
+    expected: 'there',
+    found: NO_STREAM,
+    isGone: true,
+    lost,
+  }
+  throw new SetupError('StreamMismatch', first.advice, details)
 }
 
 /** Returns the stream, after creating it if it is missing. */

@@ -56,6 +56,8 @@ export interface StreamShape {
   readonly journalBytesMax?: number
   readonly checkpointBytesMax?: number
   readonly bucketBytesMax?: number
+  /** The account's limit for each stream. */
+  readonly streamBytesMax?: number
 }
 
 export interface StreamPlan {
@@ -94,6 +96,7 @@ const commonOf = (replicas: number) =>
 
 export function streamPlans(names: Names, shape: StreamShape): readonly StreamPlan[] {
   const common = commonOf(shape.replicas)
+  const { streamBytesMax = Number.POSITIVE_INFINITY } = shape
   return [
     {
       config: {
@@ -108,7 +111,7 @@ export function streamPlans(names: Names, shape: StreamShape): readonly StreamPl
         deny_delete: true,
       },
       fixed: [...FIXED, 'subject_transform', 'allow_direct'],
-      bytesAfter: Math.ceil(1.25 * shape.eventBytesMax),
+      bytesAfter: Math.min(Math.ceil(1.25 * shape.eventBytesMax), streamBytesMax - shape.commandBytesMax),
     },
     {
       config: {
@@ -137,7 +140,7 @@ export function streamPlans(names: Names, shape: StreamShape): readonly StreamPl
         max_age: nanos(shape.eventAgeMsMax),
       },
       fixed: ['retention', 'storage', 'sources'],
-      bytesAfter: Math.ceil(shape.eventBytesMax / 8),
+      bytesAfter: Math.min(Math.ceil(shape.eventBytesMax / 8), streamBytesMax - shape.eventBytesMax),
     },
     {
       config: {

@@ -6,6 +6,7 @@
  */
 import { resolve } from 'node:path'
 import { LogMismatchError, SetupError } from '../../../actors/errors/errors.js'
+import { BUILT_IN_PREFIX } from '../../../actors/model/address.js'
 import {
   agreeOnIdentity,
   agreeOnStoreId,
@@ -17,6 +18,7 @@ import {
   identityFromLog,
   inferShards,
   readStoredCluster,
+  readTables,
   restoreIncomplete,
   type StoredCluster,
   shardOf,
@@ -31,6 +33,7 @@ import { openToRead, readCopies, type ShardCopy, type ShardDirectoryDeps } from 
 
 interface AdmissionDeps extends ShardDirectoryDeps {
   readonly member: string
+  readonly types: readonly string[]
   readonly connection: ClusterConnection
   readonly cluster: {
     readonly name?: string
@@ -61,7 +64,10 @@ interface Found extends AdmissionDeps, Pick<AdmittedDirectory, 'copies'> {
 /** Actors of each journal that are checked against the number of shards. */
 const SAMPLED_ACTORS = 32
 
-/** @throws SetupError `StreamMismatch`; UnavailableError. */
+/** Other members may have longer leases than this one, so they count as alive for at least this long after a heartbeat. */
+const ALIVE_MS_MIN = 10_000
+
+/** @throws SetupError `StreamMismatch` or `ClusterRefused`; UnavailableError. */
 export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirectory> {
   const { connection, cluster, path } = deps
   const file = readMemberFile(path)
@@ -83,6 +89,7 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
     recreatedAbove: cluster.acceptLogLoss === true ? highestIncarnation(copies()) : undefined,
   }
   const layout = await waitForStreams(connection, cluster.name, shape, deps)
+  await waitForServers(deps, () => assertSameService(found, layout))
   const notes = new ClusterNotes(connection, layout.names)
   const id = await waitForServers(deps, async () => {
     await assertSameLog(found, layout)
@@ -103,6 +110,25 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
     storeId,
     directory: directoryOf(found, layout, { cluster: id, store: storeId }),
   }
+}
+
+/** Two services that both leave out the cluster's name would take each other's shards, and hold the commands for them. */
+async function assertSameService(found: Found, layout: ClusterLayout): Promise<void> {
+  const { file, cluster, path, connection, clock, limits, types } = found
+  if (cluster.name !== undefined || file !== undefined || shardsIn(path).length > 0) return
+  const { members } = await readTables(connection, layout, () => clock.now())
+  const announced = members
+    .filter(({ silentMs }) => silentMs <= Math.max(limits.leaseMs, ALIVE_MS_MIN))
+    .flatMap(({ versions }) => Object.keys(versions))
+  const running = [...new Set(announced)].filter(type => !type.startsWith(BUILT_IN_PREFIX)).sort()
+  if (running.length === 0 || running.some(type => types.includes(type))) return
+  const { name } = layout.names
+  throw new SetupError(
+    'ClusterRefused',
+    `the members of cluster '${name}' run the actor types ${running.join(', ')}, and this member has none of them. If it is another ` +
+      `service, name its own cluster with --cluster-name (cluster.name). To join this cluster, give the name '${name}'`,
+    { cluster: name, types: running },
+  )
 }
 
 function directoryOf(

@@ -26,6 +26,7 @@ import {
   commandsFromStart,
   connectCluster,
   followCommits,
+  isLogShortOfSpace,
   isNeededByBackup,
   LogFloors,
   LostTails,
@@ -183,7 +184,7 @@ async function compose(
   const id = cluster.member ?? readMemberFile(parts.path)?.defaultMember ?? memberId(holder, mintLastingId())
   const connection = await connectCluster(cluster, id, limits)
   const start = async () => {
-    const admitted = await admitDirectory({ ...parts, member: id, connection })
+    const admitted = await admitDirectory({ ...parts, member: id, connection, types: bindings.types })
     const { layout } = admitted
     await waitForServers(parts, () =>
       assertIdUnused({ id, directory: admitted.directory.id }, { ...parts, connection, layout }),
@@ -500,6 +501,7 @@ function checkpointingOf(
   const keeper: CheckpointKeeper = new CheckpointKeeper({
     ...deps,
     isFetched: shard => historyKeeper.isFetched(shard),
+    isLogShortOfSpace: () => isLogShortOfSpace(connection, layout),
     floors,
     sent: new SentRetention(connection, layout),
     isNeededByBackup: what => isNeededByBackup(what, parts),
@@ -510,7 +512,7 @@ function checkpointingOf(
     ...parts,
     journalOf: shard => parts.member().shard(shard)?.journal,
   })
-  const historyKeeper = new HistoryKeeper({ ...parts, streamsOf: parts.streams, keeper, transfers })
+  const historyKeeper = new HistoryKeeper({ ...parts, streamsOf: parts.streams, keeper, floors, transfers })
   const blobCollector = new BlobCollector({
     ...parts,
     shards,

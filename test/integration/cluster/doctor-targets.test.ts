@@ -5,6 +5,7 @@ import { createRuntime } from '../../../runtime/index.js'
 import { ofClusterOrDirectory } from '../../../runtime/tools/cli/commands/doctor.js'
 import { Running } from '../../scenarios/cli/terminal.js'
 import { strict } from '../../support/http-fixture.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
 
 test('a directory is checked instead of a cluster only when it is named, or there is no cluster', async t => {
@@ -27,6 +28,11 @@ test('a directory is checked instead of a cluster only when it is named, or ther
   assert.equal(ofMember.code, 0)
   assert.match(ofMember.stdout, /a member of 'perdure' with id \w+[\s\S]*^good +journal of shard 0 +intact/m)
   assert.doesNotMatch(ofMember.stdout, /^good +shards/m)
+  const ofBoth = await new Running(fixture.path('m1'), ['doctor'], undefined, { NATS_URL: nats }).ended()
+  assert.match(ofBoth.stdout, /^good +shards[\s\S]*^good +journal of shard 0/m)
+  const ofPath = await new Running(fixture.path('m1'), ['doctor']).ended()
+  assert.match(ofPath.stdout, /^good +journal of shard 0/m)
+  assert.doesNotMatch(ofPath.stdout, /^good +shards|default address/m)
 })
 
 test('the check of a cluster warns of dead letters that are dropped within a week', async t => {
@@ -42,4 +48,19 @@ test('the check of a cluster warns of dead letters that are dropped within a wee
   const [finding] = await warnings()
   assert.equal(finding?.verdict, 'poor')
   assert.match(finding!.found, /will be dropped for their age/)
+})
+
+test('every lost stream is a finding, and the start of a member brings these back', async t => {
+  const fixture = await RepairFixture.open(t)
+  await fixture.live('m1')
+  const { streams } = await managerOf(await connectionTo(t, fixture.server.url))
+  const lost = ['PERDURE_EVENTS', 'PERDURE_IMAGES', 'KV_perdure_members']
+  for (const stream of lost) await streams.delete(stream)
+  const badStreams = async () =>
+    (await ofClusterOrDirectory({ nats: fixture.server.url }, fixture.path('nothing'))).flatMap(
+      ({ about, verdict }) => (verdict === 'bad' && /^stream (.*)/.exec(about)?.[1]) || [],
+    )
+  assert.deepEqual(await badStreams(), lost)
+  await fixture.start('m1')
+  assert.deepEqual(await badStreams(), [])
 })

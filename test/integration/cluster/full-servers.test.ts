@@ -19,11 +19,12 @@ import { createRuntime, PerdureError, type Runtime } from '../../../runtime/inde
 import type { NatsServer, ServerOptions } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { counter } from '../../support/faulty-actors.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { testLimits } from '../../support/timeouts.js'
+import { NEVER_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const LIMITS = { ...testLimits, streamsCheckMs: 100, journalFullRetryMs: 50 }
+/** No checkpoint makes space in a log that a test has filled. */
+const LIMITS = { ...testLimits, checkpointCheckMs: NEVER_MS, streamsCheckMs: 100, journalFullRetryMs: 50 }
 
 const MIB = 1024 ** 2
 const account = (limits: string): ServerOptions => ({

@@ -1,10 +1,12 @@
 /** Members on servers with non-default limits: they respect the limits, or report at startup which limit is too low. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTo } from '@nats-io/transport-node'
+import type { Limits } from '../../../actors/limits/limits.js'
 import type { ClusterSettings } from '../../../runtime/hosts/member/compose-cluster.js'
 import { createRuntime, type Runtime } from '../../../runtime/index.js'
 import type { ServerOptions } from '../../../runtime/tools/testing/nats-server/start-server.js'
@@ -25,6 +27,7 @@ async function memberOn(
   t: TestContext,
   options: ServerOptions,
   settings: Partial<ClusterSettings> = {},
+  limits: Partial<Limits> = {},
 ): Promise<{ runtime: Runtime; url: string }> {
   const server = await serverFor(t, options)
   const url = options.config === undefined ? server.url : server.url.replace('//', '//a:a@')
@@ -34,7 +37,7 @@ async function memberOn(
     actors: [counter, talker],
     path,
     control: false,
-    limits: memberLimits,
+    limits: { ...memberLimits, ...limits },
     cluster: { servers: url, ...settings },
     logger: { warn() {}, error() {} },
   })
@@ -101,6 +104,30 @@ test('an account of 1 GiB that requires max_bytes on each stream', async t => {
     sizes.every(size => size >= MIB),
     String(sizes),
   )
+  assert.ok(sizes.reduce((sum, size) => sum + size) < 0.55 * 1024 * MIB, String(sizes))
+})
+
+test('an account with a limit for each stream', async t => {
+  const limits = account('max_file: 1GB, max_bytes_required: true, disk_max_stream_bytes: 32MB')
+  await assertWorks((await memberOn(t, limits, { shards: 2 })).runtime)
+})
+
+test('checkpoints make space in a bounded log, long before they are due by entries', async t => {
+  const bounded = account('max_file: 1GB, max_bytes_required: true')
+  const { runtime, url } = await memberOn(
+    t,
+    bounded,
+    { shards: 2 },
+    { checkpointCheckMs: 100, journalFullRetryMs: 50 },
+  )
+  const nc = await connectTo({ servers: url, user: 'a', pass: 'a' })
+  t.after(() => nc.close())
+  await (await managerOf(nc)).streams.update('PERDURE_JOURNAL', { max_bytes: MIB })
+  for (let n = 0; n < 60; n++) {
+    const event = { type: 'ADD' as const, ballast: randomBytes(50_000) }
+    await until(() => runtime.actor(counter, `c-${n % 3}`).send(event, { id: `${n}` }))
+  }
+  assert.equal((await runtime.actor(counter, 'c-2').ask({ type: 'ADD' })).snapshot.context.n, 21)
 })
 
 test('an account with too little storage is refused at startup', async t => {

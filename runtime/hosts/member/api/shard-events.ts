@@ -11,7 +11,7 @@ import {
   START_OFFSET,
 } from '../../../../actors/ports/event-log.js'
 import { onAbort } from '../../../../actors/util/listeners.js'
-import type { ClusterClient } from '../../../../cluster/index.js'
+import type { ClusterClient, ExportedEvents } from '../../../../cluster/index.js'
 import {
   EVENTS_WAIT_MS,
   type EventExport,
@@ -35,10 +35,12 @@ interface ShardEventsDeps {
 
 export class ShardEvents {
   readonly #deps: ShardEventsDeps
+  readonly #exported: ExportedEvents
   readonly #waits = new Set<AbortController>()
 
   constructor(deps: ShardEventsDeps) {
     this.#deps = deps
+    this.#exported = deps.client.exportedEvents(deps.shard)
   }
 
   readonly isExported = (type: string): boolean =>
@@ -101,7 +103,9 @@ export class ShardEvents {
     if (Math.max(1, position) < historyFrom) {
       if (!expectsHistory()) {
         const [first] = journal.published(historyFrom - 1)
-        return { events: [], offset: `${historyFrom}.0`, gap: true, lostUntil: first?.at ?? clock.now() }
+        const until = { position: historyFrom, at: first?.at ?? clock.now() }
+        const hasGap = !this.isExported(type) || Math.max(1, position) <= (journal.rebuiltUpTo ?? 0)
+        return this.#exported.page({ type, after, until, hasGap })
       }
       if (waits)
         await this.#wait(

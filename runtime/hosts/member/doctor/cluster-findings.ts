@@ -16,6 +16,8 @@ import {
   type ClusterTables,
   connectCluster,
   ignoresPauses,
+  type LostStream,
+  lostStreams,
   readServer,
   readStreams,
   readTables,
@@ -42,6 +44,8 @@ export async function clusterFindings(
   options: DoctorOptions,
 ): Promise<readonly Finding[]> {
   const { connection, layout } = cluster
+  const lost = await lostStreams(connection.jsm, layout.names)
+  if (lost.length > 0) return lostStreamFindings(lost)
   const [tables, streams, server, account] = await Promise.all([
     readTables(connection, layout, () => cluster.clock.now()),
     readStreams(connection, layout.names),
@@ -67,6 +71,16 @@ export async function clusterFindings(
     ...(await checkpointFindings(cluster, memberCopies, tables.members)),
     ...(await copyFindings(cluster, memberCopies)),
   ]
+}
+
+/** When a stream of the cluster is missing, no further checks are possible. */
+export function lostStreamFindings(lost: readonly LostStream[]): Finding[] {
+  return lost.map(({ stream, advice }) => ({
+    about: `stream ${stream}`,
+    verdict: 'bad',
+    found: 'the stream does not exist',
+    advice,
+  }))
 }
 
 async function backupFindings({ connection, layout }: CheckedCluster): Promise<Finding[]> {

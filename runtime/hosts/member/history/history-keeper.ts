@@ -9,7 +9,7 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { sleep } from '../../../../actors/ports/timers.js'
 import { onAbort } from '../../../../actors/util/listeners.js'
-import type { ClusterClient, ClusterLayout, Membership } from '../../../../cluster/index.js'
+import type { ClusterClient, ClusterLayout, LogFloors, Membership } from '../../../../cluster/index.js'
 import { shardsIn } from '../../../core/shard/directory-mode.js'
 import type { JournalTransfers } from '../api/journal-transfer.js'
 import { copiesOf, type MemberCopies } from '../api/member-replies.js'
@@ -28,6 +28,7 @@ export interface HistoryKeeperDeps extends FetchedJournalsDeps {
   readonly layout: ClusterLayout
   readonly client: ClusterClient
   readonly membership: Membership
+  readonly floors: Pick<LogFloors, 'get'>
   readonly keeper: Pick<CheckpointKeeper, 'inTurn'>
   readonly transfers: Pick<JournalTransfers, 'endAll'>
 }
@@ -199,6 +200,19 @@ export class HistoryKeeper {
       logger.warn(
         { shards, path },
         'the member stops with histories that no other member has: keep its directory, and start it again soon',
+      )
+    else await this.#reportOnlyCopies(left.lastCopies)
+  }
+
+  /** For the last member. A history is not lost with its disk while the log still has all of it. */
+  async #reportOnlyCopies(lastCopies: readonly number[]): Promise<void> {
+    const { floors, layout, logger, path } = this.#deps
+    const arePurged = await Promise.all(lastCopies.map(shard => floors.get(shard).then(Boolean, () => true)))
+    const shards = lastCopies.filter((_, index) => arePurged[index] || layout.incarnation > 1)
+    if (shards.length > 0)
+      logger.warn(
+        { shards, path },
+        'the last member stops, and its disk has the only current copy of these histories: keep its directory, or they are lost',
       )
   }
 

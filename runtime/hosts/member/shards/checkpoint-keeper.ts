@@ -48,6 +48,7 @@ export interface CheckpointKeeperDeps {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
+  isLogShortOfSpace(): Promise<boolean>
   isNeededByBackup(what: 'commits' | 'messages'): Promise<boolean>
   /** Whether a member is fetching the shard's journal, which the log must then continue. */
   isFetched(shard: number): Promise<boolean>
@@ -72,6 +73,7 @@ export class CheckpointKeeper {
   /** Shards that were seen to have a checkpoint in this incarnation of the log. */
   readonly #checkpointed = new Set<number>()
   #shards: () => Iterable<KeptShard> = () => []
+  #isShortOfSpace = false
   #cancel = () => {}
   #cancelFirst = () => {}
   #lastTurn: Promise<unknown> = Promise.resolve()
@@ -134,6 +136,8 @@ export class CheckpointKeeper {
 
   /** Handles one shard after the other. Never rejects. */
   async #checkAll(): Promise<void> {
+    // Servers that do not respond are reported by the requests below.
+    this.#isShortOfSpace = await this.#deps.isLogShortOfSpace().catch(() => false)
     for (const shard of [...this.#shards()]) {
       if (this.#stopped.signal.aborted) return
       await this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
@@ -161,10 +165,12 @@ export class CheckpointKeeper {
     if (journal?.logPosition?.incarnation !== this.#deps.incarnation) return
     // Read before the first await, since the journal may be closed later.
     const reached = { position: journal.position, bytes: journal.bytes() }
+    const { sequence } = journal.logPosition
     const { checkpoints, incarnation } = this.#deps
     const kept = await checkpoints.kept(number)
     const good = await this.#usable(number, kept)
-    const times = this.#timesDue(number, reached, good[0])
+    const freesSpace = this.#isShortOfSpace && (good[CHECKPOINTS_KEPT - 1]?.log.sequence ?? 0) < sequence
+    const times = Math.max(this.#timesDue(number, reached, good[0]), freesSpace ? 1 : 0)
     if (good.length > 0) this.#checkpointed.add(number)
     const isFirstAfterLoss = incarnation > 1 && good.length === 0
     const isDue = (isFirstAfterLoss || times >= this.#overdueFactor(shard)) && this.#isReadableByAll()
@@ -265,6 +271,7 @@ export class CheckpointKeeper {
   async #purgeSent(): Promise<void> {
     const { sent, limits } = this.#deps
     const positions = new Map<number, InboxPosition>()
+    const span = this.#isShortOfSpace ? 1 : limits.logPurgeSpan
     let hasFirst = false
     for (const { isOwned, journal, number } of this.#shards()) {
       if (!isOwned) continue
@@ -272,8 +279,8 @@ export class CheckpointKeeper {
       const position = journal?.taken().find(position => position.inbox === 'sends')
       if (position !== undefined && position.sequence > 0) positions.set(number, position)
     }
-    if (!(await this.#deps.isNeededByBackup('messages'))) await sent.purgeSent(positions, limits.logPurgeSpan)
+    if (!(await this.#deps.isNeededByBackup('messages'))) await sent.purgeSent(positions, span)
     // The events of all shards are purged by the owner of the first shard.
-    if (hasFirst) await sent.purgeEvents(limits.logPurgeSpan)
+    if (hasFirst) await sent.purgeEvents(span)
   }
 }

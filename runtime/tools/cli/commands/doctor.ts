@@ -5,6 +5,8 @@ import { Command, Option } from 'commander'
 import type { Finding } from '../../../../actors/contract/system.js'
 import { SetupError, UnavailableError } from '../../../../actors/errors/errors.js'
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
+import type { LostStream } from '../../../../cluster/index.js'
+import { readMemberFile } from '../../../core/shard/directory-mode.js'
 import { each, nonEmpty } from '../input/arguments.js'
 import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
@@ -39,7 +41,7 @@ export function doctorCommand(): Command {
     .addOption(
       new Option(
         '--path <dir>',
-        'check this data directory; without it, PERDURE_PATH or ./data is checked if no cluster is named and none is at the default address',
+        'check this data directory; default: PERDURE_PATH, or else ./data if no cluster is named and none is at the default address',
       ).argParser(nonEmpty),
     )
     .option(
@@ -54,23 +56,11 @@ export function doctorCommand(): Command {
   ])
 }
 
-/** When a stream of the cluster is missing, no further checks are possible. */
-function goneFindings(error: unknown): readonly Finding[] {
-  const isGone = error instanceof SetupError && error.details.isGone === true
-  if (!isGone) throw error
-  return [
-    {
-      about: `stream ${error.details.stream}`,
-      verdict: 'bad',
-      found: 'the stream does not exist',
-      advice: error.message,
-    },
-  ]
-}
-
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const { clusterOf } = await import('../sources/cluster.js')
-  const { clusterFindings } = await import('../../../hosts/member/doctor/cluster-findings.js')
+  const { clusterFindings, lostStreamFindings } = await import(
+    '../../../hosts/member/doctor/cluster-findings.js'
+  )
   const { findingsOf: ofActors, VERSIONS } = await import('../../../api/verbs/system/findings.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
@@ -85,7 +75,10 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
         ({ about, verdict }) => about !== VERSIONS && verdict !== 'good',
       ),
     ]
-  }).catch(goneFindings)
+  }).catch((error: unknown) => {
+    if (!(error instanceof SetupError) || error.details.isGone !== true) throw error
+    return lostStreamFindings(error.details.lost as readonly LostStream[])
+  })
 }
 
 async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {
@@ -115,7 +108,12 @@ async function findingsOf(flags: Flags, command: Command): Promise<readonly Find
   const path = flags.path ?? (process.env.PERDURE_PATH || './data')
   if (isGiven('path') || isGiven('actors'))
     return [...(namesCluster ? await ofCluster(flags) : []), ...(await ofDirectory(path, flags))]
-  return namesCluster || hasServers ? ofCluster(flags) : ofClusterOrDirectory(flags, path)
+  if (namesCluster) return ofCluster(flags)
+  if (!process.env.PERDURE_PATH) return hasServers ? ofCluster(flags) : ofClusterOrDirectory(flags, path)
+  if (!hasServers) return ofDirectory(path, flags)
+  // The environment of a member names both.
+  const isOfMember = readMemberFile(path) !== undefined
+  return [...(await ofCluster(flags)), ...(isOfMember ? await ofDirectory(path, flags) : [])]
 }
 
 async function doctor(flags: Flags, command: Command): Promise<void> {

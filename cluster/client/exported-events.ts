@@ -1,0 +1,167 @@
+/**
+ * Reads the part of a shard's event log that no journal has from the stream `EVENTS`. The events get the offsets that they had in the
+ * journal, and so the same idempotency keys.
+ *
+ * The stream drops its oldest messages first. So nothing after an offset has expired if it still has an event of the shard up to that
+ * offset, or has dropped nothing. Without such proof, the page reports a gap.
+ */
+
+import type { JsMsg, StreamInfo } from '@nats-io/jetstream'
+import { parentOf } from '../../actors/model/address.js'
+import { type EventPage, isAfter, type LoggedEvent, parseOffset } from '../../actors/ports/event-log.js'
+import { lastEventToCopy, untilEventsCopied } from '../checkpoints/sent-retention.js'
+import { asUnavailable } from '../connection/connection.js'
+import { shardOf } from '../connection/names.js'
+import { HEADER } from '../log/log-message.js'
+import { hasNotices, isNotice } from '../log/omissions.js'
+import type { VerifyDeps } from '../log/verify-position.js'
+import { streamInfo } from '../streams/check-streams.js'
+import { eventIn, sourceOf } from './events.js'
+import { fetchAfter, PAGE_MESSAGES_MAX } from './stream-events.js'
+
+const PAGE_BYTES_MAX = 1024 * 1024
+const CURSORS_MAX = 256
+/** A stream that is younger than the log by more than this was recreated. */
+const SETUP_MS_MAX = 60_000
+
+export interface MissingEvents {
+  readonly type: string
+  readonly after: string
+  /** Position and time of the first entry that the journal has. */
+  readonly until: { readonly position: number; readonly at: number }
+  /** Whether the stream is known to lack some of them. */
+  readonly hasGap: boolean
+}
+
+/** The place of an event in the journal, and its sequence in the commit log. */
+interface Place {
+  readonly position: number
+  readonly number: number
+  readonly source: number
+}
+
+interface Cursor {
+  /** Reading continues after this sequence of the stream. */
+  sequence: number
+  /** The last event of the shard up to there. */
+  last?: Place
+  /** Whether no event is missing between the reader's offset and that sequence. */
+  isComplete: boolean
+}
+
+export class ExportedEvents {
+  readonly #shard: number
+  readonly #deps: VerifyDeps
+  /** By stream, type and the offset of a recent page. */
+  readonly #cursors = new Map<string, Readonly<Cursor>>()
+
+  constructor(shard: number, deps: VerifyDeps) {
+    this.#shard = shard
+    this.#deps = deps
+  }
+
+  /** The last page has the offset at which the journal begins. Earlier ones may be empty. @throws UnavailableError */
+  page(request: MissingEvents): Promise<EventPage> {
+    return this.#page(request).catch((error: unknown) => {
+      throw asUnavailable(`stream ${this.#deps.layout.names.eventsStream}`, error)
+    })
+  }
+
+  async #page(request: MissingEvents): Promise<EventPage> {
+    const { type, after, until, hasGap } = request
+    const { connection, layout } = this.#deps
+    const end = `${until.position}.0`
+    const info = await streamInfo(connection, layout.names.eventsStream)
+    if (info === 'gone') return { events: [], offset: end, gap: true, lostUntil: until.at }
+    const keyOf = (offset: string): string => `${info.created} ${type} ${offset}`
+    const cursor = { ...(this.#cursors.get(keyOf(after)) ?? (await this.#seek(request, info))) }
+    const { messages, isLast } = await fetchAfter(cursor.sequence, type, this.#deps)
+    // Asked after the fetch, since messages may expire at any time.
+    const { state } = await connection.jsm.streams.info(layout.names.eventsStream)
+    if (state.first_seq > cursor.sequence + 1) cursor.isComplete = false
+    const { events, isAtEnd } = this.#take(messages, isLast, cursor, request)
+    const offset = isAtEnd ? end : (events.at(-1)?.offset ?? after)
+    this.#remember(keyOf(offset), { ...cursor, isComplete: cursor.isComplete || offset !== after })
+    if (isAtEnd && (hasGap || (await hasNotices(this.#deps, type))))
+      return { events, offset, gap: true, lostUntil: until.at }
+    // A reader that looks for a certain event gives up at a gap, so the gap comes with the events that follow it.
+    if (cursor.isComplete || offset === after) return { events, offset }
+    return { events, offset, gap: true, lostUntil: events[0]?.at ?? until.at }
+  }
+
+  /** Bisects the stream for a late event of the shard that precedes the offset. */
+  async #seek({ type, after }: MissingEvents, { state, created }: StreamInfo): Promise<Cursor> {
+    const { connection, layout } = this.#deps
+    await untilEventsCopied(this.#deps, await lastEventToCopy(connection, layout.names))
+    const isOriginal =
+      layout.incarnation === 1 && Date.parse(created) - Date.parse(layout.journalCreated) < SETUP_MS_MAX
+    let cursor: Cursor = {
+      sequence: Math.max(0, state.first_seq - 1),
+      isComplete: isOriginal && state.first_seq <= 1,
+    }
+    const [position] = parseOffset(after)
+    for (let high = state.last_seq; high - cursor.sequence > PAGE_MESSAGES_MAX; ) {
+      const middle = Math.floor((cursor.sequence + high) / 2)
+      for (const message of (await fetchAfter(middle, type, this.#deps)).messages) {
+        const last = this.#placeOf(message, cursor.last)
+        if (last === undefined) continue
+        if (last.position >= position) break
+        cursor = { sequence: message.seq, last, isComplete: true }
+      }
+      if (cursor.sequence <= middle) high = middle
+    }
+    return cursor
+  }
+
+  /** Moves the cursor over the messages, until the page is full or the journal begins. */
+  #take(
+    messages: readonly JsMsg[],
+    isLast: boolean,
+    cursor: Cursor,
+    { after, until }: MissingEvents,
+  ): { events: LoggedEvent[]; isAtEnd: boolean } {
+    const events: LoggedEvent[] = []
+    let bytes = 0
+    for (const message of messages) {
+      if (bytes >= PAGE_BYTES_MAX) return { events, isAtEnd: false }
+      const { headers, data } = message
+      const place = this.#placeOf(message, cursor.last)
+      if (place !== undefined && place.position >= until.position) return { events, isAtEnd: true }
+      cursor.sequence = message.seq
+      if (headers?.has(HEADER.originalId)) cursor.isComplete = false
+      if (place === undefined || headers === undefined) continue
+      cursor.last = place
+      const offset = `${place.position}.${place.number}`
+      const address = headers.get(HEADER.address)
+      if (!isAfter(offset, after)) cursor.isComplete = true
+      else if (parentOf(address) === undefined) {
+        const [seq, at] = [Number(headers.get(HEADER.seq)), Number(headers.get(HEADER.at))]
+        events.push({ offset, address, seq, at, event: eventIn(data, headers) })
+        bytes += data.length
+      }
+    }
+    return { events, isAtEnd: isLast }
+  }
+
+  /**
+   * Undefined for a notice, another shard's event, and a second copy. Also for an event from before a restore or a loss of the log, whose
+   * position may belong to another entry now.
+   */
+  #placeOf({ headers }: JsMsg, last: Place | undefined): Place | undefined {
+    const { incarnation, shards } = this.#deps.layout
+    if (headers === undefined || isNotice(headers) || headers.has(HEADER.originalId)) return undefined
+    const source = sourceOf(headers)
+    if (source?.incarnation !== incarnation || source.sequence <= (last?.source ?? 0)) return undefined
+    if (shardOf(headers.get(HEADER.address), shards) !== this.#shard) return undefined
+    const position = Number(headers.get(HEADER.position))
+    // Earlier releases do not number the events of an entry.
+    const number = Number(headers.get(HEADER.number)) || (last?.position === position ? last.number + 1 : 1)
+    return { position, number, source: source.sequence }
+  }
+
+  #remember(key: string, cursor: Cursor): void {
+    this.#cursors.set(key, cursor)
+    const [oldest = key] = this.#cursors.keys()
+    if (this.#cursors.size > CURSORS_MAX) this.#cursors.delete(oldest)
+  }
+}

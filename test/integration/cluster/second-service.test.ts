@@ -1,0 +1,27 @@
+/** Two services on one NATS account, neither of which names its cluster. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { parcel, strict } from '../../support/http-fixture.js'
+import { newsroom } from '../../support/newsroom.js'
+import { RepairFixture } from '../../support/repair-fixture.js'
+import { runningMember } from '../../support/running-member.js'
+
+test('a new member with no type in common is refused, unless it names the cluster', async t => {
+  const fixture = await RepairFixture.open(t, [strict])
+  const servers = fixture.server.url
+  await fixture.start('shop')
+  const path = fixture.path('news')
+  const join = async (actors: Parameters<typeof runningMember>[1], name?: string, more = {}) =>
+    (await runningMember(t, actors, { servers, ...(name && { name }) }, undefined, more)).stop()
+  const message = /run the actor types strict, and this member has none.*--cluster-name/
+  await assert.rejects(join([newsroom], undefined, { path }), { code: 'ClusterRefused', message })
+  // The refusal has left the directory new.
+  const module = fileURLToPath(new URL('../../support/newsroom.js', import.meta.url))
+  assert.match((await perdure(path, 'run', module, '--nats', servers)).stderr, message)
+
+  await join([parcel, strict])
+  await join([newsroom], 'perdure', { path })
+  await join([newsroom], undefined, { path })
+})
