@@ -1,12 +1,14 @@
 /** Services, hooks and the grace period of a stop on the members of a cluster and on its workers. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { limitsWith } from '../../../actors/limits/limits.js'
 import { activity, connect, createWorker } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { gate, listeningLogger } from '../../support/engine-fixture.js'
+import { between } from '../../support/faults/link.js'
 import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 import { runningMember } from '../../support/running-member.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { memberLimits, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const server = await startNatsServer()
@@ -62,3 +64,35 @@ test('a member hands over its shards while its activities finish in the grace pe
   await stopped
   assert.deepEqual(await outputs(), ['paid', 'paid', 'paid', 'paid'])
 })
+
+for (const move of ['stop', 'drain'] as const)
+  test(`a hand-over in a ${move} waits for a slow commit, and aborts no activity`, async t => {
+    const { open, opened } = gate()
+    let running = 0
+    const job = queuedJob({ once: true, attemptMs: TIMEOUT_MS }, async ({ signal }) => {
+      running++
+      await opened
+      return signal.aborted ? 'aborted' : 'paid'
+    })
+    const link = await between(server.url)
+    t.after(() => link.close())
+    const cluster = { servers: server.url, name: `slow-${move}`, shards: 2 }
+    const limits = limitsWith({ ...memberLimits, handOverMsMax: 5 })
+    const first = await runningMember(t, [job], { ...cluster, servers: link.url }, undefined, { limits })
+    await using client = await connect({
+      servers: server.url,
+      name: cluster.name,
+      actors: [job],
+      limits: testLimits,
+    })
+    const outputs = await startJobs(client, job, 4)
+    await until(() => running === 4 || undefined)
+    await link.slow(25)
+    const moved = move === 'stop' ? first.stop({ graceMs: '1h' }) : first.drain()
+    const second = await runningMember(t, [job], cluster)
+    await until(() => second.owned.length === 2 || undefined)
+    open()
+    await moved
+    assert.deepEqual(await outputs(), ['paid', 'paid', 'paid', 'paid'])
+    await first.stop()
+  })

@@ -1,6 +1,6 @@
 /** Members on servers with non-default limits: they respect the limits, or report at startup which limit is too low. */
 import assert from 'node:assert/strict'
-import { randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -124,7 +124,8 @@ test('checkpoints make space in a bounded log, long before they are due by entri
   t.after(() => nc.close())
   await (await managerOf(nc)).streams.update('PERDURE_JOURNAL', { max_bytes: MIB })
   for (let n = 0; n < 60; n++) {
-    const event = { type: 'ADD' as const, ballast: randomBytes(50_000) }
+    const incompressible = createHash('shake128', { outputLength: 50_000 }).update(`${n}`).digest()
+    const event = { type: 'ADD' as const, incompressible }
     await until(() => runtime.actor(counter, `c-${n % 3}`).send(event, { id: `${n}` }))
   }
   assert.equal((await runtime.actor(counter, 'c-2').ask({ type: 'ADD' })).snapshot.context.n, 21)

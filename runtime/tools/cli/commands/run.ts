@@ -16,7 +16,12 @@ import type { Runtime } from '../../../api/client/types.js'
 import { packageVersion } from '../../../core/util/package-version.js'
 import type { InspectOptions } from '../../../hosts/inspector-options.js'
 import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
-import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
+import {
+  type ClusterFlags,
+  formatServers,
+  memberClusterNameOption,
+  natsOption,
+} from '../input/cluster-flags.js'
 import { definitionsOf, exportedHooks, exportedOutbox } from '../input/definitions.js'
 import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
@@ -74,7 +79,7 @@ export function runCommand(): Command {
       )
       .option('--litestream <url>', 'back up each second to this replica, by running Litestream', nonEmpty)
       .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
-      .addOption(clusterNameOption())
+      .addOption(memberClusterNameOption())
       .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
       .option(
         '--shards <n>',

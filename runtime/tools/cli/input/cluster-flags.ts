@@ -29,6 +29,11 @@ export function clusterNameOption(): Option {
   return new Option('--cluster-name <name>', 'name of the cluster').default('perdure')
 }
 
+/** Has no value unless it is given, since a member is checked more strictly if it names no cluster. */
+export function memberClusterNameOption(): Option {
+  return new Option('--cluster-name <name>', 'name of the cluster (default: "perdure")')
+}
+
 /** Adds the options of a command that needs a cluster. */
 export function withClusterOptions(command: Command): Command {
   return command
