@@ -15,7 +15,7 @@ import { parseSync } from 'oxc-parser'
 import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '../support/manual.js'
 
 const SCOPE = `
-import { activity, asks, connect, createRuntime, createWorker, defineActor, each, ref, starts, workflow } from 'perdure'
+import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, starts } from 'perdure'
 import type { ActivityArguments, AnyDefinition, Runtime } from 'perdure'
 import { assign, emit, sendTo, setup } from 'xstate'
 
@@ -35,7 +35,7 @@ const orderMachine = setup({
   initial: 'approval',
   states: { approval: { tags: 'waiting' }, charging: {}, paid: { type: 'final' }, rejected: { type: 'final' } },
 })
-const order = defineActor({
+const order = defineMachine({
   machine: orderMachine,
   version: '1',
   selectors: { amount: ({ context }) => context.amount },
