@@ -8,6 +8,8 @@
 
 import { type Address, isBuiltIn } from '../../../../actors/model/address.js'
 import type { Commit, JournalEntry } from '../../../../actors/model/commit.js'
+import { policyFor } from '../../../../actors/model/edition-policy.js'
+import type { Edition } from '../../../../actors/model/formats.js'
 import type { ActivityCall, ActivityPolicy } from '../../../../actors/model/logic.js'
 import { hasTask, type Task } from '../../../../actors/model/record.js'
 import type { Trace } from './trace.js'
@@ -74,7 +76,7 @@ export class Points {
   }
 
   /** What is to happen to an attempt that begins, if anything. */
-  atAttempt(call: ActivityCall, policy: ActivityPolicy): Disturbance | undefined {
+  atAttempt(call: ActivityCall, policy: ActivityPolicy, edition: Edition | undefined): Disturbance | undefined {
     const { activity } = call
     const actor = call.actor.id
     const { position } = this.#trace
@@ -82,7 +84,7 @@ export class Points {
     const points = [
       ...(policy.once ? [] : [repeat]),
       ...(call.attempt === 1 && canFail(policy) ? [fail] : []),
-      ...(call.attempt === 1 && canRunOut(policy) ? [lostReply] : []),
+      ...(call.attempt === 1 && canRunOut(policyFor(policy, edition)) ? [lostReply] : []),
       ...this.#cancellations(actor, `${activity}:${number}`, activity, position).map(cancellation => ({
         ...cancellation,
         activity,
@@ -139,10 +141,11 @@ function beginsHere({ state, lease }: Task): boolean {
   return (state === 'ready' || state === 'started') && lease === undefined
 }
 
-function canRunOut({ attempts, overallMs, once }: ActivityPolicy): boolean {
-  return once || Number.isFinite(Math.min(attempts, overallMs))
+function canRunOut({ attempts, overallMs, once, isErrorFinal = false }: ActivityPolicy): boolean {
+  return once || isErrorFinal || Number.isFinite(Math.min(attempts, overallMs))
 }
 
+/** An activity with default options can fail in both editions: by its last attempt, or by a `NonRetryableError`. */
 function canFail(policy: ActivityPolicy): boolean {
   const { nonRetryable, nonRetryableClasses = [] } = policy
   return canRunOut(policy) || nonRetryable.length + nonRetryableClasses.length > 0

@@ -67,6 +67,7 @@ export class Run {
         await this.#cancel(actor)
         await this.#untilQuiet(() => (isAwaited() ? 1 : 0))
       },
+      editionOf: actor => this.#runtime.engine.shard.host.read(actor)?.binding.edition,
       isStopping: text => {
         const token = readAttemptToken(text, true)
         const record = this.#runtime.engine.service.journal.read(token.actor)?.record

@@ -38,7 +38,7 @@ export interface Disturbance {
 export interface ExploreOptions {
   /** A label, to make only that run; or a function that chooses disturbances. */
   readonly only?: string | ((disturbance: Disturbance) => boolean)
-  /** Also lets each activity fail for good after it has taken effect, as when its replies are lost. Default: false. */
+  /** Also lets each activity with limited attempts fail for good after it has taken effect, as when its replies are lost. Default: false. */
   readonly lostReplies?: boolean
   /** Called after each disturbed run. Default: a line on stderr every two seconds. */
   readonly onProgress?: (progress: { readonly done: number; readonly total: number }) => void
