@@ -1,6 +1,6 @@
 /** An agent tries at most five times. Each result is checked, and the check chooses the strategy for the next round. */
-import { createRuntime, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { createRuntime, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { setup } from './setup.js'
 
 await using example = await setup()
@@ -13,12 +13,12 @@ function nextStrategy(slogan: string, product: string): string | undefined {
   return undefined
 }
 
-const campaign = workflow({
+const campaign = defineWorkflow({
   type: 'campaign',
   version: '1',
   context: { drafts: [] as string[] },
   actors: {
-    write: agent({
+    write: defineAgent({
       type: 'copywriter',
       version: '1',
       model,

@@ -1,6 +1,6 @@
 /** A clerk changes an order for a customer. Its tools are the order's events, and it is offered only those that the order can take. */
-import { createRuntime, defineActor, type Runtime } from 'perdure'
-import { agent, chatMessages, eventTools } from 'perdure/agents'
+import { createRuntime, defineMachine, type Runtime } from 'perdure'
+import { chatMessages, defineAgent, eventTools } from 'perdure/agents'
 import { assign, setup as machineSetup } from 'xstate'
 import { z } from 'zod'
 import { setup } from './setup.js'
@@ -14,7 +14,7 @@ type OrderEvent =
   | { type: 'SHIP' }
   | { type: 'RETURN' }
 
-const order = defineActor({
+const order = defineMachine({
   type: 'order',
   version: '1',
   machine: machineSetup({
@@ -37,7 +37,7 @@ const order = defineActor({
   }),
 })
 
-const clerk = agent({
+const clerk = defineAgent({
   type: 'clerk',
   version: '1',
   model,

@@ -2,19 +2,19 @@
  * Agents that collaborate through events. An article publishes its summary in the commit that records it. Two consumers of a group share the
  * summaries, have each reviewed, and add it to a digest: once, since the event's idempotency key is the id of that command.
  */
-import { createRuntime, defineActor, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { createRuntime, defineStore, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { setup } from './setup.js'
 
 await using example = await setup()
 const { model, path } = example
 
-const article = workflow({
+const article = defineWorkflow({
   type: 'article',
   version: '1',
   types: { emitted: {} as { type: 'summarized'; text: string } },
   actors: {
-    summarize: agent({
+    summarize: defineAgent({
       type: 'summarizer',
       version: '1',
       model,
@@ -25,13 +25,13 @@ const article = workflow({
     emit({ type: 'summarized', text: (yield* summarize({ prompt })).text })
   },
 })
-const reviewer = agent({
+const reviewer = defineAgent({
   type: 'reviewer',
   version: '1',
   model,
   instructions: 'You are the reviewer. Correct this summary.',
 })
-const digest = defineActor({
+const digest = defineStore({
   type: 'digest',
   version: '1',
   store: {

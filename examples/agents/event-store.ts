@@ -1,18 +1,18 @@
 /** A session's history as an event store: append to it, replay it exactly, roll it back to an earlier entry and continue from there. */
-import { createRuntime, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { createRuntime, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { setup } from './setup.js'
 
 await using example = await setup()
 const { model, path } = example
 
-const session = workflow({
+const session = defineWorkflow({
   type: 'session',
   version: '1',
   types: { events: {} as { type: 'WISH'; text: string } },
   context: { wishes: [] as string[], plan: 'No plan' },
   actors: {
-    plan: agent({
+    plan: defineAgent({
       type: 'travel',
       version: '1',
       model,

@@ -1,15 +1,15 @@
 /** A model rates the risk of a change. A risky one waits up to a day for a person; no process has to run meanwhile. */
 import { createInterface } from 'node:readline'
 import { Output } from 'ai'
-import { createRuntime, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { createRuntime, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import { setup } from './setup.js'
 
 await using example = await setup()
 const { model, path } = example
 
-const change = workflow({
+const change = defineWorkflow({
   type: 'change',
   version: '1',
   types: {
@@ -17,14 +17,14 @@ const change = workflow({
     emitted: {} as { type: 'approvalRequested'; task: string },
   },
   actors: {
-    assess: agent({
+    assess: defineAgent({
       type: 'assessor',
       version: '1',
       model,
       instructions: 'You are the risk assessor. A change that cannot be undone has a high risk.',
       output: Output.object({ schema: z.object({ risk: z.enum(['low', 'high']) }) }),
     }),
-    operator: agent({
+    operator: defineAgent({
       type: 'operator',
       version: '1',
       model,

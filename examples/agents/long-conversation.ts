@@ -1,6 +1,6 @@
 /** A conversation with more text than an actor's state may hold. The model gets the newest part, and all of it can be read back. */
 import { createRuntime } from 'perdure'
-import { agent, chatMessages } from 'perdure/agents'
+import { chatMessages, defineAgent } from 'perdure/agents'
 import { says } from './model-server.js'
 import { setup } from './setup.js'
 
@@ -9,7 +9,7 @@ const DAYS = 100
 await using example = await setup(() => says('Today we practise the past tense. '.repeat(400)))
 const { model, path } = example
 
-const tutor = agent({
+const tutor = defineAgent({
   type: 'tutor',
   version: '1',
   model,

@@ -1,6 +1,6 @@
 /** An agent that looks an order up and refunds it; a person approves what is above 50. */
 import { type LanguageModel, tool } from 'ai'
-import { agent } from 'perdure/agents'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 
 interface Shop {
@@ -10,7 +10,7 @@ interface Shop {
 }
 
 export const refunds = (model: LanguageModel, shop: Shop) =>
-  agent({
+  defineAgent({
     type: 'refunds',
     version: '1',
     model,

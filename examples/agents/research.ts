@@ -4,7 +4,7 @@ import { createMCPClient } from '@ai-sdk/mcp'
 import { Experimental_StdioMCPTransport as StdioTransport } from '@ai-sdk/mcp/mcp-stdio'
 import { type ToolSet, tool } from 'ai'
 import { createRuntime } from 'perdure'
-import { agent } from 'perdure/agents'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import { MANUAL_PATH } from './manual-pages.js'
 import { setup } from './setup.js'
@@ -19,7 +19,7 @@ const mcp = await createMCPClient({
 })
 await using _ = { [Symbol.asyncDispose]: () => mcp.close() }
 
-const reader = agent({
+const reader = defineAgent({
   type: 'reader',
   version: '1',
   model,
@@ -29,7 +29,7 @@ const reader = agent({
   tools: (await mcp.tools()) as ToolSet,
 })
 
-const editor = agent({
+const editor = defineAgent({
   type: 'editor',
   version: '1',
   model,

@@ -1,7 +1,7 @@
 /** Retrieval as a tool: the model searches an index as often as it needs. Each result is recorded, so a crash repeats no search. */
 import { isStepCount, tool } from 'ai'
 import { createRuntime } from 'perdure'
-import { agent } from 'perdure/agents'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import { indexManual } from './manual-index.js'
 import { setup } from './setup.js'
@@ -10,7 +10,7 @@ await using example = await setup()
 const { model, path } = example
 const search = indexManual()
 
-const librarian = agent({
+const librarian = defineAgent({
   type: 'librarian',
   version: '1',
   model,

@@ -1,7 +1,7 @@
 /** One agent classifies a request, and the agent of that desk answers it. */
 import { Output } from 'ai'
-import { createRuntime, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { createRuntime, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import { setup } from './setup.js'
 
@@ -9,13 +9,13 @@ await using example = await setup()
 const { model, path } = example
 
 const desk = (type: string) =>
-  agent({ type, version: '1', model, instructions: `You are the ${type} desk. Help the customer.` })
+  defineAgent({ type, version: '1', model, instructions: `You are the ${type} desk. Help the customer.` })
 
-const ticket = workflow({
+const ticket = defineWorkflow({
   type: 'ticket',
   version: '1',
   actors: {
-    route: agent({
+    route: defineAgent({
       type: 'router',
       version: '1',
       model,

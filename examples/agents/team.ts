@@ -1,15 +1,15 @@
 /** Three agents work at once, and a coordinator merges their reports. It is told when one of them has failed. */
-import { createRuntime, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { createRuntime, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { setup } from './setup.js'
 
 await using example = await setup()
 const { model, path } = example
 
 const member = (type: string, task: string) =>
-  agent({ type, version: '1', model, instructions: `You are the ${type}. ${task}` })
+  defineAgent({ type, version: '1', model, instructions: `You are the ${type}. ${task}` })
 
-const project = workflow({
+const project = defineWorkflow({
   type: 'project',
   version: '1',
   actors: {

@@ -1,7 +1,7 @@
 /** Prices from three exchanges at once, technical analysis, a model's risk rating, and an order only if the risk is below 0.7. */
 import { Output } from 'ai'
-import { type ActivityArguments, activity, createRuntime, workflow } from 'perdure'
-import { agent } from 'perdure/agents'
+import { type ActivityArguments, activity, createRuntime, defineWorkflow } from 'perdure'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import { EXCHANGES, type Order, PaperBroker } from './paper-broker.js'
 import { setup } from './setup.js'
@@ -12,7 +12,7 @@ using broker = new PaperBroker(path)
 
 const mean = (values: readonly number[]): number => values.reduce((sum, value) => sum + value) / values.length
 
-const trade = workflow({
+const trade = defineWorkflow({
   type: 'trade',
   version: '1',
   types: { emitted: {} as { type: 'progress' | 'finished'; text: string } },
@@ -20,7 +20,7 @@ const trade = workflow({
     prices: activity(async ({ input }: { input: { symbol: string; exchange: string } }) =>
       broker.prices(input.symbol, input.exchange),
     ),
-    assess: agent({
+    assess: defineAgent({
       type: 'risk',
       version: '1',
       model,

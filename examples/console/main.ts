@@ -67,8 +67,8 @@ const runtime = await createRuntime({
 let placed = 0
 const earlier = await Promise.all(Array.from({ length: ORDERS_AT_START }, purchase))
 await Promise.all(earlier.map(actor => actor.waitFor(state => !state.hasTag('working'))))
-for (const actor of earlier.slice(0, 40)) await actor.send({ type: 'HANDED_TO_CARRIER', at: Date.now() })
-for (const actor of earlier.slice(0, 25)) await actor.send({ type: 'DELIVERED', at: Date.now() })
+for (const actor of earlier.slice(0, 40)) await actor.send({ type: 'HANDED_TO_CARRIER', at: Date.now() }).catch(ignoreEnded)
+for (const actor of earlier.slice(0, 25)) await actor.send({ type: 'DELIVERED', at: Date.now() }).catch(ignoreEnded)
 await gateway.misbehave(OUTAGE)
 await Promise.all(Array.from({ length: 12 }, purchase))
 await runtime
@@ -96,6 +96,11 @@ await runtime.stop()
 await Promise.all([external.close(), gateway.stop(), model[Symbol.asyncDispose]()])
 rmSync(directory, { recursive: true, force: true })
 
+/** An order that was rejected or canceled refuses further events. */
+function ignoreEnded(error: { code?: string }): void {
+  if (error.code !== 'NotHandled') throw error
+}
+
 /** Every fifth order is by a regular customer; their orders come so often that many look doubtful. */
 async function purchase() {
   const number = 1001 + placed++
@@ -109,6 +114,6 @@ async function purchase() {
     items: [{ sku: 'teapot', seller: 'pottery', price: value - 5, freight: 5 }],
     payments: [{ type: 'credit_card', installments: 1, value }],
   })
-  await actor.send({ type: 'PAYMENT_APPROVED', at: Date.now() })
+  await actor.send({ type: 'PAYMENT_APPROVED', at: Date.now() }).catch(ignoreEnded)
   return actor
 }

@@ -1,5 +1,5 @@
 /** The orders demo as the console shows it: with attributes to search by, schemas that become forms, and a scheduled report. */
-import { activity, defineActor, workflow } from 'perdure'
+import { activity, defineMachine, defineWorkflow } from 'perdure'
 import { z } from 'zod'
 import { orderMachine } from '../orders/actors/order.js'
 import { type OrderServices, orderActivities } from '../orders/actors/order-activities.js'
@@ -9,7 +9,7 @@ const at = z.number().optional()
 const text = z.string().min(1)
 
 export function searchableOrder(services: OrderServices) {
-  return defineActor({
+  return defineMachine({
     machine: orderMachine.provide({ actors: orderActivities(services) }),
     version: '1',
     create: (key: string) => ({ orderId: key }),
@@ -42,7 +42,7 @@ const upload = activity(
   { retry: { nonRetryable: ['QuotaExceeded'] } },
 )
 
-export const salesReport = workflow({
+export const salesReport = defineWorkflow({
   type: 'sales-report',
   version: '1',
   actors: { render, upload },

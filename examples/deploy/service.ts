@@ -5,12 +5,12 @@
  */
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { activity, createRuntime, workflow } from 'perdure'
+import { activity, createRuntime, defineWorkflow } from 'perdure'
 
 const GRACE = '20s'
 const ROUTES = ['/healthz', '/readyz', '/metrics']
 
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { charge: activity(async ({ input }: { input: number }) => `charged ${input}`) },

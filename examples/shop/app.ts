@@ -11,6 +11,8 @@ const STATUS: Record<string, 400 | 404 | 409> = {
   InvalidKey: 400,
   NotFound: 404,
   IdConflict: 409,
+  AlreadyExists: 409, // the same order with another purchase
+  NotHandled: 409, // the order has ended
 }
 
 export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
@@ -41,7 +43,7 @@ export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
     const { duplicate, handled } = await runtime
       .actor(order, orderKey)
       .ask({ type: 'PAYMENT', cents }, { id })
-    // Not handled: the order is paid or cancelled, or the amount is wrong, so the provider must return the money.
+    // Not handled: the order is paid, or the amount is wrong. After a 409 the provider must return the money.
     return c.json({ duplicate }, handled ? 200 : 409)
   })
 

@@ -1,5 +1,5 @@
 /** Version 1 of the order, on which the orders that it has started still finish. Never edit it; delete it once they have ended. */
-import { type ActivityArguments, activity, defineActor, starts } from 'perdure'
+import { type ActivityArguments, activity, defineMachine, starts } from 'perdure'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { OutOfStock } from './services.ts'
@@ -63,7 +63,7 @@ const machine = setup({
   },
 })
 
-export const orderV1 = defineActor({
+export const orderV1 = defineMachine({
   machine,
   version: '1',
   input: Purchase.extend({ key: z.string() }),

@@ -1,5 +1,5 @@
 /** An order reacts to customers, a payment provider and time, so it is written as a state machine. */
-import { type ActivityArguments, activity, defineActor, starts } from 'perdure'
+import { type ActivityArguments, activity, defineMachine, starts } from 'perdure'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { orderV1 } from './order-v1.ts'
@@ -41,8 +41,8 @@ const machine = setup({
         input: ({ context }) => context,
         onDone: { target: 'unpaid', actions: assign({ dueCents: ({ event }) => event.output }) },
         onError: [
-          { guard: ({ event }) => (event.error as Error).name === 'OutOfStock', target: 'soldOut' },
-          { target: 'releasing' }, // after a timeout or a crash, the reservation may exist
+          { guard: ({ event }) => event.error instanceof OutOfStock, target: 'soldOut' },
+          { target: 'releasing' }, // an earlier attempt may have reserved it
         ],
       },
       // The release must wait for the reservation, or it could overtake it.
@@ -70,7 +70,7 @@ const machine = setup({
   },
 })
 
-export const order = defineActor({
+export const order = defineMachine({
   machine,
   version: '2',
   previous: [orderV1],

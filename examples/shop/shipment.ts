@@ -1,5 +1,5 @@
 /** A shipment is a fixed sequence of steps, so it is written as a workflow. */
-import { type ActivityArguments, activity, workflow } from 'perdure'
+import { type ActivityArguments, activity, defineWorkflow } from 'perdure'
 import { z } from 'zod'
 
 const book = activity(
@@ -8,7 +8,7 @@ const book = activity(
   { retry: { attempts: Infinity, maxMs: '10m' } }, // the order is paid, so never give up
 )
 
-export const shipment = workflow({
+export const shipment = defineWorkflow({
   type: 'shipment',
   version: '1',
   input: z.object({ address: z.string() }),

@@ -1,14 +1,14 @@
 /**
  * Waits for a person's decision, with a reminder after a day and a deadline of three days.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { DAY, runIfMain } from './run.js'
 
 const notify = activity(async ({ input }: { input: { who: string; text: string } }) => {
   console.log(`${input.who}: ${input.text}`)
 })
 
-export const approval = workflow({
+export const approval = defineWorkflow({
   type: 'approval',
   version: '1',
   actors: { notify },

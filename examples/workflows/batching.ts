@@ -2,12 +2,12 @@
  * Collects comments into one mail: 50 of them, or as many as come within an hour of the first. `continueAsNew` keeps those that come
  * while the mail is sent.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { DAY, runIfMain } from './run.js'
 
 const mail = activity(async ({ input }: { input: string[] }) => console.log(`mail: ${input.join(', ')}`))
 
-export const digest = workflow({
+export const digest = defineWorkflow({
   type: 'digest',
   version: '1',
   actors: { mail },

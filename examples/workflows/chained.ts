@@ -1,7 +1,7 @@
 /**
  * Passes the result of each step to the next one, and shows the progress to clients.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { runIfMain } from './run.js'
 
 const extract = activity(async ({ input }: { input: string }) => input.split(','))
@@ -10,7 +10,7 @@ const transform = activity(async ({ input }: { input: readonly string[] }) =>
 )
 const load = activity(async ({ input }: { input: readonly string[] }) => input.length)
 
-export const pipeline = workflow({
+export const pipeline = defineWorkflow({
   type: 'pipeline',
   version: '1',
   actors: { extract, transform, load },

@@ -1,13 +1,13 @@
 /**
  * Starts child workflows: each parcel has its own states and history.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 const pack = activity(async ({ input }: { input: string }) => `box of ${input}`)
 const handOver = activity(async ({ input }: { input: string }) => ({ tracking: `track ${input}` }))
 
-export const parcel = workflow({
+export const parcel = defineWorkflow({
   type: 'parcel',
   version: '1',
   actors: { pack, handOver },
@@ -19,7 +19,7 @@ export const parcel = workflow({
   },
 })
 
-export const delivery = workflow({
+export const delivery = defineWorkflow({
   type: 'delivery',
   version: '1',
   actors: { parcel },

@@ -1,7 +1,7 @@
 /**
  * Chooses the next step by an earlier result.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 const assess = activity(async ({ input }: { input: { damage: string } }) => ({
@@ -9,7 +9,7 @@ const assess = activity(async ({ input }: { input: { damage: string } }) => ({
 }))
 const pay = activity(async ({ input }: { input: number }) => ({ paid: input }))
 
-export const claim = workflow({
+export const claim = defineWorkflow({
   type: 'claim',
   version: '1',
   actors: { assess, pay },

@@ -2,12 +2,12 @@
  * Saves a document once its edits have paused for a minute, and at the latest ten minutes after the first. An edit that comes during the save
  * is the first of the next run, and one that comes after the end starts the actor again.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { DAY, runIfMain } from './run.js'
 
 const save = activity(async ({ input }: { input: string }) => console.log(`saved: ${input}`))
 
-export const draft = workflow({
+export const draft = defineWorkflow({
   type: 'draft',
   version: '1',
   reopen: 'ended',

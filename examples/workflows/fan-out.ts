@@ -1,17 +1,14 @@
 /**
  * Runs a step for each item of a list, ten at once. Failures are collected and do not stop the others.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow, NonRetryableError } from 'perdure'
 import { runIfMain } from './run.js'
 
-const send = activity(
-  async ({ input }: { input: string }) => {
-    if (!input.includes('@')) throw Object.assign(new Error(`no address: ${input}`), { code: 'BadAddress' })
-  },
-  { retry: { attempts: 3, nonRetryable: ['BadAddress'] } },
-)
+const send = activity(async ({ input }: { input: string }) => {
+  if (!input.includes('@')) throw new NonRetryableError(`no address: ${input}`)
+})
 
-export const newsletter = workflow({
+export const newsletter = defineWorkflow({
   type: 'newsletter',
   version: '1',
   actors: { send },

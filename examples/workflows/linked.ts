@@ -2,31 +2,26 @@
  * Starts another workflow with its own key. Other clients can reach the shipment by its key, and it is cancelled together
  * with the order.
  */
-import { activity, starts, workflow } from 'perdure'
+import { activity, defineWorkflow, starts, undo } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 const bookLorry = activity(async ({ input }: { input: string }) => `lorry to ${input}`)
-const sendBack = activity(async ({ input }: { input: string }) => void console.log(`${input} turns back`))
+const sendBack = activity(async ({ input }: { input: string }) => void console.log(`the lorry of ${input} turns back`))
 
-export const shipment = workflow({
+export const shipment = defineWorkflow({
   type: 'shipment',
   version: '1',
   actors: { bookLorry, sendBack },
   types: { events: {} as { type: 'DELIVERED' } },
-  *run({ bookLorry, sendBack, receive }, { to }: { to: string }) {
+  *run({ bookLorry, sendBack, receive, key }, { to }: { to: string }) {
+    yield* undo(() => sendBack(key))
     const lorry = yield* bookLorry(to)
-    let isDelivered = false
-    try {
-      yield* receive('DELIVERED')
-      isDelivered = true
-      return lorry
-    } finally {
-      if (!isDelivered) yield* sendBack(lorry)
-    }
+    yield* receive('DELIVERED')
+    return lorry
   },
 })
 
-export const purchase = workflow({
+export const purchase = defineWorkflow({
   type: 'purchase',
   version: '1',
   actors: { ship: starts(shipment) },

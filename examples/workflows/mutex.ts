@@ -1,12 +1,12 @@
 /**
  * A lock for one user at a time: requests get it in order, and lose it after a minute.
  */
-import { ref, workflow } from 'perdure'
+import { defineWorkflow, ref } from 'perdure'
 import { runIfMain } from './run.js'
 
 type Locked = { type: 'LOCKED'; lock: string }
 
-export const lock = workflow({
+export const lock = defineWorkflow({
   type: 'lock',
   version: '1',
   types: {
@@ -26,7 +26,7 @@ export const lock = workflow({
   },
 })
 
-export const worker = workflow({
+export const worker = defineWorkflow({
   type: 'worker',
   version: '1',
   types: { events: {} as Locked, context: {} as { worked?: boolean } },

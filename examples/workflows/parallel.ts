@@ -1,7 +1,7 @@
 /**
  * Runs several steps at once and picks the best result.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { runIfMain } from './run.js'
 
 const quote = activity(async ({ input }: { input: { carrier: string; grams: number } }) => ({
@@ -9,7 +9,7 @@ const quote = activity(async ({ input }: { input: { carrier: string; grams: numb
   price: input.grams * input.carrier.length,
 }))
 
-export const cheapestCarrier = workflow({
+export const cheapestCarrier = defineWorkflow({
   type: 'cheapest-carrier',
   version: '1',
   actors: { quote },

@@ -1,12 +1,12 @@
 /**
  * Polls until there is an answer, with growing intervals, and gives up after an hour.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 const check = activity(async ({ input }: { input: string }) => ({ isReady: input === 'ready' }))
 
-export const report = workflow({
+export const report = defineWorkflow({
   type: 'report',
   version: '1',
   actors: { check },

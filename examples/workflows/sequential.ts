@@ -1,7 +1,7 @@
 /**
  * Runs steps one after the other, with days between them.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { DAY, runIfMain } from './run.js'
 
 const createAccount = activity(
@@ -13,7 +13,7 @@ const sendMail = activity(async ({ input }: { input: { to: string; template: str
   console.log(`to ${input.to}: ${input.template}`)
 })
 
-export const onboarding = workflow({
+export const onboarding = defineWorkflow({
   type: 'onboarding',
   version: '1',
   actors: { createAccount, sendMail },

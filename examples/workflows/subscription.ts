@@ -1,7 +1,7 @@
 /**
  * Bills a customer every month until cancelled. Each month restarts the workflow, so that its history stays short.
  */
-import { activity, workflow } from 'perdure'
+import { activity, defineWorkflow } from 'perdure'
 import { DAY, runIfMain } from './run.js'
 
 const charge = activity(
@@ -14,7 +14,7 @@ const charge = activity(
   }) => {
     console.log(`${idempotencyKey}: ${input.customer} pays ${input.cents}`)
   },
-  { retry: { attempts: 5, nonRetryable: ['CardExpired'] } },
+  { retry: { nonRetryable: ['CardExpired'] } },
 )
 
 interface Plan {
@@ -23,7 +23,7 @@ interface Plan {
   readonly since: Date
 }
 
-export const subscription = workflow({
+export const subscription = defineWorkflow({
   type: 'subscription',
   version: '1',
   actors: { charge },

@@ -1,10 +1,10 @@
 /**
  * Waits until a date that can be changed while it waits.
  */
-import { workflow } from 'perdure'
+import { defineWorkflow } from 'perdure'
 import { DAY, runIfMain } from './run.js'
 
-export const reminder = workflow({
+export const reminder = defineWorkflow({
   type: 'reminder',
   version: '1',
   types: { events: {} as { type: 'MOVE'; to: Date }, context: {} as { at?: Date } },

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { NonRetryableError, type PerdureError } from 'perdure'
 import { createTestRuntime, explore, type TestRuntimeOptions } from 'perdure/testing'
 import { approval } from '../../examples/workflows/approval.js'
 import { digest } from '../../examples/workflows/batching.js'
@@ -86,7 +87,7 @@ suite('the example workflows', () => {
     assert.deepEqual([await kept.output(), await cancelled.output()], ['delivered', 'cancelled'])
     assert.deepEqual(
       runtime.calls('sendBack').map(call => call.input),
-      ['lorry to Ulm'],
+      ['c-1'],
     )
   })
 
@@ -112,13 +113,35 @@ suite('the example workflows', () => {
 
   test('saga, with a compensation that fails', async () => {
     const refuse = (part: string) => async (call: { input: string }) => {
-      if (call.input === part) throw new Error(`no ${part}`)
+      if (call.input === part) throw new NonRetryableError(`no ${part}`)
     }
     await using runtime = await opened([trip], { book: refuse('car'), cancel: refuse('hotel') })
     const actor = runtime.actor(trip, 't')
     await actor.start(['flight', 'hotel', 'car'])
     await runtime.pass(DAY)
-    assert.deepEqual(await actor.output(), { status: 'cancelled', why: 'no car', stuck: ['hotel'] })
+    await assert.rejects(actor.output(), (error: PerdureError) => {
+      const { code, cause, details } = error.cause as { code: string; cause: Error; details: { runError: Error } }
+      assert.deepEqual([code, cause.message, details.runError.message], ['CompensationFailed', 'no hotel', 'no car'])
+      return true
+    })
+    assert.deepEqual(runtime.calls('cancel').map(call => call.input), ['car', 'hotel', 'flight'])
+  })
+
+  test('linked, with any disturbance', async () => {
+    await explore(() => {
+      let isOnRoad = false
+      return {
+        actors: [purchase, shipment],
+        logger: { warn() {}, error() {} },
+        activities: { bookLorry: async () => (isOnRoad = true), sendBack: async () => (isOnRoad = false) },
+        async scenario(runtime) {
+          await runtime.actor(purchase, 'p').start({ to: 'Ulm' })
+          await runtime.advance(HOUR)
+          await runtime.actor(purchase, 'p').send({ type: 'CANCEL' })
+        },
+        check: (_, { disturbance }) => assert.equal(isOnRoad, disturbance?.label === 'fail:shipment/p-1:sendBack:1'),
+      }
+    })
   })
 
   for (const soldOut of ['nothing', 'hotel'])
@@ -132,23 +155,22 @@ suite('the example workflows', () => {
             logger: { warn() {}, error() {} },
             activities: {
               async book({ input }) {
-                if (input === soldOut) throw new Error('sold out')
+                if (input === soldOut) throw new NonRetryableError('sold out')
                 booked.add(input)
               },
               cancel: async ({ input }) => booked.delete(input),
             },
             scenario: runtime => runtime.actor(trip, 't').start(parts),
-            async check(runtime) {
-              const { status, output, context } = (await runtime.actor(trip, 't').getSnapshot())!
+            async check(runtime, { disturbance }) {
+              const { status } = (await runtime.actor(trip, 't').getSnapshot())!
               assert.notEqual(status, 'active')
-              const kept =
-                output?.status === 'booked' ? parts : context.stuck.filter(part => part !== soldOut)
-              assert.deepEqual([...booked], kept)
+              // Only the flight stays booked if its own compensation fails, which is the second one.
+              const stuck = disturbance?.label === 'fail:trip/t:cancel:2' ? ['flight'] : []
+              assert.deepEqual([...booked], status === 'done' ? parts : stuck)
             },
           }
         },
-        // A compensation whose reply is lost is listed as stuck although it is done.
-        { lostReplies: true, only: ({ label }) => !label.startsWith('lost-reply:trip/t:cancel') },
+        { lostReplies: true },
       )
     })
 
@@ -243,7 +265,7 @@ suite('the command of the README', () => {
     mutex: "[ 'a', 'b', 'c' ]",
     parallel: "{ carrier: 'dhl', price: 30 }",
     polling: 'late',
-    saga: "{ status: 'cancelled', why: 'no car is available', stuck: [] }",
+    saga: 'no car is available',
     sequential: 'ann@example.com-',
     subscription: '{ months: 3 }',
     timer: '2026-01-05T00:00:00.000Z',

@@ -1,13 +1,13 @@
 /** The four kinds of agents that work on goals, each with a tool of its own. */
 import { Script } from 'node:vm'
 import { type LanguageModel, type ToolSet, tool } from 'ai'
-import { agent } from 'perdure/agents'
+import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import type { Search } from '../manual-index.js'
 
 export const AGENT_TYPES = ['research', 'code', 'analysis', 'document'] as const
 type AgentType = (typeof AGENT_TYPES)[number]
-export type GoalAgents = Readonly<Record<AgentType, ReturnType<typeof agent<ToolSet>>>>
+export type GoalAgents = Readonly<Record<AgentType, ReturnType<typeof defineAgent<ToolSet>>>>
 
 const checkSyntax = tool({
   description: 'Compiles a JavaScript script without running it',
@@ -35,7 +35,7 @@ const outline = tool({
 
 export function goalAgents(model: LanguageModel, searchManual: Search): GoalAgents {
   const create = (type: AgentType, task: string, tools: ToolSet) =>
-    agent({
+    defineAgent({
       type,
       version: '1',
       model,

@@ -1,7 +1,7 @@
 /** A goal as a workflow: prepare its folder and prompt, let an agent work until it is done or cancelled, store the outcome. */
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type ActorDefinition, activity, type WorkflowLogic, workflow } from 'perdure'
+import { type ActorDefinition, activity, defineWorkflow, type WorkflowLogic } from 'perdure'
 import { z } from 'zod'
 import { AGENT_TYPES, type GoalAgents } from './agents.js'
 
@@ -32,7 +32,7 @@ export function goalWorkflow(agents: GoalAgents, directory: string): Goal {
   const store = activity(({ input }: { input: { id: string; outcome: Outcome } }) =>
     writeFile(join(directory, input.id, 'result.json'), JSON.stringify(input.outcome), { flush: true }),
   )
-  return workflow({
+  return defineWorkflow({
     type: 'goal',
     version: '1',
     types: { events: {} as { type: 'CANCEL' }, emitted: {} as Progress },

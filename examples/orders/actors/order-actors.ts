@@ -3,6 +3,9 @@
  *
  * An order keeps the version with which it started. `orderV2` has a new fraud model and lists `orderV1` under `previous`,
  * so open orders still use the earlier model.
+ *
+ * The demo's audit expects every event of its input in a history, also one for an order that has ended. `defineMachine` refuses such an
+ * event, so these definitions have the deprecated name.
  */
 import { defineActor } from 'perdure'
 import { fraudAgent2 } from './fraud-agent.js'

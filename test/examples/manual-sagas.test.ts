@@ -1,0 +1,71 @@
+/** Runs `explore` over each workflow of the manual that compensates, with its code as the page has it. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { transformSync } from 'esbuild'
+import { type AnyDefinition, activity, defineWorkflow, NonRetryableError, step, undo } from 'perdure'
+import { explore } from 'perdure/testing'
+import { blocksOf, readPages } from '../support/manual.js'
+
+const sagas = readPages().flatMap(page =>
+  blocksOf(page).flatMap(({ code }) =>
+    [...code.matchAll(/defineWorkflow\(\{\n.*?^\}\)/gms)]
+      .map(([source]) => ({ path: page.path, source }))
+      .filter(({ source }) => /\b(undo|shield)\(/.test(source)),
+  ),
+)
+
+/** What the sagas refer to. The functions note in `held` what they have taken and not given back. */
+function scopeOf(source: string, held: Set<string>): Record<string, unknown> {
+  const stock = { reserve: async () => held.add('stock').size, release: async () => held.delete('stock') }
+  const gateway = { charge: async () => ({ receipt: held.add('money').size }), refund: async () => held.delete('money') }
+  const calls = Object.entries<() => Promise<unknown>>({ ...stock, ...gateway }).map(([name, run]) => [name, source.includes('actors:') ? activity(run) : run])
+  return { defineWorkflow, NonRetryableError, step, undo, stock, gateway, ...Object.fromEntries(calls) }
+}
+
+test('the tutorial, the guide and the reference of workflows each have a saga', () => {
+  for (const path of ['docs/start/workflow.md', 'docs/guides/workflows.md', 'docs/reference/workflows.md'])
+    assert.ok(sagas.some(saga => saga.path === path), path)
+})
+
+for (const { path, source } of sagas)
+  test(`the saga of ${path} completes or gives everything back`, async () => {
+    const { code } = transformSync(source, { loader: 'ts' })
+    const statuses = new Set<string>()
+    const held = new Set<string>()
+    const scope = scopeOf(source, held)
+    const saga: AnyDefinition = new Function(...Object.keys(scope), `return ${code}`)(...Object.values(scope))
+    await explore(
+      () => ({
+        actors: [saga],
+        logger: { warn() {}, error() {} },
+        async scenario(runtime) {
+          held.clear()
+          await runtime.actor(saga, 's').start({ sku: 'tea', cents: 900 })
+          await runtime.actor(saga, 's').output()
+        },
+        async check(runtime) {
+          const { status } = (await runtime.actor(saga, 's').getSnapshot())!
+          statuses.add(status)
+          assert.deepEqual([...held], status === 'done' && source.includes('charge') ? ['stock', 'money'] : [])
+        },
+      }),
+      { lostReplies: true, only: ({ label }) => !/^fail:.*:release:/.test(label) },
+    )
+    assert.deepEqual(statuses, new Set(['done', 'error', 'stopped']))
+  })
+
+test('explore loses the replies only of steps whose attempts can run out', async () => {
+  const steps = defineWorkflow({
+    type: 'steps',
+    version: '1',
+    *run() {
+      yield* step('unlimited', () => {})
+      yield* step('limited', () => {}, { retry: { attempts: 3 } })
+    },
+  })
+  const tried = await explore(
+    () => ({ actors: [steps], logger: { warn() {}, error() {} }, scenario: runtime => runtime.actor(steps, 's').start(), check() {} }),
+    { lostReplies: true, only: ({ kind }) => kind === 'fail' },
+  )
+  assert.deepEqual(tried.map(({ label }) => label).sort(), ['fail:steps/s:limited:1', 'fail:steps/s:unlimited:1', 'lost-reply:steps/s:limited:1'])
+})
