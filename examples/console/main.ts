@@ -67,8 +67,10 @@ const runtime = await createRuntime({
 let placed = 0
 const earlier = await Promise.all(Array.from({ length: ORDERS_AT_START }, purchase))
 await Promise.all(earlier.map(actor => actor.waitFor(state => !state.hasTag('working'))))
-for (const actor of earlier.slice(0, 40)) await actor.send({ type: 'HANDED_TO_CARRIER', at: Date.now() }).catch(ignoreEnded)
-for (const actor of earlier.slice(0, 25)) await actor.send({ type: 'DELIVERED', at: Date.now() }).catch(ignoreEnded)
+for (const actor of earlier.slice(0, 40))
+  await actor.send({ type: 'HANDED_TO_CARRIER', at: Date.now() }).catch(ignoreEnded)
+for (const actor of earlier.slice(0, 25))
+  await actor.send({ type: 'DELIVERED', at: Date.now() }).catch(ignoreEnded)
 await gateway.misbehave(OUTAGE)
 await Promise.all(Array.from({ length: 12 }, purchase))
 await runtime

@@ -6,7 +6,9 @@ import { activity, defineWorkflow, starts, undo } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 const bookLorry = activity(async ({ input }: { input: string }) => `lorry to ${input}`)
-const sendBack = activity(async ({ input }: { input: string }) => void console.log(`the lorry of ${input} turns back`))
+const sendBack = activity(
+  async ({ input }: { input: string }) => void console.log(`the lorry of ${input} turns back`),
+)
 
 export const shipment = defineWorkflow({
   type: 'shipment',

@@ -2,9 +2,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { transformSync } from 'esbuild'
-import { type AnyDefinition, activity, defineWorkflow, NonRetryableError, step, undo } from 'perdure'
+import {
+  type ActorDefinition,
+  activity,
+  defineWorkflow,
+  NonRetryableError,
+  step,
+  undo,
+  type WorkflowLogic,
+} from 'perdure'
 import { explore } from 'perdure/testing'
 import { blocksOf, readPages } from '../support/manual.js'
+
+type Saga = ActorDefinition<WorkflowLogic<object, unknown, never, object, never>>
 
 const sagas = readPages().flatMap(page =>
   blocksOf(page).flatMap(({ code }) =>
@@ -17,14 +27,23 @@ const sagas = readPages().flatMap(page =>
 /** What the sagas refer to. The functions note in `held` what they have taken and not given back. */
 function scopeOf(source: string, held: Set<string>): Record<string, unknown> {
   const stock = { reserve: async () => held.add('stock').size, release: async () => held.delete('stock') }
-  const gateway = { charge: async () => ({ receipt: held.add('money').size }), refund: async () => held.delete('money') }
-  const calls = Object.entries<() => Promise<unknown>>({ ...stock, ...gateway }).map(([name, run]) => [name, source.includes('actors:') ? activity(run) : run])
+  const gateway = {
+    charge: async () => ({ receipt: held.add('money').size }),
+    refund: async () => held.delete('money'),
+  }
+  const calls = Object.entries<() => Promise<unknown>>({ ...stock, ...gateway }).map(([name, run]) => [
+    name,
+    source.includes('actors:') ? activity(run) : run,
+  ])
   return { defineWorkflow, NonRetryableError, step, undo, stock, gateway, ...Object.fromEntries(calls) }
 }
 
 test('the tutorial, the guide and the reference of workflows each have a saga', () => {
   for (const path of ['docs/start/workflow.md', 'docs/guides/workflows.md', 'docs/reference/workflows.md'])
-    assert.ok(sagas.some(saga => saga.path === path), path)
+    assert.ok(
+      sagas.some(saga => saga.path === path),
+      path,
+    )
 })
 
 for (const { path, source } of sagas)
@@ -33,7 +52,7 @@ for (const { path, source } of sagas)
     const statuses = new Set<string>()
     const held = new Set<string>()
     const scope = scopeOf(source, held)
-    const saga: AnyDefinition = new Function(...Object.keys(scope), `return ${code}`)(...Object.values(scope))
+    const saga: Saga = new Function(...Object.keys(scope), `return ${code}`)(...Object.values(scope))
     await explore(
       () => ({
         actors: [saga],
@@ -46,7 +65,10 @@ for (const { path, source } of sagas)
         async check(runtime) {
           const { status } = (await runtime.actor(saga, 's').getSnapshot())!
           statuses.add(status)
-          assert.deepEqual([...held], status === 'done' && source.includes('charge') ? ['stock', 'money'] : [])
+          assert.deepEqual(
+            [...held],
+            status === 'done' && source.includes('charge') ? ['stock', 'money'] : [],
+          )
         },
       }),
       { lostReplies: true, only: ({ label }) => !/^fail:.*:release:/.test(label) },
@@ -64,8 +86,17 @@ test('explore loses the replies only of steps whose attempts can run out', async
     },
   })
   const tried = await explore(
-    () => ({ actors: [steps], logger: { warn() {}, error() {} }, scenario: runtime => runtime.actor(steps, 's').start(), check() {} }),
+    () => ({
+      actors: [steps],
+      logger: { warn() {}, error() {} },
+      scenario: runtime => runtime.actor(steps, 's').start(),
+      check: async runtime => (await runtime.actor(steps, 's').getSnapshot())?.status !== 'active',
+    }),
     { lostReplies: true, only: ({ kind }) => kind === 'fail' },
   )
-  assert.deepEqual(tried.map(({ label }) => label).sort(), ['fail:steps/s:limited:1', 'fail:steps/s:unlimited:1', 'lost-reply:steps/s:limited:1'])
+  assert.deepEqual(tried.map(({ label }) => label).sort(), [
+    'fail:steps/s:limited:1',
+    'fail:steps/s:unlimited:1',
+    'lost-reply:steps/s:limited:1',
+  ])
 })

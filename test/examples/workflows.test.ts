@@ -120,11 +120,21 @@ suite('the example workflows', () => {
     await actor.start(['flight', 'hotel', 'car'])
     await runtime.pass(DAY)
     await assert.rejects(actor.output(), (error: PerdureError) => {
-      const { code, cause, details } = error.cause as { code: string; cause: Error; details: { runError: Error } }
-      assert.deepEqual([code, cause.message, details.runError.message], ['CompensationFailed', 'no hotel', 'no car'])
+      const { code, cause, details } = error.cause as {
+        code: string
+        cause: Error
+        details: { runError: Error }
+      }
+      assert.deepEqual(
+        [code, cause.message, details.runError.message],
+        ['CompensationFailed', 'no hotel', 'no car'],
+      )
       return true
     })
-    assert.deepEqual(runtime.calls('cancel').map(call => call.input), ['car', 'hotel', 'flight'])
+    assert.deepEqual(
+      runtime.calls('cancel').map(call => call.input),
+      ['car', 'hotel', 'flight'],
+    )
   })
 
   test('linked, with any disturbance', async () => {
@@ -139,7 +149,8 @@ suite('the example workflows', () => {
           await runtime.advance(HOUR)
           await runtime.actor(purchase, 'p').send({ type: 'CANCEL' })
         },
-        check: (_, { disturbance }) => assert.equal(isOnRoad, disturbance?.label === 'fail:shipment/p-1:sendBack:1'),
+        check: (_, { disturbance }) =>
+          assert.equal(isOnRoad, disturbance?.label === 'fail:shipment/p-1:sendBack:1'),
       }
     })
   })

@@ -76,7 +76,11 @@ export class Points {
   }
 
   /** What is to happen to an attempt that begins, if anything. */
-  atAttempt(call: ActivityCall, policy: ActivityPolicy, edition: Edition | undefined): Disturbance | undefined {
+  atAttempt(
+    call: ActivityCall,
+    policy: ActivityPolicy,
+    edition: Edition | undefined,
+  ): Disturbance | undefined {
     const { activity } = call
     const actor = call.actor.id
     const { position } = this.#trace
@@ -141,8 +145,8 @@ function beginsHere({ state, lease }: Task): boolean {
   return (state === 'ready' || state === 'started') && lease === undefined
 }
 
-function canRunOut({ attempts, overallMs, once, isErrorFinal = false }: ActivityPolicy): boolean {
-  return once || isErrorFinal || Number.isFinite(Math.min(attempts, overallMs))
+function canRunOut({ attempts, overallMs, once, isErrorFinal }: ActivityPolicy): boolean {
+  return once || isErrorFinal === true || Number.isFinite(Math.min(attempts, overallMs))
 }
 
 /** An activity with default options can fail in both editions: by its last attempt, or by a `NonRetryableError`. */
