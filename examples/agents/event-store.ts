@@ -34,9 +34,14 @@ await trip.start(undefined)
 // Every command has an id, so a second run of this program repeats none.
 const wish = (text: string) =>
   trip.ask({ type: 'WISH', text }, { id: text, until: '#WISH', timeoutMs: 600_000 })
-const { snapshot: checkpoint } = await wish('Rome')
-await wish('by plane')
-await trip.reset({ toSeq: checkpoint.seq, reason: 'no flights', id: 'rollback' })
+// A reset frees the ids of the events that it undoes, so those must not be sent again.
+let isRolledBack = false
+for await (const { command } of trip.history()) isRolledBack ||= command.commandId === 'rollback'
+if (!isRolledBack) {
+  const { snapshot: checkpoint } = await wish('Rome')
+  await wish('by plane')
+  await trip.reset({ toSeq: checkpoint.seq, reason: 'no flights', id: 'rollback' })
+}
 await wish('by train')
 
 // The replay calls no model: its answers are entries of the history.

@@ -53,7 +53,9 @@ for (const task of ['Restart the cache', 'Delete the old backups']) {
     const terminal = createInterface({ input: process.stdin })
     const { value: answer } = await terminal[Symbol.asyncIterator]().next()
     terminal.close()
-    await actor.send({ type: 'DECIDE', approved: /^y/i.test(answer ?? '') })
+    await actor.send({ type: 'DECIDE', approved: /^y/i.test(answer ?? '') }).catch(error => {
+      if (error.code !== 'NotHandled') throw error // an answer after the deadline is refused
+    })
   }
   console.log(await actor.output())
 }

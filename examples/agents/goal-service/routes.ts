@@ -55,7 +55,9 @@ export function goalRoutes(client: Client, goal: Goal, agents: GoalAgents): Fast
     })
     .post<ById>('/api/goals/:id/cancel', async ({ params }) => {
       const { actor } = await find(params.id)
-      await actor.ask({ type: 'CANCEL' }, { until: 'done' })
+      await actor.ask({ type: 'CANCEL' }, { until: 'done' }).catch((error: PerdureError) => {
+        if (error.code !== 'NotHandled') throw error // a goal that has ended keeps its outcome
+      })
       return (await find(params.id)).summary
     })
 }
