@@ -103,7 +103,7 @@ function inputOf(actor: Actor): Input {
 function isRefusal(error: unknown, { verb }: Request, isToFailed: boolean): boolean {
   if (!(error instanceof PerdureError)) throw error
   if (error.code === 'NotHandled') return verb !== 'call' || isToFailed
-  return error.code === 'NotFound' || error.details?.quarantined !== undefined
+  return error.code === 'NotFound' || (error.details?.quarantined ?? error.details?.suspended) !== undefined
 }
 
 /** More commands than an actor's record remembers, most of them with ids. */

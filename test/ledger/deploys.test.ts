@@ -15,7 +15,7 @@ async function played(
 ): Promise<string> {
   const { lines, findings } = await play({
     ...drawPlan(1, 'directory'),
-    ...{ limits: {}, groups: [], actors: [actor], verifies: choice === 1 },
+    ...{ hasNewNames: false, limits: {}, groups: [], actors: [actor], verifies: choice === 1 },
     ...setup,
     moves: rows.map(row => ({ row, key: actor.key, step: actor.key, choice })),
   })
@@ -82,5 +82,22 @@ test('and for commands during the hook of a compaction, and after the restore of
   assert.match(
     await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'compactInHook', 'restoreBare']),
     /in its hook .*acknowledged.*acknowledged.*\n.*restores its bare journal: done/,
+  )
+})
+
+test('and for an order that is started again after a restore', async () => {
+  assert.match(
+    await played({ type: 'wallet', key: 'a', program: [] }, ['start', 'startAgainAfterRestore'], 0, {
+      hasNewNames: true,
+    }),
+    /starts order.*restores the backup: done.*starts order/,
+  )
+})
+
+test('and for a saga that gets the new names while it waits', async () => {
+  const program = nodes('saga', 'wait', 'saga', 'wait')
+  assert.match(
+    await played({ type: 'order', key: 'a', program }, ['start', 'newNames', 'send', 'cancel']),
+    /the new names: accepted/,
   )
 })

@@ -20,7 +20,8 @@ import type { Outside } from './outside.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
 
-export interface Setup extends Pick<Settings, 'hasOneSlot' | 'isSlotShared' | 'hasRetention'> {
+export interface Setup
+  extends Pick<Settings, 'hasNewNames' | 'hasOneSlot' | 'isSlotShared' | 'hasRetention'> {
   readonly host: HostKind
   readonly limits: NonNullable<RuntimeOptions['limits']>
 }
@@ -38,7 +39,7 @@ export abstract class Host {
   definitions!: Definitions
   database: Database | undefined
   code: Code = { version: 1, changes: {} }
-  protected readonly setup: Setup
+  readonly setup: Setup
   protected readonly outside: Outside
   #scratch: string | undefined
   #paths = 0

@@ -28,6 +28,7 @@ for (let from = 1; from <= SEEDS; from += 30)
 test('the operations of those seeds took effect', async () => {
   const expected = [
     /retries all that is 'failed': [1-9]/,
+    /retries all that is 'suspended': 0 applied, [1-9]/,
     /resets .*: done/,
     /pauses; .*crashes.* resumes/,
     /cancels .*: done/,

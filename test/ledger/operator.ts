@@ -38,7 +38,7 @@ export async function deadLettersOf({ host, outside }: Scene): Promise<DeadLette
 }
 
 /** "Retry all" of the console, on every problem of a kind. */
-export async function retryAll(scene: Scene, kind: 'failed' | 'retrying' | 'deadLetter') {
+export async function retryAll(scene: Scene, kind: 'failed' | 'retrying' | 'suspended' | 'deadLetter') {
   const { problems } = await scene.http<{ problems: { id: string; kind: string; type: string }[] }>(
     '/problems',
   )
@@ -62,6 +62,13 @@ export async function retrySelected(scene: Scene, actor: Actor): Promise<string>
   const statuses = [await press(), await press()]
   if (resume && statuses.includes(200)) for (const request of scene.requests) request.isToFailed = false
   return statuses.join(', ')
+}
+
+/** The Retry of a handle, whatever the actor's trouble is. */
+export async function retry(scene: Scene, actor: Actor): Promise<string> {
+  const outcome = await outcomeOf(scene, scene.handle(actor).retry())
+  if (outcome === 'done') for (const request of scene.requests) request.isToFailed = false
+  return outcome
 }
 
 /** A batch only counts, so the operator is not told which actors got the event. */
@@ -98,6 +105,11 @@ export async function reset(scene: Scene, actor: Actor, toSeq: number): Promise<
   return outcome
 }
 
+export function quarantine(scene: Scene, actor: Actor): Promise<string> {
+  scene.quarantined.add(actor)
+  return outcomeOf(scene, scene.handle(actor).quarantine('by the plan'))
+}
+
 export function terminate(scene: Scene, actor: Actor): Promise<string> {
   scene.skippedCleanups.push(step => isPartOf(step, actor.key))
   return outcomeOf(scene, scene.handle(actor).terminate('by the plan'))
@@ -129,7 +141,7 @@ export async function restore(scene: Scene, backup: NonNullable<Scene['backup']>
   const { outside, requests } = scene
   const earlier = outside.calls.slice(0, backup.calls)
   const later = outside.calls.slice(backup.calls)
-  const code: Code = { version: scene.version, changes: {} }
+  const code: Code = { ...scene.host.code, version: scene.version, changes: {} }
   await scene.withoutConsumers(async () => {
     await (scene.host as DirectoryHost).restore(backup.path, code, scene.erased.size > 0)
     scene.restoredAtMails.push(outside.mails.length)

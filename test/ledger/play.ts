@@ -7,7 +7,7 @@ import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.js'
 import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
 import { clientContext, Outside } from './outside.js'
 import type { Move, Plan } from './plan.js'
-import { judge, noteRemains } from './promises.js'
+import { judge, noteEndsByBugs, noteRemains } from './promises.js'
 import { ROWS } from './rows.js'
 import { type Actor, Scene } from './scene.js'
 
@@ -68,6 +68,7 @@ async function finish(
 ): Promise<readonly string[]> {
   const { host } = scene
   await noteRemains(scene)
+  await noteEndsByBugs(scene)
   await repair(scene, plan)
   const elapsed = stopwatch()
   const tried = new Set<string>()
@@ -94,9 +95,10 @@ async function repair(scene: Scene, { hasOneSlot }: Plan): Promise<void> {
     scene.findings.push(
       'promise 4: the rollback is refused, so the runs that the change has stopped cannot end',
     )
+  // The deploy alone must resume the suspended actors.
   const { actors } = await scene.http<{ actors: { id: string }[] }>('/actors?quarantined=true')
   for (const actor of scene.actors)
-    if (actors.some(({ id }) => id.endsWith(`/${actor.key}`)))
+    if (scene.quarantined.has(actor) && actors.some(({ id }) => id.endsWith(`/${actor.key}`)))
       await host.awaited(scene.handle(actor).release())
   await host.awaited(outside.repair(host.client))
   if (!hasOneSlot) return
@@ -109,6 +111,8 @@ async function attend(scene: Scene, tried: Set<string>, lines: string[]): Promis
   const { client } = scene.host
   const triedBefore = tried.size
   const isNew = (what: string) => !tried.has(what) && Boolean(tried.add(what))
+  // A command that its record had no room for leaves a suspended actor to the operator.
+  if (scene.host.setup.limits.heldCommandsMax !== undefined) await retryAll(scene, 'suspended')
   for (const { id } of await deadLettersOf(scene))
     if (isNew(id)) await outcomeOf(scene, client.deadLetters.retry(id))
   let hasFailed = false

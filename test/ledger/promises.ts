@@ -3,7 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import type { DeadLetter, HistoryEntry } from 'perdure'
-import { ACCOUNT, isToReject } from './actors/parts.js'
+import { ACCOUNT, BUG, isToReject } from './actors/parts.js'
+import { isPartOf, nodesOf } from './actors/programs.js'
 import { isAcknowledged, isRefused } from './clients.js'
 import { textOfOutbox } from './database.js'
 import { receiptOf } from './outside.js'
@@ -43,10 +44,11 @@ export async function judge(scene: Scene): Promise<Verdict> {
       ...of(1, overtaken(scene, view)),
       ...of(2, wrongKeys(scene)),
       ...of(3, wrongResults(scene, view)),
+      ...of(4, wrongRefunds(scene, view)),
       ...of(5, mailsOutOfOrder(scene)),
     ],
     open: [
-      ...of(4, [...unended, ...unsettled(scene)]),
+      ...of(4, [...unended, ...unsettled(scene), ...missingRefunds(scene, view)]),
       ...of(1, await listed(lostCommands(scene, view))),
       ...of(5, missingMails(scene, view)),
     ],
@@ -109,6 +111,9 @@ async function isShownAsNotTaken(
     ({ command }) => command.kind === 'message' && command.event.name === name,
   )
   if (index < 0) return false
+  // A retry after such an end only finishes compensations, and does not bring the mailbox back.
+  const left = history.findLast(({ unreceived = [] }) => mentions(unreceived, name))
+  if (left && (await scene.stateOf(actor, left.seq))?.error?.name === 'CompensationFailed') return true
   for (const entry of history.slice(index).reverse())
     if (await isWork(scene, actor, entry)) return mentions(entry.unreceived ?? [], name)
   return true
@@ -140,7 +145,8 @@ function* wrongKeys(scene: Scene): Generator<string> {
   }
 }
 
-function timesAllowed({ reruns }: Scene, step: string): number {
+function timesAllowed({ reruns, startedAgain }: Scene, step: string): number {
+  if (startedAgain.some(key => isPartOf(step, key))) return 1
   return 1 + reruns.filter(isAskedFor => isAskedFor(step)).length
 }
 
@@ -192,6 +198,38 @@ function* unsettled({ requests, outside, skippedCleanups }: Scene): Generator<st
     if (!skippedCleanups.some(isSkipped => isSkipped(step) || isSkipped(giveBack)))
       yield `${step} took an item, and ${giveBack} was not called after it`
   }
+}
+
+/** A refund is final, unless an operator has gone back to a time before it. */
+function* wrongRefunds(scene: Scene, { states }: View): Generator<string> {
+  const { calls } = scene.outside
+  for (const [index, { step }] of calls.entries()) {
+    if (!step.endsWith('.refund') || timesAllowed(scene, step) > 1) continue
+    const charge = step.replace(/refund$/, 'charge')
+    if (calls.slice(index).some(call => call.step === charge)) yield `${step} has overtaken ${charge}`
+    for (const [actor, { status }] of states)
+      if (status === 'done' && isPartOf(step, actor.key))
+        yield `${idOf(actor)} has succeeded in spite of ${step}`
+  }
+}
+
+/** A child that has returned keeps its charges, so only those of the root's own run are judged. */
+function* missingRefunds({ outside, skippedCleanups }: Scene, { states }: View): Generator<string> {
+  const isDone = (step: string) => outside.calls.some(call => call.step === step && call.isDone)
+  for (const [actor, { status }] of states)
+    for (const { name } of nodesOf(actor.program, ['child', 'children', 'machine', 'linked'])) {
+      const [charge, refund] = [`${name}.charge`, `${name}.refund`]
+      if (status === 'done' || !isDone(charge) || isDone(refund)) continue
+      if (!skippedCleanups.some(isSkipped => isSkipped(charge) || isSkipped(refund)))
+        yield `${idOf(actor)} is '${status}', and has kept ${charge}`
+    }
+}
+
+/** This is checked before the repair, since a retry would hide it. */
+export async function noteEndsByBugs(scene: Scene): Promise<void> {
+  for (const actor of scene.actors)
+    if ((await scene.stateOf(actor))?.error?.message.includes(BUG))
+      scene.findings.push(`promise 4: a bug has ended ${idOf(actor)} instead of suspending it`)
 }
 
 // Promise 5: every published event reaches every consumer group, in order for its actor.

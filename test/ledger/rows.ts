@@ -6,7 +6,7 @@
  */
 import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
-import { isPartOf, nodesOf } from './actors/programs.js'
+import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { flood, make, newRequest, transact } from './clients.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import * as operator from './operator.js'
@@ -27,6 +27,7 @@ export interface Row {
   readonly weight: number
   /** Default: all. */
   readonly hosts?: readonly HostKind[]
+  readonly needsNewNames?: true
   /** Resolves with a line that says what happened, or with nothing if the row does not apply now. */
   run(scene: Scene, draw: Draw): Promise<string | undefined>
 }
@@ -232,6 +233,28 @@ const yieldsTwice: Row['run'] = async (scene, { actor, pick }) => {
   return deploy(scene, what, { changes: { [node.name]: 'twice' } })
 }
 
+/** A `finally` block would see the error and commit steps, which the fixed code does not replay. So the bug is outside of `try` blocks. */
+const deploysBug: Row['run'] = async (scene, { actor, pick }) => {
+  const name = actor.type === 'wallet' ? actor.key : pick(nodesOf(actor.program, ['hold', 'rent']))?.name
+  if (name === undefined || isChanged(scene)) return undefined
+  return deploy(scene, `a bug after ${name}`, { changes: { [name]: 'bug' } })
+}
+
+/** An order that a restore has lost is started again under its id. Its calls, and those of its child, must have their old keys. */
+const startsAgainAfterRestore: Row['run'] = async (scene, draw) => {
+  const { host, outside } = scene
+  const key = scene.newId('lost')
+  const node = (kind: Kind, body: Node[] = []): Node => ({ kind, name: scene.newId(`${key}.`), body })
+  const program = [node('step'), node('saga'), node('child', [node('step'), node('pay')]), node('each')]
+  const starts: Row['run'] = async () => {
+    await host.awaited(outside.repair(host.client))
+    await host.awaited(scene.handle({ type: 'order', key, program }).start({ program }, { id: key }))
+    return `the outside world recovers, and a client starts order/${key}`
+  }
+  scene.startedAgain.push(key)
+  return inTurn(backsUp, starts, restores, starts)(scene, draw)
+}
+
 const clients = {
   start: client(2, 'start', ['order', 'shipment', 'wallet']),
   send: client(12, 'send'),
@@ -315,6 +338,8 @@ const operators = {
     },
   },
   retrySelected: operation(1, 'retries twice', operator.retrySelected),
+  retry: operation(2, 'retries', operator.retry),
+  retrySuspended: { ...retryAll(2, 'suspended'), needsNewNames: true },
   retryWaiting: retryAll(0.5, 'retrying'),
   retryDeadLetters: retryAll(1, 'deadLetter'),
   reset: {
@@ -335,7 +360,7 @@ const operators = {
   quarantine: {
     weight: 1.5,
     run: async (scene, { actor }) =>
-      `an operator quarantines ${idOf(actor)}: ${await operator.outcomeOf(scene, scene.handle(actor).quarantine('by the plan'))}`,
+      `an operator quarantines ${idOf(actor)}: ${await operator.quarantine(scene, actor)}`,
   },
   release: {
     weight: 1.5,
@@ -375,6 +400,12 @@ const operators = {
   restore: { weight: 3, hosts: ['directory'], run: restores },
   eraseAfterBackup: { weight: 2, hosts: ['directory'], run: inTurn(sends, backsUp, erases, restores) },
   restoreBare: { weight: 2, hosts: ['directory'], run: inTurn(backsUp, sends, restoresBare, sends) },
+  startAgainAfterRestore: {
+    weight: 6,
+    hosts: ['directory'],
+    needsNewNames: true,
+    run: startsAgainAfterRestore,
+  },
   compactInHook: { weight: 2, hosts: ['directory'], run: compactsInHook },
   loseEventsAfterBackup: { weight: 4, hosts: ['directory'], run: inTurn(backsUp, sends, restores, sends) },
 } satisfies Record<string, Row>
@@ -397,6 +428,19 @@ const deploys = {
   changedList: changed(1.5, 'list'),
   changedFlag: changed(1, 'flag'),
   changedStep: changed(0.5, 'step'),
+  bug: { weight: 4, needsNewNames: true, run: deploysBug },
+  newNames: {
+    weight: 8,
+    hosts: REAL,
+    async run(scene) {
+      if (scene.host.setup.hasNewNames) return undefined
+      // It also changes what a machine does about a failed item.
+      scene.hasRunChanges ||= scene.actors.some(({ program }) =>
+        nodesOf(program).some(({ kind }) => kind === 'each'),
+      )
+      return deploy(scene, 'the new names', { isRenamed: true })
+    },
+  },
   yieldedTwice: { weight: 1.5, run: yieldsTwice },
   refused: { weight: 6, hosts: REAL, run: breaksOrder },
   newVersion: {

@@ -42,6 +42,7 @@ export interface State {
   readonly status: string
   readonly seq: number
   readonly context: Books
+  readonly error?: { readonly name: string; readonly message: string }
 }
 
 export const secretOf = ({ key }: Actor): string => `the ${key} secret`
@@ -59,6 +60,10 @@ export class Scene {
   readonly reruns: ((step: string) => boolean)[] = []
   /** For each termination, reset and restore, whose cleanup it may skip. */
   readonly skippedCleanups: ((step: string) => boolean)[] = []
+  /** The keys of orders that were started again after a restore, which gives them no new idempotency keys. */
+  readonly startedAgain: string[] = []
+  /** The actors that an operator has ever quarantined. */
+  readonly quarantined = new Set<Actor>()
   readonly erased = new Set<Actor>()
   /** The numbers of mails at which a restore took the consumer groups back. */
   readonly restoredAtMails: number[] = []

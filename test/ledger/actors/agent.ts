@@ -2,7 +2,7 @@
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import type { AnyDefinition } from 'perdure'
-import { agent } from 'perdure/agents'
+import { agent, defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import type { Outside } from '../outside.js'
 
@@ -21,7 +21,7 @@ function generated(part: Generated['content'][number]): Generated {
   }
 }
 
-export function payingAgent(outside: Outside): AnyDefinition {
+export function payingAgent(outside: Outside, hasNewNames: boolean): AnyDefinition {
   const doGenerate: Generate = async ({ prompt, abortSignal }) => {
     const name: string = Object(prompt[0]?.content[0]).text
     const step = `${name}.tool`
@@ -43,7 +43,7 @@ export function payingAgent(outside: Outside): AnyDefinition {
     execute: ({ step }, { toolCallId, abortSignal }) =>
       outside.call(step, toolCallId, { signal: abortSignal! }),
   })
-  return agent({
+  return (hasNewNames ? defineAgent : agent)({
     type: 'clerk',
     model: new MockLanguageModelV4({ doGenerate }),
     tools: { pay },

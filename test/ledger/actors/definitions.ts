@@ -1,5 +1,14 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
-import { type AnyDefinition, activity, defineActor, each, starts, workflow } from 'perdure'
+import {
+  type AnyDefinition,
+  activity,
+  defineActor,
+  defineMachine,
+  defineWorkflow,
+  each,
+  starts,
+  workflow,
+} from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
 import { accountMachine, shipmentMachine } from './machines.js'
@@ -20,14 +29,17 @@ export type Definitions = Record<RootType | 'job' | 'teller' | 'charge', AnyDefi
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
+  const hasNewNames = settings.hasNewNames || code.isRenamed === true
+  const asWorkflow = hasNewNames ? defineWorkflow : workflow
+  const asMachine: typeof defineMachine = hasNewNames ? defineMachine : defineActor
   const calls = activities(outside, settings)
-  const run = (steps: unknown, input: Input) => follow(steps as Steps, input, code, settings)
+  const run = (steps: unknown, input: Input) => follow(steps as Steps, input, code, settings, outside)
   const shared = { types, context: emptyBooks(), run }
-  const child = workflow({ ...shared, type: 'part', actors: calls })
+  const child = asWorkflow({ ...shared, type: 'part', actors: calls })
   const linked = starts<Receipts, Input>('job')
   const parts = { pay: calls.pay, payEach: calls.payEach, child: child.machine, linked }
-  const machine = shipmentMachine(parts, outside)
-  const agent = payingAgent(outside)
+  const machine = shipmentMachine(parts, outside, code, hasNewNames)
+  const agent = payingAgent(outside, hasNewNames)
   const schemas = { events: { NOTE: schemaAdding({}) } }
   const kept = settings.hasRetention
 
@@ -39,30 +51,30 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
     })
     const migrate = old && { migrate: ({ context }: { context: unknown }) => ({ context: context as never }) }
     return {
-      order: workflow({
+      order: asWorkflow({
         ...shared,
         ...after('order'),
         type: 'order',
         schemas,
         actors: { ...calls, child, children: each(child, { concurrency: 2 }), machine, linked, agent },
       }),
-      job: workflow({
+      job: asWorkflow({
         ...shared,
         ...after('job'),
         ...(kept && { retainMs: '1d' }),
         type: 'job',
         actors: { ...calls, child },
       }),
-      wallet: workflow({
+      wallet: asWorkflow({
         ...shared,
         ...after('wallet'),
         ...(old && { upgradeAt: 'continueAsNew' }),
         type: 'wallet',
         actors: { pay: calls.pay },
         events: { NOTE: schemaAdding(old ? { currency: 'EUR' } : {}) },
-        run: (steps: unknown, input: Input) => serve(steps as Steps, input, old !== undefined),
+        run: (steps: unknown, input: Input) => serve(steps as Steps, input, code, old !== undefined),
       }),
-      teller: workflow({
+      teller: asWorkflow({
         ...shared,
         ...after('teller'),
         ...(old && { upgradeAt: 'continueAsNew' }),
@@ -71,7 +83,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         actors: { pay: calls.pay },
         run: (steps: unknown, _: Input) => payForCallers(steps as Steps),
       }),
-      charge: workflow({
+      charge: asWorkflow({
         ...after('charge'),
         type: 'charge',
         actors: {
@@ -85,8 +97,8 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
           return yield* debit(input)
         },
       }),
-      shipment: defineActor({ ...after('shipment'), ...migrate, machine, schemas }),
-      account: defineActor({
+      shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),
+      account: asMachine({
         ...after('account'),
         ...migrate,
         ...(kept && { keep: { entries: 3 } }),

@@ -6,12 +6,14 @@ import {
   account,
   type activities,
   type Books,
+  type Code,
   emptyBooks,
   type Incoming,
   type Input,
   itemReceipts,
   itemsOf,
   type Receipts,
+  throwIfBuggy,
   types,
 } from './parts.js'
 import type { Node } from './programs.js'
@@ -42,7 +44,6 @@ function toNext<Output>(receiptsOf: (node: Node, output: Output) => Receipts) {
   return { target: 'next', actions: actions as never }
 }
 
-const afterPay = toNext(({ name }, receipt: string) => ({ [name]: receipt }))
 const afterChild = toNext((_, receipts: Receipts) => receipts)
 const afterSend = toNext(({ name }) => ({ [name]: 'sent' }))
 const byKind = ['pay', 'each', 'send', 'sendByRef', 'action', 'wait', 'child', 'linked'].map(kind => ({
@@ -50,7 +51,15 @@ const byKind = ['pay', 'each', 'send', 'sendByRef', 'action', 'wait', 'child', '
   target: kind,
 }))
 
-export function shipmentMachine(actors: Parts, outside: Outside) {
+export function shipmentMachine(actors: Parts, outside: Outside, code: Code, hasNewNames: boolean) {
+  // Under the new names a throw on a failed item would be a bug that no deploy fixes.
+  const afterEach = toNext((node, results: PromiseSettledResult<string>[]) =>
+    hasNewNames && results.some(({ status }) => status === 'rejected') ? {} : itemReceipts(node, results),
+  )
+  const afterPay = toNext(({ name }, receipt: string) => {
+    throwIfBuggy(code, name)
+    return { [name]: receipt }
+  })
   return setup({
     types: { ...types, context: {} as Context, input: {} as Input, output: {} as Receipts },
     actors,
@@ -75,7 +84,7 @@ export function shipmentMachine(actors: Parts, outside: Outside) {
       },
       pay: { invoke: { src: 'pay', input: state => nodeOf(state).name, onDone: afterPay } },
       each: {
-        invoke: { src: 'payEach', input: state => itemsOf(nodeOf(state)), onDone: toNext(itemReceipts) },
+        invoke: { src: 'payEach', input: state => itemsOf(nodeOf(state)), onDone: afterEach },
       },
       child: { invoke: { src: 'child', input: bodyOf, onDone: afterChild } },
       linked: {

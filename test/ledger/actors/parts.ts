@@ -14,11 +14,15 @@ export interface Code {
   version: 1 | 2
   /** Whether all types have `exportEvents: false`. */
   isUnexported?: boolean
-  /** The changes of `payout` nodes, or for `first` of an order's first node, by their names, under the same version. */
-  changes: Record<string, 'list' | 'flag' | 'step' | 'twice' | 'first'>
+  /** Whether the deprecated names were replaced by the new ones. */
+  isRenamed?: boolean
+  /** Changes under the same version, by the name of a `payout` node. `first` names an order's first node, and `bug` any node or a wallet. */
+  changes: Record<string, 'list' | 'flag' | 'step' | 'twice' | 'first' | 'bug'>
 }
 
 export interface Settings {
+  /** Whether `defineWorkflow` and its like are used from the start, with their defaults. */
+  readonly hasNewNames: boolean
   /** Whether only one call of the gateway may run at a time. */
   readonly hasOneSlot: boolean
   /** Whether that slot is a tenant's, which all its calls share, instead of one for each name of the activity. */
@@ -104,6 +108,12 @@ export function activities(outside: Outside, { hasOneSlot, isSlotShared, attempt
 
 /** Workflows reject the calls of clients that have such a name, after they have booked them. */
 export const isToReject = (name: string): boolean => name.startsWith('r')
+
+export const BUG = 'the deployed bug'
+
+export function throwIfBuggy({ changes }: Code, name: string): void {
+  if (changes[name] === 'bug') throw new TypeError(BUG)
+}
 
 export function fulfilled<Value>(result: PromiseSettledResult<Value>): Value {
   if (result.status === 'rejected') throw result.reason

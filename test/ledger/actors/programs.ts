@@ -32,6 +32,14 @@ const KINDS = {
   pay: { weight: 10, by: ANY },
   /** The same by an activity with `once`, without a key. */
   payOnce: { weight: 1, by: WORKFLOWS },
+  /** The same by an inline step. */
+  step: { weight: 3, by: WORKFLOWS },
+  /** The same with the default retries. */
+  patientStep: { weight: 2, by: WORKFLOWS },
+  /** The same with a result that cannot be stored, which only a bug reads. */
+  unstorable: { weight: 1.5, by: WORKFLOWS },
+  /** Adds a refund with `undo`, and then charges. */
+  saga: { weight: 6, by: WORKFLOWS },
   /** A call with a blob in its input. */
   file: { weight: 0.5, by: ['order'] },
   /** A call for each of `ITEMS`, by `each`. */
@@ -99,8 +107,9 @@ export function drawProgram(random: Random, type: 'order' | 'shipment', key: str
   return draw(type, 1, random.between(2, 4))
 }
 
-export function nodesOf(program: readonly Node[]): Node[] {
-  return program.flatMap(node => [node, ...nodesOf(node.body)])
+/** @param closed the kinds whose bodies are left out */
+export function nodesOf(program: readonly Node[], closed: readonly Kind[] = []): Node[] {
+  return program.flatMap(node => [node, ...(closed.includes(node.kind) ? [] : nodesOf(node.body, closed))])
 }
 
 /** The business steps for which a program calls the outside world. */
@@ -110,7 +119,10 @@ export function stepsOf(program: readonly Node[]): string[] {
     if (kind === 'payout') return PARTNERS.map(partner => `${name}.${partner}`)
     if (kind === 'agent') return [`${name}.tool`, `${name}.model`]
     if (kind === 'hold' || kind === 'rent') return [`${name}.take`, `${name}.giveBack`]
-    return ['pay', 'payOnce', 'file', 'call', 'handler'].includes(kind) ? [name] : []
+    if (kind === 'saga') return [`${name}.charge`, `${name}.refund`]
+    return ['pay', 'payOnce', 'step', 'patientStep', 'unstorable', 'file', 'call', 'handler'].includes(kind)
+      ? [name]
+      : []
   })
 }
 

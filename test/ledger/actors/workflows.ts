@@ -1,5 +1,7 @@
 /** The code of the workflows. One follows the program in its input, and a wallet pays for each event. */
 import type { Step, WorkflowSteps } from 'perdure'
+import type { Outside } from '../outside.js'
+import { inlineNodes } from './inline.js'
 import {
   ACCOUNT,
   account,
@@ -15,6 +17,7 @@ import {
   type Published,
   type Receipts,
   type Settings,
+  throwIfBuggy,
 } from './parts.js'
 import { type Node, PARTNERS } from './programs.js'
 
@@ -29,7 +32,14 @@ export type Steps = WorkflowSteps<ReturnType<typeof activities>, Input, Incoming
   linked(start: { key: string; input: Input }): Step<Receipts>
 }
 
-export function* follow(steps: Steps, { program, secret, file }: Input, code: Code, { sleepMs }: Settings) {
+export function* follow(
+  steps: Steps,
+  { program, secret, file }: Input,
+  code: Code,
+  settings: Settings,
+  outside: Outside,
+) {
+  const { sleepMs } = settings
   const { booked, receipts } = steps.context
   let isClosed = secret === undefined
 
@@ -109,7 +119,10 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
   }
 
   function* inTurn(nodes: readonly Node[], mayReceive: boolean): Step<void> {
-    for (const node of nodes) Object.assign(receipts, yield* one(node, mayReceive))
+    for (const node of nodes) {
+      Object.assign(receipts, yield* one(node, mayReceive))
+      throwIfBuggy(code, node.name)
+    }
   }
 
   /** Returns the receipts that are not in the context yet, if there are any. */
@@ -119,6 +132,11 @@ export function* follow(steps: Steps, { program, secret, file }: Input, code: Co
       case 'pay':
       case 'payOnce':
         return yield* pay(name, steps[kind])
+      case 'step':
+      case 'patientStep':
+      case 'unstorable':
+      case 'saga':
+        return yield* inlineNodes(outside, code, settings)[kind](name)
       case 'file':
         return { [name]: yield* steps.file({ step: name, file: file! }) }
       case 'each':
@@ -207,7 +225,7 @@ export function* payForCallers(steps: Steps): Step<never> {
 }
 
 /** @param needsCurrency whether it relies on its schema for that, and overlooks other events */
-export function* serve(steps: Steps, input: Input, needsCurrency: boolean): Step<Receipts> {
+export function* serve(steps: Steps, input: Input, code: Code, needsCurrency: boolean): Step<Receipts> {
   const { booked, receipts } = Object.assign(steps.context, structuredClone(input.books))
   for (let round = 0; round < 2; round++) {
     const event = yield* steps.receive(['NOTE', 'CLOSE'])
@@ -217,6 +235,7 @@ export function* serve(steps: Steps, input: Input, needsCurrency: boolean): Step
     steps.emit({ type: 'booked', name: event.name, secret: input.secret })
     const step = `${steps.key}.${event.name}`
     receipts[step] = yield* steps.pay(step)
+    throwIfBuggy(code, steps.key)
     if (isToReject(event.name)) steps.reject(event, new Error(`no to ${event.name}`))
     steps.reply(event, receipts[step])
   }
