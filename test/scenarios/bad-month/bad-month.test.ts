@@ -1,0 +1,162 @@
+/** A month of outages, faulty deploys, cancellations, repeated webhooks and killed processes, which no operator attends. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { connect } from 'perdure'
+import { startNatsServer } from 'perdure/testing'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { memberLimits, testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+import { type Build, visitor } from './checkout.js'
+import { CANCEL_POINTS, type Order, readOrders } from './orders.js'
+import { checkout, Shop } from './shop.js'
+
+const MINUTE = 60_000
+const DAY = 24 * 60 * MINUTE
+const DAILY_ORDERS = 60
+
+async function read<Body>({ client }: Shop, route: string): Promise<Body> {
+  const response = await client.fetch(new Request(`http://localhost${route}`))
+  if (!response.ok) assert.fail(await response.text())
+  return (await response.json()) as Body
+}
+
+/** The keys of the orders that Problems lists under a kind. */
+async function listedAs(shop: Shop, kind: string): Promise<string[]> {
+  const { problems } = await read<{ problems: { id: string; kind: string }[] }>(shop, '/problems')
+  const keys = []
+  for (const { id } of problems.filter(problem => problem.kind === kind)) {
+    const { actors } = await read<{ actors: { id: string }[] }>(
+      shop,
+      `/actors?type=checkout&problem=${id}&limit=500`,
+    )
+    keys.push(...actors.map(actor => actor.id.replace('checkout/', '')))
+  }
+  return keys
+}
+
+const untilListed = (shop: Shop, kind: string) =>
+  until(async () => (await listedAs(shop, kind)).length || undefined)
+
+async function ordinaryDays(shop: Shop, count: number): Promise<void> {
+  for (let day = 0; day < count; day++) await shop.pass(DAY, DAILY_ORDERS)
+}
+
+async function sixHoursOfOutage(shop: Shop): Promise<number> {
+  shop.isGatewayDown = true
+  await shop.pass(0, DAILY_ORDERS)
+  for (let quarter = 1; quarter <= 24; quarter++) await shop.pass(15 * MINUTE, 3)
+  const retrying = await untilListed(shop, 'retrying')
+  await shop.pass(0, DAILY_ORDERS, 'reserve')
+  shop.isGatewayDown = false
+  await shop.pass(15 * MINUTE, 0)
+  return retrying
+}
+
+/** The webhooks of a whole day arrive in that hour. */
+async function anHourOf(shop: Shop, build: Build): Promise<number> {
+  await shop.fleet.advance(DAY - 60 * MINUTE)
+  await shop.fleet.deploy(build)
+  await shop.pass(0, 12)
+  await shop.pass(60 * MINUTE, 12, build === 'typeError' ? 'reserve' : undefined)
+  const suspended = await untilListed(shop, 'suspended')
+  await shop.fleet.deploy('good')
+  return suspended
+}
+
+/** Resolves with the orders that stay suspended. */
+async function liveThroughMonth(t: TestContext, shop: Shop, orders: readonly Order[]): Promise<string[]> {
+  await ordinaryDays(shop, 7)
+  await shop.pass(DAY, DAILY_ORDERS, 'charge')
+  await ordinaryDays(shop, 7)
+  t.diagnostic(`${await sixHoursOfOutage(shop)} orders waited for the gateway`)
+  await ordinaryDays(shop, 3)
+  t.diagnostic(`the TypeError suspended ${await anHourOf(shop, 'typeError')}`)
+  await until(async () => (await listedAs(shop, 'suspended')).length === 0 || undefined)
+  await ordinaryDays(shop, 4)
+  t.diagnostic(`the changed step suspended ${await anHourOf(shop, 'changedStep')}`)
+  await ordinaryDays(shop, 5)
+  await shop.pass(DAY, orders.length, 'refund')
+  // The last deadlines pass.
+  await ordinaryDays(shop, 18)
+
+  const changed = orders.filter(order => order.callsOf('screen').length > 0).map(({ id }) => id)
+  let active: string[] = []
+  return until(
+    async () => {
+      await shop.pass(DAY, 0)
+      active = []
+      for await (const { key } of shop.client.list(checkout, { status: 'active' })) active.push(key)
+      const suspended = await listedAs(shop, 'suspended')
+      return active.every(key => changed.includes(key) && suspended.includes(key)) ? active : undefined
+    },
+    () => active.join(),
+  )
+}
+
+/** Undefined for a shipment close to the deadline, which begins when the charge is recorded. */
+function mustShip(order: Order): boolean | undefined {
+  if (order.isDeclined || order.cancelsAt !== undefined) return false
+  if (order.reportedAt < order.placedAt + 13.9 * DAY) return true
+  return order.reportedAt > order.callsOf('charge').at(-1)!.at + 16 * DAY ? false : undefined
+}
+
+/** Resolves with whether the order was shipped. */
+async function assertSettled({ client }: Shop, order: Order): Promise<boolean> {
+  const { id, cents, charges, paidCents, isReserved } = order
+  const { status, output } = (await client.actor(checkout, id).getSnapshot())!
+  const isShipped = status === 'done'
+  const about = `${status}: ${JSON.stringify(order)}`
+  assert.equal(isShipped, mustShip(order) ?? isShipped, about)
+  assert.deepEqual([paidCents, isReserved], isShipped ? [cents, true] : [0, false], about)
+  if (isShipped) assert.deepEqual([charges, output], [1, { receipt: `receipt-${id}`, tracking: `BR-${id}` }])
+  return isShipped
+}
+
+async function badMonth(t: TestContext, servers?: string): Promise<void> {
+  const { title, orders } = await readOrders()
+  const { path, remove } = temporaryDirectory()
+  // The date of the server does not move.
+  const limits = { ...memberLimits, clockSkewMsMax: 10_000 * DAY }
+  const shop = new Shop(
+    orders,
+    servers === undefined
+      ? [{ path }]
+      : ['a', 'b'].map(name => ({ path: join(path, name), limits, cluster: { servers, shards: 4 } })),
+  )
+  try {
+    await shop.fleet.deploy('good')
+    const place = servers === undefined ? { path } : { servers }
+    shop.client = await connect({ ...place, actors: [checkout, visitor], limits: testLimits })
+    const suspended = await liveThroughMonth(t, shop, orders)
+
+    const ended = orders.filter(({ id }) => !suspended.includes(id))
+    let shipped = 0
+    for (const order of ended) if (await assertSettled(shop, order)) shipped++
+    for (const { id, calls } of orders) {
+      const [names, keys] = [new Set(calls.map(call => call.name)), new Set(calls.map(call => call.key))]
+      assert.equal(keys.size, names.size, `each step of ${id} has one key`)
+    }
+    const canceledAt = new Set(ended.filter(order => order.cancellation).map(order => order.cancelsAt))
+    assert.deepEqual(canceledAt, new Set(CANCEL_POINTS))
+    assert.ok(
+      ended.some(order => order.paidCents > 0 && order.callsOf('charge').length > 10),
+      'an order was shipped after more attempts than the deprecated names make',
+    )
+    t.diagnostic(
+      `${title}: ${shipped} shipped, ${ended.length - shipped} undone, ${suspended.length} suspended`,
+    )
+  } finally {
+    await shop.client?.close()
+    await shop.fleet.stop()
+    remove()
+  }
+}
+
+test('after a bad month each order is shipped and charged once, or refunded and released', t => badMonth(t))
+
+test('also in a cluster', async t => {
+  const server = await startNatsServer()
+  t.after(() => server.stop())
+  await badMonth(t, server.url)
+})

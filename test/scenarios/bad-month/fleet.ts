@@ -1,0 +1,76 @@
+/** The processes of the shop: one embedded runtime, or the members of a cluster. */
+import assert from 'node:assert/strict'
+import { ChildProgram } from '../../support/child-program.js'
+import { until } from '../../support/until.js'
+import type { Build, Call } from './checkout.js'
+import type { Response, Setting, ToChild } from './shop-child.js'
+
+const PROGRAM = new URL('./shop-child.js', import.meta.url)
+
+export interface Caller {
+  readonly ended: Promise<unknown>
+  /** Sends SIGKILL, and resolves when another process has taken its place. */
+  kill(): Promise<void>
+}
+
+type Serve = (call: Call, caller: Caller) => Promise<Response>
+
+export class Fleet {
+  /** The time that has passed since the month began. */
+  aheadMs = 0
+  #build: Build = 'good'
+  readonly #processes: { child: ChildProgram; aheadMs?: number }[] = []
+  readonly #options: readonly Setting['options'][]
+  readonly #serve: Serve
+
+  /** @param options of each process */
+  constructor(options: readonly Setting['options'][], serve: Serve) {
+    this.#options = options
+    this.#serve = serve
+  }
+
+  /** Replaces one process after the other. */
+  async deploy(build: Build): Promise<void> {
+    this.#build = build
+    for (const index of this.#options.keys()) await this.#replace(index, 'SIGTERM')
+  }
+
+  async advance(ms: number): Promise<void> {
+    this.aheadMs += ms
+    for (const { child } of this.#processes) tell(child, { aheadMs: this.aheadMs })
+    for (const index of this.#options.keys()) await this.#hasDate(index)
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#processes.map(({ child }) => child.end()))
+  }
+
+  async #replace(index: number, signal: NodeJS.Signals): Promise<void> {
+    await this.#processes[index]?.child.end(signal)
+    // A cluster would refuse that build.
+    const options = { ...this.#options[index], acceptBrokenRuns: this.#build === 'changedStep' }
+    const setting: Setting = { build: this.#build, aheadMs: this.aheadMs, options }
+    const child = new ChildProgram(PROGRAM, [JSON.stringify(setting)])
+    const caller = { ended: child.ended(), kill: () => this.#replace(index, 'SIGKILL') }
+    this.#processes[index] = { child }
+    const started = this.#processes[index]
+    // A response may be written to a process that has been killed.
+    child.process.stdin!.on('error', () => {})
+    child.output.on('line', async line => {
+      const { id, call, aheadMs } = JSON.parse(line)
+      if (call === undefined) started.aheadMs = aheadMs
+      else tell(child, { id, ...(await this.#serve(call, caller)) })
+    })
+    await this.#hasDate(index)
+  }
+
+  async #hasDate(index: number): Promise<void> {
+    const running = this.#processes[index]!
+    await until(() => running.aheadMs === this.aheadMs || !running.child.isRunning || undefined)
+    assert.ok(running.child.isRunning, `a process of the build '${this.#build}' has ended by itself`)
+  }
+}
+
+function tell(child: ChildProgram, message: ToChild): void {
+  child.process.stdin!.write(`${JSON.stringify(message)}\n`)
+}

@@ -1,0 +1,50 @@
+/**
+ * A process of the shop. It calls the providers and gets the date through lines of JSON on its standard streams.
+ *
+ * The test moves only the date, by which commands are stamped, and timers and retries become due. Leases and the timeouts of requests
+ * stay in real time, as the NATS server does.
+ */
+import { createInterface } from 'node:readline'
+import { createRuntime, type RuntimeOptions } from 'perdure'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
+import { type Build, checkoutOf, visitor } from './checkout.js'
+
+export interface Setting {
+  readonly build: Build
+  readonly aheadMs: number
+  readonly options: Omit<RuntimeOptions, 'actors'>
+}
+
+export type Response = { receipt?: string | undefined; error?: string }
+export type ToChild = { aheadMs: number } | ({ id: number } & Response)
+
+const setting: Setting = JSON.parse(process.argv[2]!)
+let { aheadMs } = setting
+const { now } = SystemClock.prototype
+SystemClock.prototype.now = function () {
+  return now.call(this) + aheadMs
+}
+
+const print = (message: object) => process.stdout.write(`${JSON.stringify(message)}\n`)
+const callers: ((response: Response) => void)[] = []
+
+createInterface({ input: process.stdin }).on('line', line => {
+  const message: ToChild = JSON.parse(line)
+  if ('id' in message) return callers[message.id]!(message)
+  aheadMs = message.aheadMs
+  print({ aheadMs })
+})
+
+const checkout = checkoutOf(setting.build, async call => {
+  const { receipt, error } = await new Promise<Response>(resolve =>
+    print({ id: callers.push(resolve) - 1, call }),
+  )
+  // The class that `fetch` throws in an outage, which must not be taken for a bug.
+  if (error !== undefined) throw new TypeError(error)
+  return receipt
+})
+
+const logger = { warn() {}, error() {} }
+const runtime = await createRuntime({ ...setting.options, actors: [checkout, visitor], logger })
+process.on('SIGTERM', () => void runtime.stop().then(() => process.exit()))
+print({ aheadMs })
