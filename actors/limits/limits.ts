@@ -97,6 +97,8 @@ export const documentedLimits = {
 
   /** Actors in the memory of a process, divided equally among its shards. The least recently used one is evicted. */
   activeActorsMax: 20_000,
+  /** Memory of those actors, each estimated at 2 KiB and six times its encoded size. Unless it is set, a quarter of the heap's limit. */
+  activeActorBytesMax: NO_LIMIT,
   /** Idle time after which an actor is evicted from memory. */
   idleMsMax: 60_000,
   /** Interval, in entries of an actor, at which a digest of its state for `perdure verify` is stored. Entries with a persisted snapshot have one too. */

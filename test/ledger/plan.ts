@@ -74,6 +74,7 @@ export function drawPlan(
     hasNewNames,
     limits: {
       ...Object.fromEntries(Object.entries(LOW_LIMITS).filter(() => random.chance(0.12))),
+      ...(seed % 11 === 0 && { activeActorBytesMax: 16 * 1024 }),
       // The calls that wait for a slot overflow the index.
       ...(seed % 4 < 2 && { queueOffersMax: 1 }),
       // A `fill` does not fail, and its record is stored in chunks.

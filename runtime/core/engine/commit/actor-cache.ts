@@ -1,11 +1,12 @@
 /**
  * Cache of committed actor instances, with approximate LRU eviction. A missing actor is loaded from its record, which
- * is always current, so eviction writes nothing. The shards of a process share the limit equally; a cache above its
- * capacity shrinks gradually.
+ * is always current, so eviction writes nothing. It is bounded by the number of actors and by their estimated bytes. The shards of a process
+ * share both limits equally; a cache with too many actors shrinks gradually.
  */
 
+import { getHeapStatistics } from 'node:v8'
 import { SetupError } from '../../../../actors/errors/errors.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
+import { type Limits, NO_LIMIT } from '../../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../../actors/model/address.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
@@ -15,6 +16,15 @@ import type { Bindings } from '../step/bindings.js'
 import { foldOnto } from '../step/history.js'
 import { loadActor } from '../step/outdated-actors.js'
 import { withoutCode } from '../step/without-code.js'
+
+const HEAP_SHARE = 0.25
+const BYTES_PER_ACTOR = 2 * 1024
+/** Decoded text takes about its encoded size, and small objects several times theirs. */
+const BYTES_PER_ENCODED_BYTE = 6
+
+function bytesOf(instance: ActorInstance | undefined): number {
+  return instance === undefined ? 0 : BYTES_PER_ACTOR + BYTES_PER_ENCODED_BYTE * instance.weight
+}
 
 interface CacheEntry {
   readonly address: Address
@@ -45,8 +55,11 @@ export class ActorCache {
   readonly #hosts: () => number
   /** Ended roots stay cached in event time, where the runtime reads each root again after its commits. */
   readonly #keepsEndedRoots: boolean
-  /** This cache's capacity, recomputed at each commit. */
-  #capacity: number
+  readonly #processBytesMax: number
+  /** This cache's share of the limits, recomputed at each commit. */
+  #capacity = 0
+  #bytesMax = 0
+  #bytes = 0
 
   constructor(
     journal: Journal,
@@ -60,7 +73,9 @@ export class ActorCache {
     this.#hosts = hosts
     this.#deploy = deploy
     this.#keepsEndedRoots = time === 'event'
-    this.#capacity = this.#currentCapacity()
+    const { activeActorBytesMax: given } = limits
+    this.#processBytesMax = given === NO_LIMIT ? HEAP_SHARE * getHeapStatistics().heap_size_limit : given
+    this.#takeShare()
   }
 
   /**
@@ -95,11 +110,18 @@ export class ActorCache {
   put(instance: ActorInstance, now: number): void {
     const { address } = instance.record
     const cached = this.#entries.get(address)
-    if (cached !== undefined) {
+    this.#bytes += bytesOf(instance) - bytesOf(cached?.instance)
+    if (cached === undefined) this.#insert(instance, now)
+    else {
       cached.instance = instance
       cached.usedAt = now
-      return
     }
+    // This actor stays even if it alone is too large, or each of its steps would need a replay.
+    while (this.#bytes > this.#bytesMax && this.#entries.size > 1) this.#evict(address)
+  }
+
+  #insert(instance: ActorInstance, now: number): void {
+    const { address } = instance.record
     const entry = { address, instance, usedAt: now, queuedAt: now, earlier: undefined, later: undefined }
     this.#entries.set(address, entry)
     this.#append(entry)
@@ -117,6 +139,7 @@ export class ActorCache {
   forgetState(address: Address): void {
     const cached = this.#entries.get(address)
     if (cached === undefined) return
+    this.#bytes -= bytesOf(cached.instance)
     cached.instance = undefined
     this.#unlink(cached)
     this.#entries.delete(address)
@@ -124,7 +147,7 @@ export class ActorCache {
 
   /** Evicts actors that have been idle for `idleMsMax`. */
   sweep(now: number): void {
-    this.#capacity = this.#currentCapacity()
+    this.#takeShare()
     const usedSince = now - this.#limits.idleMsMax
     for (let first = this.#first; first !== undefined && first.queuedAt < usedSince; first = this.#first)
       if (first.usedAt >= usedSince) this.#requeue(first)
@@ -132,20 +155,24 @@ export class ActorCache {
   }
 
   /** Evicts the first entry not used since it was queued, or else the least recently used of those examined. */
-  #evict(): void {
+  #evict(spared?: Address): void {
     let examined = 0
     let victim: CacheEntry | undefined
     for (let first = this.#first; first !== undefined; first = this.#first) {
-      if (first.usedAt === first.queuedAt) return this.forgetState(first.address)
+      const isSpared = first.address === spared
+      if (!isSpared && first.usedAt === first.queuedAt) return this.forgetState(first.address)
       this.#requeue(first)
+      if (isSpared) continue
       if (victim === undefined || first.usedAt < victim.usedAt) victim = first
       if (++examined >= this.#limits.evictionLooksMax) break
     }
     if (victim !== undefined) this.forgetState(victim.address)
   }
 
-  #currentCapacity(): number {
-    return Math.max(1, Math.floor(this.#limits.activeActorsMax / Math.max(1, this.#hosts())))
+  #takeShare(): void {
+    const hosts = Math.max(1, this.#hosts())
+    this.#capacity = Math.max(1, Math.floor(this.#limits.activeActorsMax / hosts))
+    this.#bytesMax = this.#processBytesMax / hosts
   }
 
   #requeue(entry: CacheEntry): void {

@@ -56,6 +56,22 @@ test('shards of one process share the limit, and a cache above its capacity shri
   assert.equal(cache.size, 400)
 })
 
+test('actors that grow evict others, and one above the whole share of bytes stays alone', () => {
+  const asked = { ...limits, activeActorBytesMax: 1_300_000 }
+  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked, { hosts: () => 2 })
+  let now = 0
+  const put = (key: number, weight: number) => cache.put({ ...sessionOf(`counter/${key}`), weight }, ++now)
+  for (let key = 0; key < 30; key++) put(key, 10_000)
+  assert.equal(cache.size, 10)
+  put(20, 50_000)
+  assert.equal(cache.size, 6)
+  put(30, 1_000_000)
+  assert.deepEqual([cache.size, cache.get('counter/30', now)?.weight], [1, 1_000_000])
+  put(30, 10_000)
+  for (let key = 0; key < 30; key++) put(key, 10_000)
+  assert.equal(cache.size, 10)
+})
+
 /** Counts calls of `Map.set` during `work`: one for each actor that is inserted or moved. */
 function looksOf(work: () => void): number {
   const { set } = Map.prototype

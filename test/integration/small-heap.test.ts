@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ChildProgram } from '../support/child-program.js'
+import { isSoak } from '../support/effort.js'
+import { temporaryDirectory } from '../support/journal-files.js'
+
+test('workflows that together exceed a heap of 128 MB are started, woken and ended', async t => {
+  const { path, remove } = temporaryDirectory()
+  const count = isSoak ? 50_000 : 3_500
+  const program = new URL('../support/small-heap-program.js', import.meta.url)
+  const execArgv = ['--max-old-space-size=128', '--max-semi-space-size=4']
+  const child = new ChildProgram(program, [path, String(count)], { execArgv })
+  t.after(() => child.end().then(remove))
+  assert.equal(JSON.parse(await child.ready()).done, count)
+})

@@ -1,0 +1,41 @@
+/** Starts, wakes and ends workflows with 20 KB of input each: `node --max-old-space-size=128 small-heap-program.js DIRECTORY COUNT`. */
+import assert from 'node:assert/strict'
+import { z } from 'zod'
+import { createRuntime, defineWorkflow } from '../../runtime/index.js'
+
+const AT_ONCE = 50
+const [path, count] = [process.argv[2], Number(process.argv[3])]
+
+const linesOf = (order: number) =>
+  Array.from({ length: 200 }, (_, line) => ({
+    sku: `${order}-${line}`,
+    title: `Article ${line} of the order ${order}, in blue and in size M, wrapped as a gift`,
+    cents: line,
+    count: 1,
+  }))
+
+const order = defineWorkflow({
+  type: 'order',
+  version: '1',
+  events: { PAID: z.object({}) },
+  *run({ receive }, lines: ReturnType<typeof linesOf>) {
+    yield* receive('PAID')
+    return lines.at(-1)?.sku
+  },
+})
+
+async function forAll(work: (number: number) => Promise<unknown>): Promise<void> {
+  for (let first = 0; first < count; first += AT_ONCE)
+    await Promise.all(Array.from({ length: AT_ONCE }, (_, offset) => work(first + offset)))
+}
+
+const runtime = await createRuntime({ actors: [order], path })
+await forAll(number => runtime.actor(order, `o-${number}`).start(linesOf(number)))
+await forAll(async number => {
+  const actor = runtime.actor(order, `o-${number}`)
+  await actor.send({ type: 'PAID' })
+  assert.equal(await actor.output(), `${number}-199`)
+})
+const done = await runtime.count(order, { status: 'done' })
+await runtime.stop()
+console.log(JSON.stringify({ done, residentMegabytesMax: Math.round(process.resourceUsage().maxRSS / 1024) }))
