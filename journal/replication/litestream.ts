@@ -1,8 +1,8 @@
 /**
- * Litestream 0.5 as a child process. It is configured to read the journal only in `sync` and for its periodic snapshot, so that
+ * Litestream 0.5 as a child process. Its daemon reads the journal only in `sync`, and snapshots are made by a process of their own, so that
  * replication.ts knows when the write-ahead log may be reused.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, type ExecFileOptions, execFile, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,6 +14,7 @@ import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
+import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 import { fileBytes } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
@@ -42,10 +43,60 @@ const COMMAND_MS_MAX = 30_000
 const SYNC_MS_MAX = 30 * 60_000
 const STOP_MS_MAX = 10_000
 const SNAPSHOT_LEVEL = 9
+/** The daemon's snapshots cannot be turned off. Litestream counts intervals from the year 1, so this one lasts from 1999 to 2249. */
+const NEVER = '2190000h'
 /** Its input ends when this process dies. Otherwise two Litestreams would write to one replica after a restart. */
 const WATCHDOG = 'read _; kill -9 "$0"; rm -rf "$1"'
 
-const newFolder = () => mkdtempSync(join(tmpdir(), 'perdure-litestream-'))
+interface Running {
+  readonly child: ChildProcess
+  readonly ended: Promise<unknown>
+  lastLine: string
+  errors: number
+}
+
+function newFolder(): string {
+  try {
+    return mkdtempSync(join(tmpdir(), 'perdure-litestream-'))
+  } catch (error) {
+    const message = `Litestream needs a temporary directory: set TMPDIR to a writable one (${(error as Error).message})`
+    throw new SetupError('DirectoryUnwritable', message, { directory: tmpdir() }, error)
+  }
+}
+
+/** Passes on credentials, endpoints and proxies, but not the variables that would override the configuration. */
+function environment(): NodeJS.ProcessEnv {
+  return {
+    ...process.env,
+    LOG_LEVEL: undefined,
+    LITESTREAM_CONFIG: undefined,
+    LITESTREAM_S3_DEBUG: undefined,
+  }
+}
+
+async function execute(program: string, args: string[], options: ExecFileOptions): Promise<string> {
+  try {
+    const all = { ...options, env: environment(), encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 } as const
+    return (await promisify(execFile)(program, args, all)).stdout
+  } catch (error) {
+    const { code, message, stdout = '', stderr = '' } = error as Record<string, string>
+    if (code === 'ENOENT') throw new Error(`${program} was not found: install version 0.5.10 or later`)
+    throw new Error((stdout + stderr).trim() || message)
+  }
+}
+
+/** Writes a moment of the replica at a URL, by default its newest, to a new file. @throws SetupError `JournalMissing` */
+export async function downloadReplica(
+  url: string,
+  file: string,
+  { timestamp, signal }: { readonly timestamp?: string; readonly signal?: AbortSignal },
+): Promise<void> {
+  const moment = timestamp === undefined ? [] : ['-timestamp', timestamp]
+  await execute('litestream', ['restore', ...moment, '-o', file, url], { signal }).catch((error: Error) => {
+    signal?.throwIfAborted()
+    throw new SetupError('JournalMissing', `cannot download the replica: ${error.message}`)
+  })
+}
 
 const LOCATION_SETTINGS = ['endpoint', 'host', 'account-name', 'bucket', 'path']
 
@@ -63,13 +114,14 @@ export function replicaId(replica: LitestreamOptions['replica']): string {
 }
 
 export class Litestream {
-  /** Whether it is reading the journal for a snapshot. */
-  isSnapshotting = false
+  /** The last transaction in the newest snapshot that `replica` has found; 0 if it found none. */
+  newestSnapshot = 0
   readonly #deps: LitestreamDeps
   readonly #journal: string
   /** Holds the configuration and the socket, whose path must be short. */
   #folder = newFolder()
-  #running: { readonly child: ChildProcess; readonly ended: Promise<unknown> } | undefined
+  #running: Running | undefined
+  #snapshotter: ChildProcess | undefined
   #firstSync: Promise<unknown> | undefined
   readonly #closing = new AbortController()
 
@@ -81,13 +133,15 @@ export class Litestream {
   /** It is complete if its files cover all transactions from the first to its newest, as a restore requires. */
   async replica(): Promise<{ state: 'empty' | 'incomplete' | 'complete'; writtenAt: number }> {
     const rows = (await this.#run(['ltx', '-level', 'all'])).matchAll(
-      /^\d+\s+(\w{16})\s+(\w{16})\s+\d+\s+(\S+)/gm,
+      /^(\d+)\s+(\w{16})\s+(\w{16})\s+\d+\s+(\S+)/gm,
     )
-    const files = [...rows].map(([, first, last, created = '']) => ({
+    const files = [...rows].map(([, level, first, last, created = '']) => ({
+      isSnapshot: Number(level) === SNAPSHOT_LEVEL,
       at: Date.parse(created),
       first: Number(`0x${first}`),
       last: Number(`0x${last}`),
     }))
+    this.newestSnapshot = Math.max(0, ...files.filter(file => file.isSnapshot).map(file => file.last))
     const writtenAt = files.reduce((newest, { at }) => Math.max(newest, at), 0)
     let reached = 0
     for (const { first, last } of files.sort((a, b) => a.first - b.first)) {
@@ -107,28 +161,72 @@ export class Litestream {
     await this.#run(['reset'])
   }
 
-  /** Its next sync copies the whole journal, provided that the write-ahead log has been emptied since it last ran. */
+  /**
+   * Starts the daemon, which makes a snapshot only if the replica has none. If the write-ahead log has been emptied since Litestream last
+   * ran, the next sync copies the whole journal. Otherwise it continues from the replica's last transaction.
+   */
   async start(): Promise<void> {
     await this.reset()
-    // Detached, so that Ctrl-C does not end it before the last commit.
-    const child = spawn(this.#program, ['replicate', ...this.#configure()], { detached: true })
-    await once(child, 'spawn')
-    const watchdog = spawn('/bin/sh', ['-c', WATCHDOG, String(child.pid), this.#folder], { detached: true })
-    child.once('exit', () => watchdog.kill('SIGKILL'))
-    const ended = once(child, 'close')
-    this.#running = { child, ended }
-    await once(watchdog, 'spawn')
-    const timeout = setTimeout(() => child.kill('SIGKILL'), COMMAND_MS_MAX)
-    let last = ''
+    let timeout: NodeJS.Timeout | undefined
     await new Promise<void>((ready, reject) => {
-      for (const input of [child.stdout, child.stderr])
-        createInterface({ input }).on('line', line => {
-          last = line
-          if (line.includes('msg="initialized db"')) ready()
-          this.#read(line)
-        })
-      ended.then(() => reject(new Error(`it ended at its start: ${last}`)), reject)
+      const running = this.#spawn(this.#configure('daemon'), ready)
+      this.#running = running
+      timeout = setTimeout(() => running.child.kill('SIGKILL'), COMMAND_MS_MAX)
+      void running.ended.then(() => reject(new Error(`it ended at its start: ${running.lastLine}`)))
     }).finally(() => clearTimeout(timeout))
+  }
+
+  /**
+   * Syncs, uploads a snapshot and deletes expired files, while the daemon is stopped. Blocks until the journal is open. Failures go to
+   * `onError`, and `replica` tells whether the snapshot was made.
+   */
+  snapshot(openMsMax: number): Promise<unknown> {
+    const { child, ended } = this.#untilOpen(openMsMax, () =>
+      this.#spawn([...this.#configure('command'), '-once', '-force-snapshot', '-enforce-retention']),
+    )
+    this.#snapshotter = child
+    // It may copy the whole journal twice: for its sync, and for the snapshot.
+    const timeout = setTimeout(() => this.abortSnapshot(), 2 * SYNC_MS_MAX)
+    return ended.finally(() => clearTimeout(timeout))
+  }
+
+  abortSnapshot(): void {
+    this.#snapshotter?.kill('SIGKILL')
+  }
+
+  #spawn(flags: readonly string[], onReady?: () => void): Running {
+    // Detached, so that Ctrl-C does not end it before the last commit.
+    const child = spawn(this.#program, ['replicate', ...flags], { detached: true, env: environment() })
+    const onError = ({ message }: Error): void => {
+      this.#deps.onError(message)
+      child.kill('SIGKILL')
+    }
+    const running = { child, ended: once(child, 'close').catch(onError), lastLine: '', errors: 0 }
+    if (child.pid === undefined) throw new Error(`${this.#program} could not be started`)
+    const watchdog = spawn('/bin/sh', ['-c', WATCHDOG, String(child.pid), this.#folder], { detached: true })
+    watchdog.once('error', onError)
+    child.once('exit', () => watchdog.kill('SIGKILL'))
+    for (const input of [child.stdout, child.stderr])
+      createInterface({ input }).on('line', line => {
+        running.lastLine = line
+        if (line.includes('msg="initialized db"')) onReady?.()
+        if (!/level=(WARN|ERROR)|^panic|^Error/.test(line)) return
+        running.errors++
+        this.#deps.onError(line)
+      })
+    return running
+  }
+
+  #untilOpen<Result>(msMax: number, open: () => Result): Result {
+    // Litestream creates this folder once it has its read lock.
+    const folder = dirname(journalFiles(dirname(this.#journal)).litestreamPages)
+    rmSync(folder, { recursive: true, force: true })
+    const result = open()
+    const [cell, end] = [new Int32Array(new SharedArrayBuffer(4)), performance.now() + msMax]
+    while (!existsSync(folder) && performance.now() < end) Atomics.wait(cell, 0, 0, 1)
+    if (!existsSync(folder))
+      this.#deps.onError(`it has not opened the journal within ${msMax} ms; commits go on`)
+    return result
   }
 
   /** It opens the journal at its first sync. Returns a function that requests this sync, and blocks until the journal is open. */
@@ -138,19 +236,13 @@ export class Litestream {
     socket.setTimeout(SYNC_MS_MAX, () => socket.destroy()).resume()
     // The next sync reports what has failed.
     const closed = once(socket, 'close').catch(() => {})
-    return () => {
-      // Litestream creates this folder once it has its read lock.
-      const folder = dirname(journalFiles(dirname(this.#journal)).litestreamPages)
-      rmSync(folder, { recursive: true, force: true })
-      const body = JSON.stringify({ path: this.#journal })
-      // Unlike `request`, a connected socket writes without a turn of the event loop.
-      socket.write(`POST /sync HTTP/1.0\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
-      this.#firstSync = closed
-      const [cell, end] = [new Int32Array(new SharedArrayBuffer(4)), performance.now() + msMax]
-      while (!existsSync(folder) && performance.now() < end) Atomics.wait(cell, 0, 0, 1)
-      if (!existsSync(folder))
-        this.#deps.onError(`it has not opened the journal within ${msMax} ms; commits go on`)
-    }
+    const body = JSON.stringify({ path: this.#journal })
+    return () =>
+      this.#untilOpen(msMax, () => {
+        // Unlike `request`, a connected socket writes without a turn of the event loop.
+        socket.write(`POST /sync HTTP/1.0\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
+        this.#firstSync = closed
+      })
   }
 
   /** Has it read the write-ahead log to its end; it uploads in the background. */
@@ -170,10 +262,12 @@ export class Litestream {
   /**
    * Ends it after a last upload. Its own command `stop` would keep a position in the old write-ahead log in memory.
    * @param onFailed is called if it could not read the last commits, as when it had died.
+   * @returns whether the replica certainly has all that the daemon has read
    */
-  async stop(onFailed: (error: Error) => void): Promise<void> {
-    if (this.#running === undefined) return
-    const { child, ended } = this.#running
+  async stop(onFailed: (error: Error) => void): Promise<boolean> {
+    const running = this.#running
+    if (running === undefined) return false
+    const { child, ended, errors } = running
     const timeout = setTimeout(() => {
       this.#deps.onError(`its last upload took more than ${STOP_MS_MAX} ms, and was given up`)
       child.kill('SIGKILL')
@@ -184,9 +278,9 @@ export class Litestream {
     await ended
     clearTimeout(timeout)
     this.#running = undefined
-    this.isSnapshotting = false
     // Its local files are copies of pages, which an erasure must not leave behind.
     await this.reset().catch((error: Error) => this.#deps.onError(error.message))
+    return child.exitCode === 0 && running.errors === errors
   }
 
   /** Ends it without touching the directory or the replica, which may belong to another runtime by now. */
@@ -209,51 +303,43 @@ export class Litestream {
     return this.#deps.program ?? 'litestream'
   }
 
-  #read(line: string): void {
-    const isFailure = line.includes('msg="compaction failed"') && line.includes(`level=${SNAPSHOT_LEVEL}`)
-    if (line.includes('msg=snapshot ')) this.isSnapshotting = true
-    if (line.includes('msg="snapshot complete"') || isFailure) this.isSnapshotting = false
-    if (/level=(WARN|ERROR)|^panic/.test(line)) this.#deps.onError(line)
-  }
-
   /** Returns the flags for the configuration, which is written again if the system has cleaned its temporary directory. */
-  #configure(): string[] {
+  #configure(use: 'daemon' | 'command'): string[] {
     if (!existsSync(this.#folder)) this.#folder = newFolder()
-    const file = join(this.#folder, 'config.yml')
+    const file = join(this.#folder, `${use}.yml`)
     // JSON is valid YAML.
-    if (fileBytes(file) === 0) writeFileSync(file, JSON.stringify(this.#settings()))
+    if (fileBytes(file) === 0) writeFileSync(file, JSON.stringify(this.#settings(use === 'daemon')))
     // A `$` in a path or a password is no variable.
     return ['-no-expand-env', '-config', file]
   }
 
-  #settings(): object {
+  #settings(isDaemon: boolean): object {
     const { replica, config, walPages } = this.#deps
     const db = {
       path: this.#journal,
       replica: typeof replica === 'string' ? { url: replica } : replica,
       'monitor-interval': '0s',
       'checkpoint-interval': '0s',
-      'min-checkpoint-page-count': walPages,
+      // Despite the pin, the next write reuses a log that is checkpointed to its end. Litestream writes after each of its checkpoints, so
+      // a checkpoint before the snapshot rules that out during the snapshot.
+      'min-checkpoint-page-count': isDaemon ? walPages : 1,
       'truncate-page-n': 2 ** 31 - 1,
       'busy-timeout': '5s',
     }
-    const own = { dbs: [db], socket: { enabled: true, path: this.#socket }, logging: { level: 'debug' } }
-    return { 'sync-interval': '100ms', ...config, ...own }
+    const own = { dbs: [db], socket: { enabled: isDaemon, path: this.#socket }, logging: { level: 'info' } }
+    const forUse = isDaemon
+      ? { snapshot: { ...Object(config?.snapshot), interval: NEVER } }
+      : { exec: undefined }
+    return { 'sync-interval': '100ms', ...config, ...own, ...forUse }
   }
 
   async #run(words: readonly string[], timeout = COMMAND_MS_MAX): Promise<string> {
     const { signal } = this.#closing
     signal.throwIfAborted()
-    const args = [...words, ...this.#configure(), this.#journal]
-    const options = { timeout, signal, maxBuffer: 64 * 1024 * 1024 }
-    try {
-      return (await promisify(execFile)(this.#program, args, options)).stdout
-    } catch (error) {
-      const { code, message, stdout = '', stderr = '' } = error as Record<string, string>
-      if (code === 'ENOENT')
-        throw new Error(`${this.#program} was not found: install version 0.5.10 or later`)
-      throw new Error((stdout + stderr).trim() || message)
-    }
+    return execute(this.#program, [...words, ...this.#configure('command'), this.#journal], {
+      timeout,
+      signal,
+    })
   }
 
   #request<Reply>(path: string, body?: object): Promise<Reply> {

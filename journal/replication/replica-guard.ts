@@ -14,10 +14,33 @@ import { type JournalFiles, journalFiles } from '../files/directory.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { readFingerprint } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import type { Litestream } from './litestream.js'
+import { Litestream, type LitestreamOptions } from './litestream.js'
 
 /** The type of the fingerprints that hold the marks. Backups and restores carry fingerprints along. */
 const MARK = '$replica'
+
+const ADVICE =
+  "restore the replica into an empty directory with 'perdure restore REPLICA_URL DIRECTORY', or name an empty replica to continue with this directory"
+
+export function refuseStart(error: Error): never {
+  if (error instanceof SetupError) throw error
+  throw new SetupError('InvalidDefinition', `cannot run Litestream: ${error.message}`)
+}
+
+/** Refuses a new directory before a journal is created in it, which would be in the way of a restore. @throws SetupError */
+export async function assertNothingToRestore(directory: string, options: LitestreamOptions): Promise<void> {
+  const { journal: file } = journalFiles(directory)
+  if (existsSync(file)) return
+  const litestream = new Litestream({ ...options, journal: file, walPages: 1, onError() {} })
+  const { state } = await litestream
+    .replica()
+    .catch(refuseStart)
+    .finally(() => litestream.close())
+  if (state !== 'empty')
+    throw new SetupError('JournalMissing', `${file} is missing, but its replica is not empty: ${ADVICE}`, {
+      file,
+    })
+}
 
 export class ReplicaGuard {
   /** Whether the journal may be replicated. */
@@ -112,10 +135,6 @@ export class ReplicaGuard {
 
   #refusal(reason: string): SetupError {
     const { journal: file } = this.#files
-    return new SetupError(
-      'JournalMissing',
-      `${file} ${reason}: restore the replica with 'litestream restore' and 'perdure restore', or name an empty one to continue with this directory`,
-      { file },
-    )
+    return new SetupError('JournalMissing', `${file} ${reason}: ${ADVICE}`, { file })
   }
 }

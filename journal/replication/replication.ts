@@ -5,7 +5,10 @@
  * transaction right before a checkpoint may not be replicated. So an open read, the pin, keeps SQLite from reusing the log. It is released
  * only for a sync during which the writer waits at a gate.
  *
- * Invariants: while Litestream runs, the log is pinned or the writer waits. Before it starts, the log is emptied, and the journal has
+ * The daemon's own snapshots race with its checkpoints. So for a snapshot it is stopped, another process of Litestream makes the snapshot, and
+ * the daemon starts again. The log stays pinned, so each continues where the last has ended.
+ *
+ * Invariants: while Litestream runs, the log is pinned or the writer waits. Before any other start, the log is emptied, and the journal has
  * new connections. While it opens the journal, no thread uses the log's index: if the host has dropped the locks, Litestream truncates the
  * index and builds it again, and an access in between would kill this process with SIGBUS.
  */
@@ -17,7 +20,8 @@ import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writ
 import { WriterGate } from '../sqlite/writer/writer-gate.js'
 import { readingThreads, withoutQueries } from '../threads/reading-threads.js'
 import { Litestream, type LitestreamOptions, replicaId } from './litestream.js'
-import { ReplicaGuard } from './replica-guard.js'
+import { ReplicaGuard, refuseStart } from './replica-guard.js'
+import { SnapshotSchedule } from './snapshot-schedule.js'
 
 /** Longest time for which commits wait for a WAL checkpoint. */
 const GATE_MS_MAX = 1_000
@@ -25,12 +29,17 @@ const GATE_MS_MAX = 1_000
 const READERS_MS_MAX = 2_000
 const RETRY_MS_MAX = 60_000
 const LAG_MS_MAX = 60_000
-/** Longest time for which the start or the stop of a runtime waits for the check of its replica. */
+/** Longest time for which the start or the stop of a runtime waits for the check of its replica, or for a snapshot. */
 const GUARD_MS_MAX = 5_000
 /** Syncs after which a replica that was incomplete at the start is checked again. */
 const RECHECK_SYNCS = 10
 const BUSY = 'it cannot start during a backup, a compaction or another long read of the journal'
+const NO_SNAPSHOT = 'a snapshot was not completed, and will be repeated'
 const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
+
+function briefly(work: Promise<void>): Promise<void> {
+  return Promise.race([work, delay(GUARD_MS_MAX, undefined, { ref: false })])
+}
 
 export interface ReplicationDeps {
   readonly directory: string
@@ -51,6 +60,9 @@ export class Replication {
   readonly #litestream: Litestream
   readonly #newLitestream: () => Litestream
   readonly #guard: ReplicaGuard
+  readonly #schedule: SnapshotSchedule
+  /** Set during a snapshot, until the daemon runs again or its restart is scheduled. */
+  #snapshotting: Promise<void> | undefined
   readonly #walPages: number
   #pin: Connection | undefined
   #gate: WriterGate | undefined
@@ -75,6 +87,7 @@ export class Replication {
     this.#walPages = Math.ceil(limits.walBytesMax / Number(deps.db().value('PRAGMA page_size')))
     this.#newLitestream = () => new Litestream({ ...options, journal, walPages: this.#walPages, onError })
     this.#litestream = this.#newLitestream()
+    this.#schedule = new SnapshotSchedule(options, deps.directory)
     this.#guard = new ReplicaGuard(this.#litestream, replicaId(options.replica), deps.directory, () =>
       deps.db(),
     )
@@ -104,19 +117,17 @@ export class Replication {
     return this.#inTurn(async () => {
       await this.#guard.claim(journal, uniqueId)
       // A replica that is slow or unreachable does not keep the runtime from starting.
-      await this.#checkBriefly().catch(async (error: Error) => {
+      await briefly(this.#guard.check()).catch(async (error: Error) => {
         if (error instanceof SetupError) throw error
         await this.#litestream.reset()
         this.#report(error.message)
       })
+      if (this.#guard.hasFoundGaps) this.#schedule.request()
       // After a crash, the connections may have mapped a longer index than Litestream would build.
       this.#deps.lockAgain()
       await this.#start()
       this.#checkLater()
-    }).catch((error: Error) => {
-      if (error instanceof SetupError) throw error
-      throw new SetupError('InvalidDefinition', `cannot run Litestream: ${error.message}`)
-    })
+    }).catch(refuseStart)
   }
 
   /** Stops Litestream, runs `work`, which must open new connections, and starts Litestream anew: later, if `work` fails. */
@@ -177,14 +188,10 @@ export class Replication {
 
   /** For a Litestream that has failed. */
   async #runOnce(): Promise<void> {
-    await this.#checkBriefly()
+    await briefly(this.#guard.check())
     if (!this.#guard.isPassed) throw new Error('the check of the replica has not ended')
     if (!this.#deps.lockAgain()) throw new Error(BUSY)
     await this.#start().finally(() => this.#stop())
-  }
-
-  #checkBriefly(): Promise<void> {
-    return Promise.race([this.#guard.check(), delay(GUARD_MS_MAX, undefined, { ref: false })])
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {
@@ -197,8 +204,15 @@ export class Replication {
     if (this.#endIfLost()) return
     const stops = this.#stops
     const isCurrent = () => stops === this.#stops && !this.#isEnded
-    await this.#guard.check().catch((error: Error) => isCurrent() && this.#retryLater(error))
-    if (!isCurrent() || !this.#guard.isPassed) return
+    try {
+      await this.#guard.check()
+      // The snapshot may have been deleted.
+      await this.#litestream.replica()
+    } catch (error) {
+      if (isCurrent()) this.#retryLater(error as Error)
+      return
+    }
+    if (!isCurrent()) return
     const lock = async () => {
       if (!this.#deps.lockAgain()) throw new Error(BUSY)
     }
@@ -228,6 +242,62 @@ export class Replication {
     // Otherwise Litestream may find its last position in the log, and continue there although it has missed commits.
     if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
+    const { newestSnapshot } = this.#litestream
+    const needsSnapshot = newestSnapshot === 0 || this.#schedule.isDue(newestSnapshot)
+    await (needsSnapshot && !this.#isEnded ? briefly(this.#beginSnapshot()) : this.#startDaemon())
+  }
+
+  /** Replaces the running daemon by a snapshot. Call it between two syncs. */
+  async #interruptForSnapshot(): Promise<void> {
+    let isLocked = false
+    // If the host has dropped the locks, an ending Litestream would take itself for the last connection. Its read lock stands in for the pin.
+    await this.#afterReaders(async () => {
+      this.#unpin()
+      isLocked = this.#deps.lockAgain()
+      this.#movePin()
+    })
+    if (!isLocked) {
+      this.#schedule.postpone(RETRY_MS_MAX)
+      return this.#syncAfter(0)
+    }
+    if (!(await this.#litestream.stop(({ message }) => this.#report(message))))
+      throw new Error('it did not stop cleanly for a snapshot')
+    void this.#beginSnapshot()
+  }
+
+  #beginSnapshot(): Promise<void> {
+    this.#snapshotting = this.#snapshot()
+      .catch((error: Error) => this.#retryLater(error))
+      .finally(() => {
+        this.#snapshotting = undefined
+      })
+    return this.#snapshotting
+  }
+
+  async #snapshot(): Promise<void> {
+    const [litestream, { limits, onError }] = [this.#litestream, this.#deps]
+    const before = litestream.newestSnapshot
+    let ended: Promise<unknown> | undefined
+    const open = (): void => {
+      ended = litestream.snapshot(limits.replicaOpenMsMax)
+    }
+    await this.#afterReaders(() => this.#whileWriterWaits(open)).finally(() => ended)
+    if (this.#endIfLost()) return
+    await litestream.reset()
+    const listed = litestream.replica().then(() => {})
+    await (this.#isEnded ? briefly(listed) : listed)
+    const newest = litestream.newestSnapshot
+    if (newest === 0 && !this.#isEnded) throw new Error(NO_SNAPSHOT)
+    if (newest !== before)
+      await this.#schedule.noteMade(newest).catch(({ message }: Error) => onError(message))
+    else {
+      onError(NO_SNAPSHOT)
+      this.#schedule.postpone(limits.replicaCheckMs)
+    }
+    await this.#startDaemon()
+  }
+
+  async #startDaemon(): Promise<void> {
     await this.#litestream.start()
     const open = await this.#litestream.prepareOpen(this.#deps.limits.replicaOpenMsMax)
     await this.#afterReaders(() => this.#whileWriterWaits(open))
@@ -253,6 +323,11 @@ export class Replication {
     const onFailed = ({ message }: Error): void => {
       this.#failures ||= 1
       if (this.#isEnded) this.#report(`its last sync has failed: ${message}`)
+    }
+    if (this.#snapshotting !== undefined) {
+      if (this.#deps.hasFiles()) await briefly(this.#snapshotting)
+      this.#litestream.abortSnapshot()
+      await this.#snapshotting
     }
     this.#stops++
     clearTimeout(this.#timer)
@@ -281,16 +356,19 @@ export class Replication {
     }, ms)
   }
 
-  /** Litestream reports neither that it hangs, nor that files of its replica were deleted. At a start it replaces a missing snapshot. */
+  /** Litestream reports neither that it hangs, nor that files of its replica were deleted. */
   async #check(): Promise<void> {
     const hadFoundGaps = this.#hasFoundGaps
-    if (this.#uploadedAt !== undefined)
+    // A snapshot deletes expired files, which a listing could take for a gap.
+    if (this.#uploadedAt !== undefined && this.#snapshotting === undefined)
       this.#hasFoundGaps = (await this.#litestream.replica()).state !== 'complete'
     const { problem } = this
     if (this.#isEnded || problem === undefined) return
     this.#deps.onError(problem)
     // Only once, since the snapshot may take longer than the time between two checks.
-    if (this.#hasFoundGaps && !hadFoundGaps) await this.#restart()
+    if (!this.#hasFoundGaps || hadFoundGaps) return
+    this.#schedule.request()
+    await this.#restart()
   }
 
   #retryLater({ message }: Error): void {
@@ -299,30 +377,39 @@ export class Replication {
   }
 
   #restartLater(): void {
-    if (this.#isEnded) return
     const ms = Math.min(RETRY_MS_MAX, this.#deps.limits.replicaSyncMs * 2 ** this.#failures++)
-    this.#timer = setTimeout(() => this.#restart(), ms)
+    clearTimeout(this.#timer)
+    if (!this.#isEnded) this.#timer = setTimeout(() => this.#restart(), ms)
   }
 
   #syncAfter(ms: number): void {
     const stops = this.#stops
     const isCurrent = () => stops === this.#stops
+    clearTimeout(this.#timer)
     this.#timer = setTimeout(async () => {
       if (this.#endIfLost()) return
       const nextAt = performance.now() + this.#deps.limits.replicaSyncMs
       try {
         await this.#sync(isCurrent)
-        if (isCurrent()) this.#syncAfter(Math.max(0, nextAt - performance.now()))
+        if (this.#isTimeForSnapshot())
+          await this.#inTurn(async () => (isCurrent() ? this.#interruptForSnapshot() : undefined))
+        else if (isCurrent()) this.#syncAfter(Math.max(0, nextAt - performance.now()))
       } catch (error) {
         if (isCurrent()) this.#retryLater(error as Error)
       }
     }, ms)
   }
 
+  /** A snapshot waits while uploads are behind, since the daemon could not finish them at its stop. */
+  #isTimeForSnapshot(): boolean {
+    const isUpToDate = (this.#uploadedAt ?? 0) > Math.max(this.#lastError?.at ?? 0, Date.now() - GUARD_MS_MAX)
+    return isUpToDate && this.#schedule.isDue(this.#litestream.newestSnapshot)
+  }
+
   async #sync(isCurrent: () => boolean): Promise<void> {
     const litestream = this.#litestream
     // A checkpoint copies up to the pin. So this sync does most of the copying, while commits continue.
-    if (!litestream.isSnapshotting) this.#movePin()
+    this.#movePin()
     await litestream.sync()
     this.#uploadedAt = (await litestream.uploadedAt()) ?? this.#uploadedAt
     this.#failures = 0
@@ -333,7 +420,7 @@ export class Replication {
     const open = () => this.#gate === gate && this.openGate()
     let timeout: NodeJS.Timeout | undefined
     try {
-      if (!(await gate.close(this.#deps.writing)) || this.#gate !== gate || litestream.isSnapshotting) return
+      if (!(await gate.close(this.#deps.writing)) || this.#gate !== gate) return
       this.#unpin()
       const synced = litestream.sync()
       await new Promise((resolve, reject) => {
