@@ -1,5 +1,11 @@
 /** Everything that the runtime may import from `journal/`. */
-export { atomicDirectory, backupJournal, restoreJournal } from './backup/backup.js'
+export {
+  atomicDirectory,
+  backupJournal,
+  isReplicaUrl,
+  restoredDirectory,
+  restoreJournal,
+} from './backup/backup.js'
 export { checkIntegrity, type JournalIntegrity } from './backup/integrity.js'
 export { manifestFile, readManifest } from './backup/jobs.js'
 export { lastBackupAt } from './backup/last-backup.js'
@@ -10,6 +16,7 @@ export { listedActor, matches, runToCompletion, statePaths } from './common/quer
 export type { Durability } from './files/database.js'
 export { journalFiles, syncDirectory, syncFile } from './files/directory.js'
 export {
+  assertNotHeldElsewhere,
   type Holder,
   lockedError,
   lockedSessions,
@@ -20,6 +27,7 @@ export {
 export { JournalBuilder } from './rebuild/journal-builder.js'
 export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/journal-source.js'
 export type { LitestreamOptions } from './replication/litestream.js'
+export { assertNothingToRestore } from './replication/replica-guard.js'
 export type { Replication } from './replication/replication.js'
 export { commitForm } from './segment/commit-bytes.js'
 export { entryHead } from './segment/heads.js'

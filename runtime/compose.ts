@@ -10,7 +10,14 @@ import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { Journal } from '../actors/ports/journal.js'
 import type { ClusterOptions } from '../cluster/index.js'
-import { journalFiles, type LitestreamOptions, openJournal, type SqliteJournal } from '../journal/index.js'
+import {
+  assertNotHeldElsewhere,
+  assertNothingToRestore,
+  journalFiles,
+  type LitestreamOptions,
+  openJournal,
+  type SqliteJournal,
+} from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import type { RunningInspector } from './addons/inspector/inspect-server.js'
 import { type Outbox, outboxStore } from './addons/outbox/store.js'
@@ -325,6 +332,7 @@ async function createSharedRuntime(
   // For the checks against the journal, which register the earlier versions that a definition continues.
   const checked = new Bindings(actors, { builtIn: builtInDefinitions() })
   const { acceptBrokenRuns } = given
+  await assertNotHeldElsewhere(path)
   const { startSharedRuntime } = await import('./hosts/embedded/shared-runtime.js')
   const runtime = await startSharedRuntime({
     ...deps,
@@ -386,6 +394,8 @@ export async function createEmbeddedRuntime(
   const { path = DEFAULT_PATH, inspect, acceptLoss, onFailed } = options
   const engine = await engineOptions(options)
   const { clock, limits, logger } = engine
+  await assertNotHeldElsewhere(path)
+  if (options.litestream !== undefined) await assertNothingToRestore(path, options.litestream)
   let journal: SqliteJournal | undefined
   const openJournal = () => {
     journal = openDataDirectory({ path, clock, limits, logger, holder: thisProcess(), ownThread, acceptLoss })
@@ -453,6 +463,7 @@ async function createMemberRuntime(
   isTried = false,
 ): Promise<Owner> {
   const { path = DEFAULT_PATH, inspect, acceptBrokenRuns } = options
+  await assertNotHeldElsewhere(path)
   const { createMember } = await import('./hosts/member/compose-cluster.js')
   const engine = await engineOptions(options)
   const relay = await relayFor(options, engine)

@@ -9,13 +9,24 @@
  * idempotency keys, whatever happened since. Running it beside the original duplicates every actor.
  */
 
-import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, statSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
 import { translated } from '../files/database.js'
 import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files/directory.js'
 import { assertNotLocked } from '../files/lock.js'
+import { downloadReplica } from '../replication/litestream.js'
 import { readByThread } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
 import { type BackupJob, isBareJournal, readManifest } from './jobs.js'
@@ -24,7 +35,14 @@ import { type BackupJob, isBareJournal, readManifest } from './jobs.js'
 const BACKUP_STEP_PAGES = 256
 const BACKUP_SYNC_BYTES = 2 * 1024 * 1024
 
+/** Where a directory that cannot be replaced is filled. */
+const INSIDE = '.unfinished'
+/** A directory with only these counts as empty for a restore. A new volume has the second, and a refused start with `ifHeld` leaves the third. */
+const WITHOUT_DATA = [INSIDE, 'lost+found', 'election.db']
+
 export interface CopyOptions {
+  /** The moment of a replica to restore, in RFC 3339. Default: its newest. */
+  readonly timestamp?: string
   /** Aborts the copy and removes its files. */
   readonly signal?: AbortSignal
   /** Changes the copy before it gets its name. */
@@ -40,8 +58,12 @@ export function backupJournal(from: string, to: string, options: CopyOptions = {
   return copy('backup', from, to, options)
 }
 
+export function isReplicaUrl(backup: string): boolean {
+  return /^[a-z][a-z\d]+:\/\//.test(backup)
+}
+
 /**
- * Creates a data directory from a backup or a bare journal file, after verifying it and every commit.
+ * Creates a data directory from a backup, a bare journal file or the URL of a replica, after verifying it and every commit.
  * @throws SetupError `JournalMissing` if there is no backup, `JournalCorrupt` or `JournalTruncated` if it is damaged,
  *   `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`, `JournalFull`; the signal's reason.
  */
@@ -50,7 +72,7 @@ export async function restoreJournal(
   directory: string,
   options: CopyOptions = {},
 ): Promise<BackedUp> {
-  if (!isBareJournal(backup)) {
+  if (!isReplicaUrl(backup) && !isBareJournal(backup)) {
     readManifest(backup)
     assertNotLocked(backup)
   }
@@ -61,18 +83,22 @@ function copy(
   kind: BackupJob['kind'],
   from: string,
   to: string,
-  { signal, amend }: CopyOptions,
+  { signal, amend, timestamp }: CopyOptions,
 ): Promise<BackedUp> {
-  return atomicDirectory(to, async unfinished => {
+  const create = kind === 'restore' ? restoredDirectory : atomicDirectory
+  return create(to, async unfinished => {
     signal?.throwIfAborted()
+    const download = isReplicaUrl(from) ? join(unfinished, 'download', 'replica.db') : undefined
+    if (download !== undefined) await downloadReplica(from, download, { signal, timestamp })
     const job: BackupJob = {
       kind,
-      from,
+      from: download ?? from,
       to: unfinished,
       stepPages: BACKUP_STEP_PAGES,
       syncBytes: BACKUP_SYNC_BYTES,
     }
     const copied = await readByThread(from, inWorker<BackedUp>('copy', job, `a ${kind}`, signal))
+    if (download !== undefined) rmSync(dirname(download), { recursive: true })
     await amend?.(unfinished)
     return copied
   })
@@ -115,6 +141,45 @@ export async function atomicDirectory<Filled>(
   }
 }
 
+/** As `atomicDirectory`, for a data directory. An empty one that cannot be replaced, such as the root of a volume, is filled from within. */
+export async function restoredDirectory<Filled>(
+  directory: string,
+  fill: (unfinished: string) => Promise<Filled>,
+): Promise<Filled> {
+  const target = resolve(directory)
+  if (!mustStay(target)) return atomicDirectory(target, fill)
+  assertEmpty(target, WITHOUT_DATA)
+  const [unfinished, { journal, highWater }] = [join(target, INSIDE), journalFiles(target)]
+  begin(unfinished)
+  try {
+    const filled = await fill(unfinished)
+    assertEmpty(target, WITHOUT_DATA)
+    // No runtime starts on a mark without its journal, so none starts on a part of the files.
+    const [first, last] = [basename(highWater), basename(journal)]
+    const others = readdirSync(unfinished).filter(name => name !== first && name !== last)
+    for (const name of [first, ...others, last]) {
+      renameSync(join(unfinished, name), join(target, name))
+      syncDirectory(journal)
+    }
+    return filled
+  } catch (error) {
+    throw translated(error, journal)
+  } finally {
+    discard(unfinished)
+  }
+}
+
+function mustStay(target: string): boolean {
+  const stat = statSync(target, { throwIfNoEntry: false })
+  if (stat?.isDirectory() !== true) return false
+  try {
+    accessSync(dirname(target), constants.W_OK)
+  } catch {
+    return true
+  }
+  return stat.dev !== statSync(dirname(target)).dev || readdirSync(target).length > 0
+}
+
 /** Does not throw, which would hide why the copy failed. */
 function discard(unfinished: string): void {
   // The first needs no file descriptor.
@@ -151,19 +216,22 @@ function assertFree(target: string): void {
     throw new SetupError('DirectoryUnwritable', `${target} is a file: expected a new or empty directory`, {
       directory: target,
     })
-  const [found] = readdirSync(target)
-  if (found !== undefined) {
-    assertNotLocked(target)
-    throw new SetupError(
-      'DirectoryNotEmpty',
-      `${target} is not empty: expected a new or empty directory, found '${found}' in it`,
-      { directory: target, found },
-    )
-  }
+  assertEmpty(target, [])
   if (stat.dev !== statSync(dirname(target)).dev)
     throw new SetupError(
       'DirectoryUnwritable',
       `${target} is a mount point and cannot be replaced: use a subdirectory of it`,
       { directory: target },
     )
+}
+
+function assertEmpty(target: string, ignored: readonly string[]): void {
+  const found = readdirSync(target).find(name => !ignored.includes(name))
+  if (found === undefined) return
+  assertNotLocked(target)
+  throw new SetupError(
+    'DirectoryNotEmpty',
+    `${target} is not empty: expected a new or empty directory, found '${found}' in it`,
+    { directory: target, found },
+  )
 }

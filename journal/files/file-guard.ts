@@ -9,7 +9,6 @@ import { closeSync, openSync, readSync, statSync, writeSync } from 'node:fs'
 import { SetupError } from '../../actors/errors/errors.js'
 import { inodeOf } from './database.js'
 import { IS_WINDOWS, type JournalFiles } from './directory.js'
-import { holderText } from './lock.js'
 import { inodeOfLog, restoreLog } from './log-links.js'
 
 /** SQLite's index of the log begins with two copies of its header (sqlite.org/walformat.html). */
@@ -29,6 +28,8 @@ export class FileGuard {
   readonly #logInode: number | undefined
   /** When the holder's file had last changed at the time it was read. */
   #holderChangedAt: number | undefined
+  /** Stays open: the file is read again after each touch, when the host may have no file descriptor left. */
+  #holderFile: { readonly fd: number; readonly inode: number } | undefined
   /** Stays open, since closing it would drop SQLite's locks. */
   #index: number | undefined
   /** SQLite has no locks on this file. */
@@ -79,11 +80,21 @@ export class FileGuard {
   }
 
   #isHolder(): boolean {
-    const changedAt = statSync(this.#files.holder, MAY_BE_MISSING)?.ctimeMs
-    if (changedAt === undefined) return false
-    if (changedAt !== this.#holderChangedAt && holderText(this.#files) !== this.#holder) return false
-    this.#holderChangedAt = changedAt
+    const stat = statSync(this.#files.holder, MAY_BE_MISSING)
+    if (stat === undefined) return false
+    if (stat.ctimeMs === this.#holderChangedAt) return true
+    if (stat.ino !== this.#holderFile?.inode) this.#closeHolderFile()
+    this.#holderFile ??= { fd: openSync(this.#files.holder, 'r'), inode: stat.ino }
+    const text = Buffer.alloc(stat.size)
+    readSync(this.#holderFile.fd, text, 0, text.length, 0)
+    if (text.toString() !== this.#holder) return false
+    this.#holderChangedAt = stat.ctimeMs
     return true
+  }
+
+  #closeHolderFile(): void {
+    if (this.#holderFile !== undefined) closeSync(this.#holderFile.fd)
+    this.#holderFile = undefined
   }
 
   /**
@@ -104,6 +115,7 @@ export class FileGuard {
 
   /** Call it when the journal's connections are being closed. */
   close(): void {
+    this.#closeHolderFile()
     for (const file of [this.#index, this.#log]) if (file !== undefined) closeSync(file)
     this.#index = undefined
     this.#log = undefined

@@ -3,9 +3,23 @@
  * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` names
  * the holder, which stops writing once another one is named there (file-guard.ts). A lock of the same kind on `election.db` orders the runtimes that compete for the directory,
  * and one on `detached-<session>.db` shows that a former owner still runs activities.
+ *
+ * Locks do not cross every mount, such as that of Docker Desktop. So the holder also touches `holder.json`, which other hosts can watch.
  */
-import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
+import { hostname } from 'node:os'
 import { basename, join } from 'node:path'
+import { clearInterval, setInterval } from 'node:timers'
+import { setTimeout as delay } from 'node:timers/promises'
 import type Database from 'better-sqlite3'
 import { SetupError } from '../../actors/errors/errors.js'
 import { openDatabase, translated } from './database.js'
@@ -13,6 +27,13 @@ import { type JournalFiles, journalFiles, makeDirectory } from './directory.js'
 
 const STOP_IT =
   "stop that process, or use another data directory. To share the directory, or for hot reloads, give createRuntime ifHeld: 'share' or 'take'"
+
+const RUN_IT_THERE =
+  'its lock and its socket do not reach this host. Run the command there, as with docker exec, or stop that process'
+
+const TOUCH_MS = 1_000
+const WATCH_MS = 3_000
+const WATCH_POLL_MS = 100
 
 /** The process that holds the lock, as named in a `DirectoryHeld` error. */
 export interface Holder {
@@ -54,14 +75,49 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
     lock.close()
     throw translated(error, files.holder)
   }
+  const touching = setInterval(() => touch(files, text), TOUCH_MS).unref()
   return {
     wasKilled,
     holderText: text,
     release(isClean) {
+      clearInterval(touching)
       if ((isClean || !wasKilled) && holderText(files) === text) rmSync(files.holder, { force: true })
       lock.close()
     },
   }
+}
+
+function touch(files: JournalFiles, text: string): void {
+  const isReplaced = unlessFails(() => holderText(files) !== text)
+  if (isReplaced !== true) unlessFails(() => utimesSync(files.holder, new Date(), new Date()))
+}
+
+/** The last holder file that did not change while it was watched, with its time. It is not watched again. */
+let abandoned: string | undefined
+
+/**
+ * Call it before a directory is taken for stopped. It takes a few seconds if the last holder was killed on another host. The age of the
+ * file would not do, since the clocks of hosts differ.
+ * @throws SetupError `DirectoryHeld` if the lock is free here, but a holder on another host is running.
+ */
+export async function assertNotHeldElsewhere(directory: string): Promise<void> {
+  const files = journalFiles(directory)
+  const stamp = (): string | undefined => {
+    const host = readHolder(files.holder)?.host
+    if (host === undefined || host === hostname()) return undefined
+    return unlessFails(() => `${files.holder} ${statSync(files.holder).mtimeMs}`)
+  }
+  const isLocked = (): boolean => unlessFails(() => lockedError(directory)) !== undefined
+  const before = stamp()
+  if (before === undefined || before === abandoned || isLocked()) return
+  for (let ms = 0; ms < WATCH_MS; ms += WATCH_POLL_MS) {
+    await delay(WATCH_POLL_MS)
+    const now = stamp()
+    if (now === before) continue
+    if (now === undefined || isLocked()) return
+    throw holderError(files, RUN_IT_THERE)
+  }
+  abandoned = before
 }
 
 /** @throws SetupError `DirectoryHeld` if a runtime holds the lock. */

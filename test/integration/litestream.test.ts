@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import {
   copyFileSync,
@@ -18,14 +19,16 @@ import {
 } from 'node:fs'
 import { dirname } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { openDatabase } from '../../journal/files/database.js'
 import { replicaId } from '../../journal/replication/litestream.js'
 import { readByThread } from '../../journal/threads/reading-threads.js'
 import { connect, type Runtime } from '../../runtime/index.js'
-import { perdure } from '../scenarios/cli/terminal.js'
+import { perdure, Running } from '../scenarios/cli/terminal.js'
 import { BackupFixture, report } from '../support/bank.js'
 import { ChildProgram } from '../support/child-program.js'
+import { isSoak } from '../support/effort.js'
 import { isGone, stateOf } from '../support/faults/processes.js'
 import { serverFor } from '../support/nats/nats-fixture.js'
 import { person } from '../support/note-taker.js'
@@ -56,6 +59,20 @@ async function setUp(t: TestContext) {
     options: { litestream: { replica, program }, limits: LIMITS, metrics: true },
     pid: () => Number(readFileSync(pidFile, 'utf8')),
     download,
+    /** Runs `perdure restore` on the replica. */
+    restore: (...words: string[]) =>
+      new Running(undefined, ['restore', replica, ...words], undefined, { PATH: dirname(program) }).ended(),
+    /** Oldest first. */
+    snapshots: () =>
+      readdirSync(fixture.path('replica/ltx/9'))
+        .filter(name => name.endsWith('.ltx'))
+        .sort(),
+    /** Has a shell command run before each snapshot. */
+    beforeSnapshot: (command: string) =>
+      writeFileSync(
+        program,
+        script.replace('exec ', () => `[ "$5" = -once ] && ${command}\nexec `),
+      ),
     /** Waits until the replica's newest transaction is one that began after this call. */
     async synced() {
       const newest = async () => {
@@ -482,4 +499,130 @@ test('a note that cannot be written is reported once, and a deleted replica at t
   await fixture.stopAll()
   assert.match(fixture.errors.join(), /files of the replica are missing/)
   assert.equal(fixture.errors.filter(error => error.includes('could not note the upload')).length, 1)
+})
+
+test('snapshots under load restore the newest moment and earlier ones', {
+  timeout: 4 * TIMEOUT_MS,
+}, async t => {
+  const { fixture, options, restore, snapshots } = await setUp(t)
+  const [count, ballast] = isSoak ? [25, 100] : [3, 10]
+  // A larger journal makes a snapshot last for many commits.
+  const filling = await fixture.start('data')
+  for (let key = 0; key < ballast; key++)
+    await note(
+      filling,
+      `large-${key}`,
+      createHash('shake256', { outputLength: 75_000 }).update(`${key}`).digest('base64'),
+    )
+  await fixture.stopAll()
+  const config = { snapshot: { interval: '0.5s', retention: '1h' }, levels: [{ interval: '5s' }] }
+  const settings = { litestream: { ...options.litestream, config }, limits: { ...LIMITS, replicaSyncMs: 50 } }
+  const child = await ChildProgram.start(PROGRAM, [fixture.path('data'), JSON.stringify(settings)], {
+    env: { LOG_LEVEL: 'info' },
+  })
+  let acknowledged = 0
+  child.output.on('line', line => {
+    if (line.startsWith('a ')) acknowledged = Number(line.slice(2))
+  })
+  const moments: { at: string; acknowledged: number }[] = []
+  try {
+    await until(() => (acknowledged > 0 && existsSync(fixture.path('replica/ltx/9'))) || undefined)
+    while (moments.length < count + 4) {
+      const before = snapshots().length
+      await until(() => snapshots().length > before || undefined)
+      moments.push({ at: new Date().toISOString(), acknowledged })
+    }
+  } finally {
+    await child.end()
+  }
+  const assertRestores = async (notes: number, ...flags: string[]) => {
+    const { code, stderr } = await restore(fixture.path('restored'), ...flags)
+    assert.equal(code, 0, stderr)
+    const entries = fixture.verify('restored')
+    assert.ok((await contextOf(await fixture.start('restored'), 'a'))!.notes >= notes)
+    await fixture.stopAll()
+    rmSync(fixture.path('restored'), { recursive: true })
+    return entries
+  }
+  // The snapshot after the next began after an acknowledgment. Litestream refuses a time after its last file.
+  const earlier = []
+  for (const [index, { at }] of moments.slice(2, -2).entries())
+    earlier.push(await assertRestores(moments[index]!.acknowledged, '--timestamp', at))
+  assert.ok(earlier[0]! < earlier.at(-1)!)
+  // A restore begins with the newest snapshot that is left.
+  for (const name of snapshots().reverse().slice(0, count)) {
+    await assertRestores(moments[count + 1]!.acknowledged)
+    rmSync(fixture.path(`replica/ltx/9/${name}`))
+  }
+})
+
+test('a start makes a snapshot only if this directory did not schedule the newest, and expired ones go', async t => {
+  const { fixture, options, snapshots } = await setUp(t)
+  const scheduled = fixture.path(`data/snapshot-${replicaId(options.litestream.replica).slice(0, 16)}`)
+  const snapshotsAfterStart = async (retention = '1h') => {
+    const config = { snapshot: { interval: '1h30m', retention } }
+    await fixture.start('data', { ...options, litestream: { ...options.litestream, config } })
+    await until(() => existsSync(scheduled) || undefined)
+    await fixture.stopAll()
+    return snapshots().length
+  }
+  assert.deepEqual([await snapshotsAfterStart(), await snapshotsAfterStart()], [1, 1])
+  // As an earlier release leaves the directory.
+  rmSync(scheduled)
+  assert.equal(await snapshotsAfterStart(), 2)
+  rmSync(scheduled)
+  assert.equal(await snapshotsAfterStart('1ms'), 1)
+  assert.deepEqual(fixture.errors, [])
+})
+
+for (const [trouble, command] of Object.entries({ fails: 'exit 1', hangs: 'exec sleep 1000' }))
+  test(`a snapshot that ${trouble} is reported, and a stop still uploads all`, async t => {
+    const { fixture, options, restore, beforeSnapshot } = await setUp(t)
+    const [first, later] = [fixture.path('first'), fixture.path('later')]
+    const opened = fixture.path('data/.journal.db-litestream')
+    beforeSnapshot(`! mkdir '${first}' && mkdir -p '${later}' '${opened}' && ${command}`)
+    const litestream = { ...options.litestream, config: { snapshot: { interval: '200ms' } } }
+    const runtime = await fixture.start('data', { ...options, litestream })
+    await until(() => existsSync(later) || undefined)
+    await note(runtime, 'ann', 'last')
+    await fixture.stopAll()
+    assert.match(fixture.errors.join(), /a snapshot was not completed/)
+    await restore(fixture.path('restored'))
+    assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'last')
+  })
+
+test('one command restores the replica into a volume on which starts were refused', async t => {
+  const { fixture, options, restore } = await setUp(t)
+  const volume = fixture.path('volume')
+  mkdirSync(`${volume}/lost+found`, { recursive: true })
+  assert.match((await restore(volume)).stderr, /cannot download the replica/)
+  assert.deepEqual(readdirSync(volume), ['lost+found'])
+  await note(await fixture.start('data', options), 'ann', 'kept')
+  await fixture.stopAll()
+  for (const ifHeld of ['fail', 'take'] as const)
+    await assert.rejects(fixture.start('volume', { ...options, ifHeld }), /perdure restore REPLICA_URL/)
+  assert.match((await restore(volume, '--timestamp', 'noon')).stderr, /invalid -timestamp/)
+  assert.equal((await restore(volume, '--paused')).code, 0)
+  assert.ok(existsSync(`${volume}/paused.json`))
+  assert.match((await restore(volume)).stderr, /is not empty/)
+  assert.equal((await contextOf(await fixture.start('volume', options), 'ann'))?.text, 'kept')
+  await fixture.stopAll()
+})
+
+test("the service's LOG_LEVEL does not reach Litestream, and an unwritable TMPDIR is named", async t => {
+  const { fixture, options } = await setUp(t)
+  const { env } = process
+  t.after(() => {
+    process.env = env
+  })
+  const args = [fileURLToPath(PROGRAM), fixture.path('data'), JSON.stringify(options)]
+  await assert.rejects(
+    run(process.execPath, args, { env: { ...env, TMPDIR: '/dev/null/tmp' } }),
+    /set TMPDIR/,
+  )
+  process.env = { ...env, LOG_LEVEL: 'error' }
+  const runtime = await fixture.start('data', options)
+  await until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+  await fixture.stopAll()
+  assert.deepEqual(fixture.errors, [])
 })

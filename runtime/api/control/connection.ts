@@ -11,7 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import { http } from '../../core/util/node-http.js'
-import { findControl, runningHolder } from './socket-path.js'
+import { findControl, otherHost, runningHolder } from './socket-path.js'
 
 export interface WireRequest {
   readonly method: string
@@ -210,6 +210,13 @@ export class ControlConnection {
   }
 
   #notRunning(): NotRunningError {
+    const host = this.#closed ? undefined : otherHost(this.#directory)
+    if (host !== undefined)
+      return new NotRunningError(
+        this.#directory,
+        `it was last opened on ${host}`,
+        'If the runtime still runs there, connect from that host or use its HTTP API',
+      )
     const holder = this.#closed ? undefined : runningHolder(this.#directory)
     return holder === undefined
       ? new NotRunningError(this.#directory)

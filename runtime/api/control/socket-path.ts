@@ -82,13 +82,23 @@ function nameOf(directory: string): string {
 
 /** Undefined when no process on this machine owns it. */
 export function runningHolder(path: string): Holder | undefined {
+  const holder = namedHolder(path)
+  return holder?.host === hostname() && isAlive(holder.pid) ? holder : undefined
+}
+
+/** The host of the last owner, if that is another one and has not released the directory. */
+export function otherHost(path: string): string | undefined {
+  const host = namedHolder(path)?.host
+  return host === hostname() ? undefined : host
+}
+
+function namedHolder(path: string): Holder | undefined {
   try {
-    const holder = JSON.parse(readFileSync(join(path, 'holder.json'), 'utf8')) as Holder
-    if (holder.host === hostname() && isAlive(holder.pid)) return holder
+    return JSON.parse(readFileSync(join(path, 'holder.json'), 'utf8')) as Holder
   } catch {
     // There is no such file, or it is being written.
+    return undefined
   }
-  return undefined
 }
 
 /** Whether runtimes with `ifHeld` use the directory. It has no socket while one of them hands over to another. */

@@ -13,7 +13,7 @@ import {
   type ClusterShape,
   NewCluster,
 } from '../../../cluster/index.js'
-import { atomicDirectory, commitForm, journalFiles, packWithHistory } from '../../../journal/index.js'
+import { commitForm, journalFiles, packWithHistory, restoredDirectory } from '../../../journal/index.js'
 import { writePause } from '../../core/shard/pause-file.js'
 import { findStoreId } from '../../core/shard/store-id.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
@@ -25,7 +25,7 @@ import { writeValues } from './value-file.js'
 
 /** @throws SetupError for the backup or the directory; the signal's reason */
 export function restoreToDirectory(backup: string, to: string, deps: RebuildDeps): Promise<RestoreReport> {
-  return atomicDirectory(to, async directory => {
+  return restoredDirectory(to, async directory => {
     const work = join(directory, 'work')
     const file = journalFiles(directory).commands
     let report: RestoreReport | undefined

@@ -52,6 +52,8 @@ for (const { name, ownThread } of writers)
           throw Object.assign(new Error('too many open files'), { code: 'EMFILE' })
         })
       syncBuiltinESMExports()
+      // As the holder does each second.
+      fs.utimesSync(join(path, 'holder.json'), 1, 1)
       await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
       assert.equal(journal.position, 1)
     })

@@ -25,6 +25,7 @@ interface RestoreFlags extends ClusterFlags {
   readonly replicas?: number
   readonly workDir?: string
   readonly erasures?: string
+  readonly timestamp?: string
   readonly paused?: boolean
 }
 
@@ -74,7 +75,7 @@ export function restoreCommand(): Command {
     )
     .argument(
       '<backup>',
-      "a directory that 'perdure backup' wrote, or a file that 'litestream restore' wrote",
+      "a directory that 'perdure backup' wrote, the URL of a Litestream replica, or a file that 'litestream restore' wrote",
       nonEmpty,
     )
     .argument('[dir]', 'a new or empty data directory; omit it to create a cluster', nonEmpty)
@@ -96,11 +97,13 @@ export function restoreCommand(): Command {
       "erase these actors from the result: the output of 'perdure audit --erasures', or TYPE/KEY on each line",
       nonEmpty,
     )
+    .option('--timestamp <time>', 'an earlier moment of a replica, such as 2026-03-02T09:00:00Z', nonEmpty)
     .option('--paused', "let nothing run in the result until 'perdure resume'")
     .option('--json', 'print JSON instead of text')
     .action(restore)
   return withHelp(command, [
     'restore ./backups/monday ./restored && perdure run ./orders.js --path ./restored',
+    'restore s3://my-backups/orders /data/orders --paused',
     'restore ./backups/monday --nats nats://nats-1:4222 --shards 32 --replicas 3',
   ])
 }
@@ -136,7 +139,14 @@ async function restore(
   flags: RestoreFlags,
   command: Command,
 ): Promise<void> {
+  const isReplica = (await import('../../../../journal/index.js')).isReplicaUrl(from)
+  if (flags.timestamp !== undefined && !isReplica)
+    command.error("error: option '--timestamp' needs the URL of a replica: a backup has only one moment")
   if (dir === undefined) {
+    if (isReplica)
+      command.error(
+        "error: missing argument 'dir': name a new data directory. For a cluster, restore the file that 'litestream restore' writes",
+      )
     if (serversOf(flags) === undefined)
       command.error(
         "error: missing argument 'dir': name a new data directory, or the servers of a new cluster with --nats",
@@ -148,7 +158,7 @@ async function restore(
       command.error(
         `error: option '${flag}' is for a new cluster, and cannot be used with the directory ${dir}`,
       )
-  return restoreDirectory(resolve(from), resolve(dir), flags)
+  return restoreDirectory(isReplica ? from : resolve(from), resolve(dir), flags)
 }
 
 async function restoreDirectory(from: string, to: string, flags: RestoreFlags): Promise<void> {
@@ -162,6 +172,7 @@ async function restoreDirectory(from: string, to: string, flags: RestoreFlags): 
     const copied = await runRestore(flags, deps =>
       restoreJournal(from, to, {
         signal: deps.signal,
+        timestamp: flags.timestamp,
         async amend(copy) {
           await deps.erasures?.applyTo([copy])
           await markGroupsRestored(copy, deps)

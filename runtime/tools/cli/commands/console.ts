@@ -150,6 +150,7 @@ function liveOrAtRest(live: Api, path: string, actors: string | undefined, clock
     } catch (error) {
       if (!(error instanceof NotRunningError)) throw error
     }
+    await (await import('../../../../journal/index.js')).assertNotHeldElsewhere(path)
     if (!verbOf(name).isRead)
       throw new UnavailableError(
         `no runtime is running on ${path}, so the console changes nothing: start one with 'perdure run <module> --path ${path}'`,

@@ -12,7 +12,12 @@ import { PerdureError, SetupError, type SetupErrorCode } from '../../../../actor
 import { limits } from '../../../../actors/limits/limits.js'
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { Journal, ListFilter } from '../../../../actors/ports/journal.js'
-import { checkIntegrity, type JournalIntegrity, runToCompletion } from '../../../../journal/index.js'
+import {
+  assertNotHeldElsewhere,
+  checkIntegrity,
+  type JournalIntegrity,
+  runToCompletion,
+} from '../../../../journal/index.js'
 import { ControlConnection } from '../../../api/control/connection.js'
 import { runningHolder } from '../../../api/control/socket-path.js'
 import {
@@ -51,6 +56,7 @@ const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
  * @throws SetupError `JournalMissing` when it is no data directory; as `definitionsOf`.
  */
 export async function directoryFindings(path: string, actors: string | undefined): Promise<Finding[]> {
+  await assertNotHeldElsewhere(path)
   const isOfMember = shardsIn(path).length > 0 || existsSync(join(path, MEMBER_FILE))
   const isEmbedded = existsSync(join(path, 'journal.db')) || !isOfMember
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)

@@ -14,7 +14,7 @@ import type { Caller } from '../../../../actors/model/caller.js'
 import type { Operation } from '../../../../actors/model/command.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
-import { openJournal } from '../../../../journal/index.js'
+import { assertNotHeldElsewhere, openJournal } from '../../../../journal/index.js'
 import { runningHolder } from '../../../api/control/socket-path.js'
 import { offlineApi } from '../../../api/verbs/offline-api.js'
 import { requestedPause } from '../../../api/verbs/pause-verbs.js'
@@ -37,6 +37,7 @@ export async function withJournal<Result>(
   use: (api: Api) => Promise<Result>,
 ): Promise<Result> {
   const bindings = actors === undefined ? undefined : await bindingsOf(actors)
+  await assertNotHeldElsewhere(path)
   const journal = openReadOnly(path, clock)
   try {
     if (bindings !== undefined) bindHistories(bindings, journal)

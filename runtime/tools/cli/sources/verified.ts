@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { SetupError } from '../../../../actors/errors/errors.js'
 import { limitsWith } from '../../../../actors/limits/limits.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { assertNotHeldElsewhere } from '../../../../journal/index.js'
 import {
   assertVersioned,
   type Bindings,
@@ -34,6 +35,7 @@ export interface Verified extends VerifyReport {
  * start.
  */
 export async function verifyDirectory(path: string, module: string | undefined): Promise<Verified> {
+  await assertNotHeldElsewhere(path)
   const bindings = await bindingsOf(module ?? fileURLToPath(demoDefinitions))
   const journal = openReadOnly(path)
   try {
