@@ -1,9 +1,12 @@
 FROM node:24-slim
+# Litestream needs the certificates to reach an object store.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+COPY --from=litestream/litestream:0.5.10 /usr/local/bin/litestream /usr/local/bin/
 WORKDIR /app
-# The file that `npm pack` makes in the checkout.
-COPY perdure-*.tgz ./
-RUN npm init --yes && npm pkg set type=module && npm install ./perdure-*.tgz xstate@~5.33.3 && install -d -o node -m 700 /data
-COPY service.ts ./
+# Your own package.json, and the file from which it installs Perdure.
+COPY package.json package-lock.json perdure-*.tgz ./
+RUN npm ci --omit=dev && install -d -o node -m 700 /data
+COPY . .
 ENV NODE_ENV=production PERDURE_PATH=/data/orders HOST=0.0.0.0
 USER node
 VOLUME /data

@@ -5,7 +5,7 @@
  */
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { activity, createRuntime, defineWorkflow } from 'perdure'
+import { createRuntime, defineWorkflow, step } from 'perdure'
 
 const GRACE = '20s'
 const ROUTES = ['/healthz', '/readyz', '/metrics']
@@ -13,9 +13,8 @@ const ROUTES = ['/healthz', '/readyz', '/metrics']
 const order = defineWorkflow({
   type: 'order',
   version: '1',
-  actors: { charge: activity(async ({ input }: { input: number }) => `charged ${input}`) },
-  *run({ charge }, cents: number) {
-    return yield* charge(cents)
+  *run(_, cents: number) {
+    return yield* step('charge', async () => `charged ${cents}`)
   },
 })
 
@@ -29,6 +28,9 @@ const {
   HOST = '127.0.0.1',
   PORT = '9464',
 } = process.env
+
+// Before the start, since the first process of a container ignores a signal that has no listener.
+const stopRequested = new Promise(resolve => process.once('SIGTERM', resolve).once('SIGINT', resolve))
 
 const runtime = await createRuntime({
   actors: [order],
@@ -46,7 +48,7 @@ const server = createServer((request, response) => {
   else response.writeHead(404).end()
 }).listen(Number(PORT), HOST, () => console.log(`http://${HOST}:${(server.address() as AddressInfo).port}`))
 
-process.once('SIGTERM', async () => {
-  await runtime.stop({ graceMs: GRACE })
-  server.close()
-})
+await stopRequested
+await runtime.stop({ graceMs: GRACE })
+server.close()
+server.closeAllConnections()
