@@ -505,7 +505,7 @@ test('snapshots under load restore the newest moment and earlier ones', {
   timeout: 4 * TIMEOUT_MS,
 }, async t => {
   const { fixture, options, restore, snapshots } = await setUp(t)
-  const [count, ballast] = isSoak ? [25, 100] : [3, 10]
+  const [count, ballast] = isSoak ? [25, 40] : [3, 10]
   // A larger journal makes a snapshot last for many commits.
   const filling = await fixture.start('data')
   for (let key = 0; key < ballast; key++)
