@@ -6,7 +6,7 @@ import { temporaryDirectory } from '../support/journal-files.js'
 
 test('workflows that together exceed a heap of 128 MB are started, woken and ended', async t => {
   const { path, remove } = temporaryDirectory()
-  const count = isSoak ? 50_000 : 3_500
+  const count = isSoak ? 50_000 : 7_000
   const program = new URL('../support/small-heap-program.js', import.meta.url)
   const execArgv = ['--max-old-space-size=128', '--max-semi-space-size=4']
   const child = new ChildProgram(program, [path, String(count)], { execArgv })

@@ -7,9 +7,9 @@ const AT_ONCE = 50
 const [path, count] = [process.argv[2], Number(process.argv[3])]
 
 const linesOf = (order: number) =>
-  Array.from({ length: 200 }, (_, line) => ({
+  Array.from({ length: 4 }, (_, line) => ({
     sku: `${order}-${line}`,
-    title: `Article ${line} of the order ${order}, in blue and in size M, wrapped as a gift`,
+    title: `Article ${line} of the order ${order}`.padEnd(5_120, ', in blue'),
     cents: line,
     count: 1,
   }))
@@ -34,7 +34,7 @@ await forAll(number => runtime.actor(order, `o-${number}`).start(linesOf(number)
 await forAll(async number => {
   const actor = runtime.actor(order, `o-${number}`)
   await actor.send({ type: 'PAID' })
-  assert.equal(await actor.output(), `${number}-199`)
+  assert.equal(await actor.output(), `${number}-3`)
 })
 const done = await runtime.count(order, { status: 'done' })
 await runtime.stop()
