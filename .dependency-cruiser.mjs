@@ -29,7 +29,7 @@ const LAYERS = {
   ],
   cluster: [
     'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'blobs',
-    'status', 'client', 'service', 'backup', '.',
+    'status', 'client', 'service', 'backup', 'source', '.',
   ],
   runtime: ['core/', 'features/', 'api/', 'hosts/', 'addons/', '.', 'tools/'],
   'runtime/core': ['util/', 'engine/', 'observe/', 'handle/', 'views/', 'shard/'],
@@ -38,7 +38,7 @@ const LAYERS = {
   'runtime/api': ['verbs/', 'http', 'remote', 'control', 'nats', 'client'],
   'runtime/hosts': ['.', 'embedded', 'member/', 'backup'],
   'runtime/hosts/member': ['shards', 'repair', 'api', 'history', 'doctor', '.'],
-  'runtime/addons': ['worker', 'web', 'inspector', 'outbox', 'outbox/postgres'],
+  'runtime/addons': ['worker', 'web', 'inspector', 'outbox', 'outbox/postgres', 'source'],
   'runtime/tools': ['console/', 'cli/', 'testing/'],
   'runtime/tools/cli': ['output', 'input', 'sources', 'doctor', 'commands', '.'],
 }

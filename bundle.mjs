@@ -27,6 +27,7 @@ import { compile } from './compile.mjs'
 const OUT = 'dist/bundle'
 const PROGRAMS = {
   index: 'runtime/index.ts',
+  nats: 'runtime/addons/source/index.ts',
   postgres: 'runtime/addons/outbox/postgres/index.ts',
   client: 'runtime/addons/web/client.ts',
   react: 'runtime/addons/web/react.ts',
@@ -87,6 +88,7 @@ if (process.argv.includes('--types')) await bundleTypes()
 function writeScope() {
   const exports = {
     '.': './runtime/index.js',
+    './nats': './runtime/addons/source/index.js',
     './postgres': './runtime/addons/outbox/postgres/index.js',
     './client': './runtime/addons/web/client.js',
     './react': './runtime/addons/web/react.js',
@@ -153,6 +155,7 @@ async function bundleTypes() {
   const types = await rolldown({
     input: {
       index: './dist/runtime/index.d.ts',
+      nats: './dist/runtime/addons/source/index.d.ts',
       postgres: './dist/runtime/addons/outbox/postgres/index.d.ts',
       client: './dist/runtime/addons/web/client.d.ts',
       react: './dist/runtime/addons/web/react.d.ts',

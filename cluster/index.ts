@@ -12,6 +12,7 @@ export type { ExportedEvents } from './client/exported-events.js'
 export type { OwnerFeed, OwnerFeedListener, OwnerRequestOptions } from './client/owners.js'
 export { ShardCount } from './client/shard-count.js'
 export {
+  asUnavailable,
   type ClusterConnection,
   clusterOptionsOf,
   connectCluster,
@@ -66,6 +67,12 @@ export { assertIdUnused } from './members/unique-id.js'
 export { holdFormat } from './members/written-format.js'
 export { type PublicReply, PublicService, type RequestHandler } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
+export {
+  type RawMessage,
+  type SourceCursor,
+  SourceStream,
+  type StreamBounds,
+} from './source/source-stream.js'
 export {
   type CheckpointRow,
   readCheckpoints,

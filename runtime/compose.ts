@@ -21,6 +21,8 @@ import {
 import type { AnyDefinition } from '../machines/index.js'
 import type { RunningInspector } from './addons/inspector/inspect-server.js'
 import { type Outbox, outboxStore } from './addons/outbox/store.js'
+import { assertSources, type StreamSource } from './addons/source/definition.js'
+import type { SourceDeps } from './addons/source/running-source.js'
 import type { BaseClient } from './api/client/base-client.js'
 import type { EventTimeRuntime, Runtime } from './api/client/types.js'
 import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
@@ -155,6 +157,8 @@ export interface RuntimeOptions extends Hooks, AccessOptions {
   readonly cluster?: ClusterSettings
   /** Deliver the starts and events that the application commits to its own database (`postgresOutbox`). */
   readonly outbox?: Outbox
+  /** JetStream streams whose messages become starts and events (`streamSource`). */
+  readonly sources?: readonly StreamSource[]
   /** Back up each second to an object store or another disk, by running Litestream. Embedded only. Default: off. */
   readonly litestream?: LitestreamOptions
   /** For a Litestream that you run yourself: stop it, await `rewrite()`, and start it again. Called for each compaction and erasure. Embedded only. */
@@ -188,6 +192,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   queues: true,
   cluster: CLUSTER_OPTIONS,
   outbox: true,
+  sources: true,
   litestream: LITESTREAM_OPTIONS,
   aroundCompaction: true,
   inspect: INSPECT_OPTIONS,
@@ -207,6 +212,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
   assertOutbox(options)
+  assertSources(options)
   assertLitestream(options)
   if (typeof (options.paused ?? false) !== 'boolean') refuseOption('paused', 'true or false', options.paused)
   const { authorize, redact = [] } = accessOf(options)
@@ -443,6 +449,7 @@ export async function createEmbeddedRuntime(
   await logBrokenRuns(runtime.api, () => runtime.service.journal, { ...deps, isTried })
   const { shard, service } = runtime
   if (relay) runtime.addEndpoint(relay.start({ shardCount: 1, shards: [{ number: 0, shard, service }] }))
+  await startSources(options, runtime, { ...embedded, shards: { shardCount: 1, shard: () => runtime } })
   return runtime
 }
 
@@ -486,7 +493,26 @@ async function createMemberRuntime(
   if (options.control !== false)
     member.addEndpoint(await openControl(member, engine, options, { onHandover }))
   if (relay) member.addEndpoint(relay.start(member))
+  await startSources(options, member, { ...engine, shards: member })
   return member
+}
+
+/** Loads NATS only if there is a source. If one is refused, the runtime is stopped. */
+async function startSources(
+  { sources = [] }: RuntimeOptions,
+  runtime: Pick<EmbeddedRuntime, 'addEndpoint' | 'stop'>,
+  deps: SourceDeps,
+): Promise<void> {
+  if (sources.length === 0) return
+  try {
+    const { RunningSource } = await import('./addons/source/running-source.js')
+    const running = sources.map(source => new RunningSource(source, deps))
+    for (const source of running) runtime.addEndpoint(source)
+    await Promise.all(running.map(source => source.start()))
+  } catch (error) {
+    await runtime.stop()
+    throw error
+  }
 }
 
 async function relayFor(

@@ -864,6 +864,17 @@ export const contract = {
     http: post('/resume'),
     servedBy: 'shards',
   },
+  resumeSource: {
+    summary: 'Lets a source go on that waits for an operator.',
+    role: 'operate',
+    input: object(
+      { name: string },
+      { skip: described(boolean, 'Leave out the messages that are in its stream now.') },
+    ),
+    response: object({ wasWaiting: boolean }),
+    http: post('/sources/resume', body('resumeSourceBody', ['name', 'skip'])),
+    servedBy: 'shards',
+  },
   compact: {
     summary: 'Returns the unused space of the journal to the file system.',
     role: 'operate',

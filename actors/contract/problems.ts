@@ -2,6 +2,7 @@
 
 import type { TracedErrorValue } from '../errors/errors.js'
 import { array, boolean, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
+import { SourceView } from './system.js'
 import { UnservedQueue } from './waits.js'
 
 /** An actor or a dead letter that has a problem. */
@@ -86,6 +87,8 @@ export const ProblemsReply = object(
     /** Queues without a worker in which attempts wait, largest first. Only a running runtime knows them. */
     queues: array(UnservedQueue),
     consumerGroups: array(StuckGroup),
+    /** Sources that keep failing, or wait for an operator. */
+    sources: array(SourceView),
   },
 )
 export type ProblemsReply = Described<typeof ProblemsReply>

@@ -106,6 +106,26 @@ const GroupView = object(
 )
 export type GroupView = Described<typeof GroupView>
 
+export const SourceView = object(
+  {
+    name: string,
+    stream: string,
+    state: described(
+      oneOf('reading', 'paused', 'failing', 'waiting', 'stopped'),
+      '`waiting`: for an operator. `stopped`: no process reads it.',
+    ),
+    sequence: described(integer, 'All messages up to this one have taken effect.'),
+    missed: described(integer, 'Messages that were removed from the stream unread, at most.'),
+  },
+  {
+    lag: described(integer, 'Messages that have not taken effect yet.'),
+    oldestAt: described(number, 'When the oldest message that is being delivered was stored.'),
+    missedAt: number,
+    problem: described(string, 'Why it fails or waits.'),
+  },
+)
+export type SourceView = Described<typeof SourceView>
+
 const MemberView = object({
   id: string,
   state: oneOf('active', 'draining', 'skewed', 'outdated'),
@@ -143,6 +163,7 @@ export const SystemView = object(
     load: LoadView,
     queues: array(QueueView),
     cluster: object({ members: array(MemberView), shards: array(ShardView) }),
+    sources: described(array(SourceView), 'Absent if there are none.'),
   },
 )
 export type SystemView = Described<typeof SystemView>

@@ -181,7 +181,8 @@ export interface MissingCode {
 
 /** A position in a stream that an inbox reads: what comes after it has not been stepped. */
 export interface InboxPosition {
-  readonly inbox: 'commands' | 'sends'
+  /** source.ts explains the last two. */
+  readonly inbox: 'commands' | 'sends' | `source:${string}` | `reader:${string}`
   /** The stream sequence of the last message read, or 0 if none was read. */
   readonly sequence: number
   /**
@@ -191,6 +192,37 @@ export interface InboxPosition {
   readonly hash: string
   /** How many commands of that message were taken, if not all. Reading continues within it. */
   readonly index?: number
+  readonly reader?: SourceState
+}
+
+/** A place in the stream of a source. */
+export interface StreamPosition {
+  /** When the stream was created. */
+  readonly created: string
+  readonly sequence: number
+  /** When the message was stored, in nanoseconds since 1970. */
+  readonly time: string
+}
+
+/** Names a command of a source by its message, and its number among the commands of that message. */
+export interface SourceOffset {
+  readonly sequence: number
+  readonly index: number
+}
+
+/** How far a source has been read. */
+export interface SourceState extends StreamPosition {
+  readonly stream: string
+  /** Grows when an operator accepts a stream whose sequences are used again. */
+  readonly generation: number
+  /** How many messages in a row could not be routed. */
+  readonly throws: number
+  /** How many messages were removed unread, at most, and when that was last noticed. */
+  readonly missed: number
+  readonly missedAt?: number
+  readonly isRestored?: true
+  /** For each restore: the marks of the shards before it, until the position has passed them. */
+  readonly formerMarks: readonly (readonly SourceOffset[])[]
 }
 
 /** How a dead letter was removed. */

@@ -197,6 +197,8 @@ export const FORMAT_OF = {
   keySeeds: 7,
   /** `addedUntil` in the state of a consumer group, and `passedBy` of its events. */
   addedEventTypes: 7,
+  /** The positions of sources (source.ts), and the request `sourceBatch`. */
+  sources: 7,
   /** `harmless` in the retry of a batch, and a retry of the actors with the status `error`. */
   batchResumes: 7,
   /** `skipping` in the state of a schedule. */

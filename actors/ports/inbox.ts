@@ -25,6 +25,8 @@ export interface Delivery {
    * matches. The sender must still check the state that it gets.
    */
   readonly until?: string | undefined
+  /** Offers the sender to repeat a refused command later. If it will, this returns the position to store instead of `place`. */
+  postpone?(error: PerdureError): InboxPosition | undefined
   /**
    * Called once, after the command's commit is durable or when it was refused. Before that it may be called with `JournalFull` while there is no space.
    */

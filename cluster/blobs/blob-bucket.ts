@@ -16,7 +16,6 @@ import {
   UnavailableError,
 } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import type { InboxPosition } from '../../actors/model/commit.js'
 import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { sleep } from '../../actors/ports/timers.js'
@@ -121,7 +120,7 @@ export class BlobBucket implements BlobStore {
   }
 
   /** The sequence of the last message in each inbox of a shard, up to which a collection waits; 0 if there is none. */
-  inboxEnds(shard: number): Promise<Record<InboxPosition['inbox'], number>> {
+  inboxEnds(shard: number): Promise<Record<'commands' | 'sends', number>> {
     const {
       connection,
       layout: { names },

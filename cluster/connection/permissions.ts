@@ -5,7 +5,7 @@ import { encodeToken } from '../../actors/model/address.js'
 import { type ClusterOptions, repliesOf, subjectToken } from './connection-settings.js'
 import { type Names, namesOf } from './names.js'
 
-export type NatsRole = 'member' | 'client' | 'worker'
+export type NatsRole = 'member' | 'client' | 'worker' | 'source'
 
 export interface Permissions {
   readonly publish: readonly string[]
@@ -17,6 +17,8 @@ export interface PermissionsOptions extends Pick<ClusterOptions, 'name' | 'domai
   readonly types?: readonly string[]
   /** Lets a limited client use blobs, which all types share. */
   readonly largeValues?: boolean
+  /** The streams that the sources of a member, or a source with its own connection, read. */
+  readonly streams?: readonly string[]
 }
 
 /** @throws SetupError `InvalidDefinition` for an invalid name of a cluster, domain or inbox */
@@ -29,9 +31,14 @@ export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}):
 
 function permissionsIn(role: NatsRole, options: PermissionsOptions): Permissions {
   const names = namesOf(options.name)
-  if (role === 'member') return memberPermissions(names, options.domain)
   const { name, eventsStream, shardsBucket, blobsBucket } = names
   const api = apiPrefixOf(options.domain)
+  const reads = (options.streams ?? []).flatMap(stream => sourceReads(stream, api))
+  if (role === 'source') return { publish: [`${api}.INFO`, ...reads], subscribe: ['_INBOX.>'] }
+  if (role === 'member') {
+    const { publish, subscribe } = memberPermissions(names, options.domain)
+    return { publish: [...publish, ...reads], subscribe }
+  }
   const replies =
     options.inbox === undefined ? [`${name}.r.>`, '_INBOX.>'] : [`${repliesOf(name, options.inbox)}.>`]
   const streams = streamsOf(names)
@@ -70,6 +77,15 @@ function permissionsIn(role: NatsRole, options: PermissionsOptions): Permissions
     ],
     subscribe: [...replies, `${name}.b.*`, ...types.map(type => `${name}.b.live.${type}.*`)],
   }
+}
+
+function sourceReads(stream: string, api: string): readonly string[] {
+  if (!/^[^\s.*>"\\]+$/.test(stream))
+    throw new SetupError('InvalidDefinition', `expected the name of a stream, found '${stream}'`)
+  return [
+    ...['STREAM.INFO', 'STREAM.MSG.GET', 'CONSUMER.CREATE'].map(verb => `${api}.${verb}.${stream}`),
+    ...['CREATE', 'DELETE', 'MSG.NEXT'].map(verb => `${api}.CONSUMER.${verb}.${stream}.*`),
+  ]
 }
 
 /** What `members`, `shards`, `drain` and `doctor` read. */

@@ -21,7 +21,7 @@ export interface SessionDeps {
   /** Told of a session that is lost before it has worked. */
   readonly stalls?: Stalls
   readonly stream: string
-  readonly filter: string
+  readonly filter: string | readonly string[]
   /** `waiting`: how many more messages the stream has for the shard. */
   readonly onMessage: (message: Msg, sequence: number, waiting: number) => void
   /** The last request is complete or has expired: another may be made. */
@@ -304,12 +304,18 @@ function numbersOf(reply: string): Record<'sequence' | 'delivery' | 'waiting', n
   }
 }
 
+/** When a delivered message was stored, in nanoseconds since 1970. */
+export function storedAtOf({ reply = '' }: Msg): string {
+  const tokens = reply.split('.')
+  return tokens[tokens.length > 9 ? 9 : 7]!
+}
+
 /**
  * A consumer that only reads: it stores no position, and the servers delete it when it has not been used for `idleMs`.
  * @param first the sequence at which it begins; undefined: at the beginning.
  */
 export function readerConfig(
-  filter: string,
+  filter: SessionDeps['filter'],
   first: number | undefined,
   idleMs: number,
 ): Partial<ConsumerConfig> {
@@ -318,7 +324,7 @@ export function readerConfig(
     mem_storage: true,
     num_replicas: 1,
     inactive_threshold: nanos(idleMs),
-    filter_subject: filter,
+    ...(typeof filter === 'string' ? { filter_subject: filter } : { filter_subjects: [...filter] }),
     ...(first === undefined
       ? { deliver_policy: DeliverPolicy.All }
       : { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: first }),

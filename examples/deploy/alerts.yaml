@@ -78,6 +78,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An activity has waited in its queue for five minutes. Check the workers."
+      - alert: PerdureSourceStalled
+        expr: perdure_source_stalled == 1 or perdure_source_lag_seconds > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A source waits, or is five minutes behind its stream. Run 'perdure doctor'."
       - alert: PerdureShardBroken
         expr: perdure_cluster_shards{role="broken"} > 0
         for: 1m

@@ -185,11 +185,13 @@ function lossRows({ losses }: Commit): unknown[] {
   return losses === undefined ? [] : [losses.map(({ until, to }) => [until, to])]
 }
 
-function inboxPositionRow({ inbox, sequence, hash, index }: InboxPosition): unknown[] {
+function inboxPositionRow({ inbox, sequence, hash, index, reader }: InboxPosition): unknown[] {
+  if (reader !== undefined) return [inbox, sequence, hash, 0, reader]
   return index === undefined ? [inbox, sequence, hash] : [inbox, sequence, hash, index]
 }
 
-function inboxPositionOf([inbox, sequence, hash, index]: unknown[]): InboxPosition {
+function inboxPositionOf([inbox, sequence, hash, index, reader]: unknown[]): InboxPosition {
+  if (reader !== undefined) return { inbox, sequence, hash, reader } as InboxPosition
   return { inbox, sequence, hash, ...(index === undefined ? {} : { index }) } as InboxPosition
 }
 

@@ -31,6 +31,7 @@ import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
 import { retentionBench } from './retention.js'
 import { searchBench } from './search.js'
+import { sourceBench } from './source.js'
 import { workflowBench } from './workflow.js'
 
 const benches: readonly Bench[] = [
@@ -53,6 +54,7 @@ const benches: readonly Bench[] = [
   retentionBench,
   maintenanceBench,
   groupsBench,
+  sourceBench,
   goalsBench,
   clusterBench,
   coldBench,
@@ -79,7 +81,7 @@ await new Command('bench')
     'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000)',
     positive,
   )
-  .option('--entries <n>', 'entries of one actor (history, ids)', positive, 1_000_000)
+  .option('--entries <n>', 'entries of one actor (history, ids), events (source)', positive, 1_000_000)
   .addOption(
     new Option('--dimension <name>', 'what grows (growth); all when absent').choices([
       'orders',

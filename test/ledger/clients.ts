@@ -64,9 +64,24 @@ export async function transact(
   const handle = database.outbox.in(client).actor(definitions[actor.type], actor.key)
   await handle.send({ type: 'NOTE', name, secret: secretOf(actor) }, { id: name })
   await client.query(end).finally(() => client.release())
-  request.isInOutbox = end === 'COMMIT'
-  request.answers.push({ told: request.isInOutbox ? 'acknowledged' : 'refused' })
+  request.outlastsRestore = end === 'COMMIT'
+  request.answers.push({ told: request.outlastsRestore ? 'acknowledged' : 'refused' })
   return `a client writes ${name} for ${idOf(actor)} to the outbox: ${end}`
+}
+
+/** Publishes an event to the stream of a source. */
+export async function publish(scene: Scene, actor: Actor): Promise<string | undefined> {
+  const { stream } = scene.host
+  if (stream === undefined) return undefined
+  const request = newRequest(scene, actor, 'send')
+  const { type, key } = actor
+  await stream.js.publish(
+    `orders.${key}`,
+    JSON.stringify({ type, key, name: request.name, secret: secretOf(actor) }),
+  )
+  request.outlastsRestore = true
+  request.answers.push({ told: 'acknowledged' })
+  return `a client publishes ${request.name} for ${idOf(actor)} to the stream`
 }
 
 async function askFromWeb(

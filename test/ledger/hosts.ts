@@ -17,6 +17,7 @@ import { type Definitions, definitions } from './actors/definitions.js'
 import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.js'
 import type { Database } from './database.js'
 import type { Outside } from './outside.js'
+import { type Stream, sourceOf } from './stream.js'
 
 export type HostKind = 'virtual' | 'directory' | 'cluster'
 
@@ -38,6 +39,7 @@ export abstract class Host {
   client!: Client
   definitions!: Definitions
   database: Database | undefined
+  stream: Stream | undefined
   code: Code = { version: 1, changes: {} }
   readonly setup: Setup
   protected readonly outside: Outside
@@ -123,6 +125,7 @@ export abstract class Host {
         redact: ['card'],
         queues: { cards: { elsewhere: true } },
         outbox: this.database?.outbox,
+        sources: this.stream && [sourceOf(this.stream, defined)],
         aroundActivity: this.outside.aroundActivity,
       },
     }
@@ -327,7 +330,7 @@ export class ClusterHost extends Host {
   async #connect(code: Code): Promise<void> {
     const {
       defined,
-      options: { aroundActivity: _, queues: __, ...options },
+      options: { aroundActivity: _, queues: __, sources: ___, ...options },
     } = this.optionsFor(code)
     this.client = await connect({ ...options, servers: this.#server.url })
     this.definitions = defined

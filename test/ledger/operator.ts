@@ -6,6 +6,7 @@ import { isAcknowledged } from './clients.js'
 import type { DirectoryHost } from './hosts.js'
 import { listed, noteRemains, noteRemainsIn } from './promises.js'
 import type { Actor, Scene } from './scene.js'
+import { drainStream, eraseFromStream } from './stream.js'
 
 /** Resolves with `done`, or with the code of the refusal. */
 export async function outcomeOf(scene: Scene, request: Promise<unknown>): Promise<string> {
@@ -116,6 +117,7 @@ export function terminate(scene: Scene, actor: Actor): Promise<string> {
 }
 
 export async function erase(scene: Scene, actor: Actor): Promise<string> {
+  await eraseFromStream(scene, actor)
   // A request that is still on its way would bring the secret back.
   if (scene.requests.some(one => one.actor === actor))
     await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
@@ -146,10 +148,11 @@ export async function restore(scene: Scene, backup: NonNullable<Scene['backup']>
     await (scene.host as DirectoryHost).restore(backup.path, code, scene.erased.size > 0)
     scene.restoredAtMails.push(outside.mails.length)
   })
+  await drainStream(scene)
   const isLater = (step: string) => !earlier.some(call => call.step === step)
   scene.reruns.push(isLater)
   scene.skippedCleanups.push(step => isLater(step) && later.some(call => call.step === step))
   for (const request of requests)
-    request.isUndone ||= !request.isInOutbox && !backup.acknowledged.includes(request)
+    request.isUndone ||= !request.outlastsRestore && !backup.acknowledged.includes(request)
   return 'done'
 }

@@ -10,12 +10,14 @@ import type { Move, Plan } from './plan.js'
 import { judge, noteEndsByBugs, noteRemains } from './promises.js'
 import { ROWS } from './rows.js'
 import { type Actor, Scene } from './scene.js'
+import { drainStream, type Stream } from './stream.js'
 
 export interface PlayOptions {
   /** How long a run on the real clock may go without finishing. */
   readonly timeoutMs?: number
   /** A database for an outbox. */
   readonly pool?: pg.Pool
+  readonly stream?: Stream
 }
 
 export interface Result {
@@ -35,6 +37,7 @@ export async function play(plan: Plan, options: PlayOptions = {}): Promise<Resul
   const lines: string[] = []
   try {
     host.database = options.pool && (await emptyDatabase(options.pool))
+    host.stream = options.stream
     await host.start()
     await scene.startConsumers()
     for (const move of plan.moves) {
@@ -70,6 +73,7 @@ async function finish(
   await noteRemains(scene)
   await noteEndsByBugs(scene)
   await repair(scene, plan)
+  await drainStream(scene)
   const elapsed = stopwatch()
   const tried = new Set<string>()
   for (let round = 1; ; round++) {

@@ -7,7 +7,7 @@
 import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
-import { flood, make, newRequest, transact } from './clients.js'
+import { flood, make, newRequest, publish, transact } from './clients.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
@@ -266,6 +266,8 @@ const clients = {
     run: (scene, { actor, pick }) =>
       transact(scene, actor, pick([true, true, false]) ? 'COMMIT' : 'ROLLBACK'),
   },
+  // Likewise, for test/integration/source.
+  source: { weight: 0, hosts: [], run: (scene, { actor }) => publish(scene, actor) },
   webAsk: {
     weight: 3,
     // It pauses in real time.

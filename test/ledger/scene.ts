@@ -32,8 +32,8 @@ export interface Request {
   follows?: Request | undefined
   /** Whether it was sent to a failed actor that no operator has touched since. */
   isToFailed?: boolean
-  /** Whether it was committed to the outbox, so that it outlasts a restore. */
-  isInOutbox?: boolean
+  /** Whether it was committed to the outbox, or published to the stream. */
+  outlastsRestore?: boolean
   /** Whether an operator went back to a time before it. */
   isUndone?: boolean
 }

@@ -40,6 +40,7 @@ const GROUPS = {
       'running-changes',
       'until-takeover',
     ),
+    'test/integration/source/kills.test.ts',
     'test/scenarios/cluster-orders.test.ts',
   ],
   servers: ['test/integration/', 'test/scenarios/'],

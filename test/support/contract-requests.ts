@@ -153,6 +153,7 @@ export function sampleInput(name: VerbName, key: string, letter: string): Record
   const token = attemptToken({ actor: address, incarnation: 1, id: 'x', epoch: 1, task: 0, attempt: 1 })
   const samples: Record<string, unknown> = {
     addresses: [address],
+    name: 'orders',
     ...{ address, token, id: letter, type: 'payment', key: `${key}-copy`, queue: 'bank', selector: 'all' },
     ...{ event: { type: 'NOTE', card }, reason: 'a test', toSeq: 2, reports: [{ token, type: 'beat' }] },
   }

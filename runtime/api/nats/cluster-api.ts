@@ -23,6 +23,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { addressOf, typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import { orderOf, rowPositionOf } from '../../../actors/model/list.js'
+import { sourceAddress } from '../../../actors/model/source.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { ClusterClient, CommandOptions } from '../../../cluster/index.js'
 import { type Bindings, callerVersionFor, type Deploy } from '../../core/engine/index.js'
@@ -207,6 +208,8 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
     },
     retryDeadLetter: request => ofLetter('retryDeadLetter', request),
     dropDeadLetter: request => ofLetter('dropDeadLetter', request),
+    resumeSource: request =>
+      requests.of(client.shardOf(sourceAddress(request.name)), 'resumeSource', request),
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(

@@ -11,6 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { typeOf } from '../../../actors/model/address.js'
 import { byMember, joinedProblems, memberPositionOf } from '../../../actors/model/problem.js'
 import { joinedSuggestions, StateTotals, SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
+import { listedSources } from '../verbs/system/sources.js'
 import { queueProblemsOf } from './cluster-waits.js'
 import type { ShardRequests } from './shard-requests.js'
 
@@ -39,6 +40,7 @@ export function summariesOfAllShards(
         more: Math.max(more, leftOut),
         ...(leftOut > 0 && { isPartial: true }),
         ...queues,
+        ...listedSources(replies.flatMap(reply => reply.sources ?? [])),
         ...(consumerGroups.length > 0 && { consumerGroups }),
       }
     },

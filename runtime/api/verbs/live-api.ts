@@ -25,6 +25,7 @@ import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
 import { withQueryWarnings } from './query-warnings.js'
 import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
+import { listedSources, sourceViews } from './system/sources.js'
 import { queueProblems, withQueues } from './waits/queue-waits.js'
 import { waitsOf } from './waits/tree-waits.js'
 
@@ -90,6 +91,9 @@ export function liveApi(deps: LiveDeps): Api {
     waitingRun: async request => waitingRunOf(request, service),
     deadLetters: async ({ after, limit } = {}) =>
       (await service.deadLetters(after, rowsOf(service, limit))).map(letterView),
+    resumeSource: async ({ name, skip = false }) => ({
+      wasWaiting: await deps.shard().host.sourceIntake.reader(name).resume(skip),
+    }),
     compact: async () => service.journal.compact(),
   }
   return api
@@ -137,6 +141,7 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
         activitiesRunning: host.runner.running,
         load: host.loadHistory.view(stored.at),
         queues: host.queues.views(),
+        ...listedSources(sourceViews(service.journal, host.sourceIntake.readers)),
       }
     },
     async doctor() {
@@ -178,6 +183,12 @@ function waitVerbs(deps: LiveDeps, stored: Pick<Api, 'problems'>) {
     queueState: async ({ places }) => stateOf(places),
     problems: async (request = {}) => ({
       ...(await stored.problems(request)),
+      ...(request.type === undefined &&
+        listedSources(
+          sourceViews(service.journal, deps.shard().host.sourceIntake.readers).filter(
+            ({ problem }) => problem,
+          ),
+        )),
       ...(isOnlyShard && queueProblems([stateOf([])], request.type)),
     }),
   } satisfies Partial<Api>

@@ -140,6 +140,7 @@ export type { Applied, StepResult, Writable } from './step/step-result.js'
 // Reading actors and their histories.
 
 export type { HeldSummary } from './commit/held-for-code.js'
+export type { AttachedReader } from './commit/source-intake.js'
 export { dueRetries, dueTimers, earlyRetries } from './inbox/due-actors.js'
 export { lettersExpireAt } from './maintenance/dead-letter-ages.js'
 export { mergeLoads } from './maintenance/load-history.js'

@@ -17,6 +17,7 @@ import { conditions } from './commit/conditions.js'
 import { redrives } from './commit/dead-letters.js'
 import { byMember, type Extension, type Host } from './commit/extension.js'
 import { HeldForCode } from './commit/held-for-code.js'
+import { SourceIntake } from './commit/source-intake.js'
 import { ActivityRunner, type RunnerOptions, type Successor } from './dispatch/activity-runner.js'
 import { Dispatcher } from './dispatch/dispatcher.js'
 import type { Followers } from './dispatch/followers.js'
@@ -60,6 +61,7 @@ export class ShardHost implements Host {
   readonly heldForCode: HeldForCode
   readonly deadLetterLimiter: DeadLetterLimiter
   readonly loadHistory: LoadHistory
+  readonly sourceIntake: SourceIntake
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
   readonly #workScan: PendingWorkScan
@@ -95,11 +97,13 @@ export class ShardHost implements Host {
     this.queues = options.features.createQueues(options, this)
     this.runner = new ActivityRunner(withLock, this, lostAttempts)
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
+    this.sourceIntake = new SourceIntake(options, this)
     const listed: readonly (Extension | undefined)[] = [
       // Retention comes first, since the next three read the entries and removals that it adds to a commit.
       this.retention,
       this.pause,
       lostAttempts,
+      this.sourceIntake,
       held,
       poisonDetector,
       poisonLetters,

@@ -17,6 +17,7 @@ import type { AttemptRequest, Backlog, QueuedActivity } from '../engine/index.js
 import { type StorageHealth, storageLocations } from '../util/storage-health.js'
 import { withFormerNames } from './legacy.js'
 import type { Load } from './load.js'
+import { SourceMetrics } from './source-metrics.js'
 import type { StepCounts } from './step-counts.js'
 
 export interface CommitReport {
@@ -46,6 +47,7 @@ export class EngineMetrics {
   readonly #histograms = histogramsIn(this.#registry)
   readonly #gauges = gaugesIn(this.#registry)
   readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
+  readonly sources = new SourceMetrics(this.#registry)
   readonly paused = new Gauge({
     name: 'perdure_paused',
     help: 'Whether the runtime or its cluster is paused',

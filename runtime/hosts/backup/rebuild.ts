@@ -18,6 +18,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { readerPosition, restoredSources, sourceAddress } from '../../../actors/model/source.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { inShard, parseOffset } from '../../../actors/ports/event-log.js'
 import type { Journal, LogPosition, StoredDeadLetter } from '../../../actors/ports/journal.js'
@@ -370,6 +371,7 @@ export class Rebuild {
     const { signal, holder, onProgress } = this.#deps
     const moves = this.#offsets.commands(mintCommandId, this.#deps.clock.now())
     const totals: JournalTotals[] = []
+    const sources = restoredSources(this.#contents.journals.map(({ taken }) => taken))
     for (const [shard, builder] of this.#builders.entries()) {
       onProgress('checking the new journals', shard, shards)
       await this.#nextTurn()
@@ -379,7 +381,13 @@ export class Rebuild {
       const journal = openJournal({ path, holder })
       try {
         const own = moves.filter(({ target }) => shardOf(target, shards) === shard)
-        const commit = this.#lastCommit(journal, own, this.#pending[shard]!.commands)
+        const taken = sources.flatMap(([name, state]) =>
+          shardOf(sourceAddress(name), shards) === shard ? readerPosition(name, state) : [],
+        )
+        const commit = {
+          ...this.#lastCommit(journal, own, this.#pending[shard]!.commands),
+          ...(taken.length > 0 && { taken }),
+        }
         await journal.append(commit, await this.#target.begin(shard, commit, journal))
       } finally {
         journal.close()

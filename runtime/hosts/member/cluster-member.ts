@@ -39,6 +39,7 @@ import type { Endpoint } from '../embedded/embedded-runtime.js'
 import type { MemberActors } from './api/member-actors.js'
 import type { Drained } from './api/member-views.js'
 import { ShardEndpoints, type ShardEndpointsDeps } from './api/shard-endpoints.js'
+import { type SourceNetwork, sourceNetwork } from './api/source-batches.js'
 import type { HistoryKeeper } from './history/history-keeper.js'
 import { MemberCounts, memberHealth } from './member-health.js'
 import type { MemberMetrics } from './member-metrics.js'
@@ -88,7 +89,7 @@ export interface ClusterMemberDeps
   isHere(shard: number, address: string): boolean
   /** Watches whether the servers are unreachable for that long. */
   watchDisconnect(ms: number): LongDisconnect
-  readonly connection: Pick<ClusterConnection, 'isConnected' | 'onChange' | 'problem'>
+  readonly connection: ClusterConnection
   /** Closes the connection, so that nothing waits for the servers any more. */
   disconnect(): Promise<void>
   /** Closes the connection and releases the data directory. Nothing of the member may run after it. */
@@ -102,6 +103,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   readonly counts = new MemberCounts()
   /** The actors of the shards that it owns now. */
   readonly actors: MemberActors
+  readonly sourceNetwork: SourceNetwork
   /** Address of the inspector, if there is one. */
   inspectUrl: string | undefined
   failure: Error | undefined
@@ -130,6 +132,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.#deps = deps
     this.#shardEndpoints = new ShardEndpoints(deps)
     this.actors = this.#shardEndpoints.actors
+    this.sourceNetwork = sourceNetwork(deps.connection, deps.client, deps.limits)
     this.#failures = new ShardFailures(deps, number => this.#drop(number))
     this.#commitScheduler = new CommitScheduler(deps.clock, deps.limits)
     this.#openings = new JournalOpenQueue(deps.clock)

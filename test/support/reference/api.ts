@@ -13,6 +13,7 @@ const ENTRY_POINTS = [
   'testing.d.ts',
   'agents.d.ts',
   'postgres.d.ts',
+  'nats.d.ts',
 ]
 const MEMBER = /^(TSPropertySignature|TSMethodSignature|PropertyDefinition)$/
 /** The fields that lead from a declaration to its members and to the types that it includes. */

@@ -15,6 +15,7 @@ import { mergeQueues } from '../../../features/queues/queue-views.js'
 import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
 import { LagCounter, type ReadEvents } from './lag.js'
 import { cutNotice, LISTED_MAX } from './shard-system.js'
+import { listedSources } from './sources.js'
 
 export interface ClusterSystemDeps {
   readonly shards: number
@@ -58,6 +59,7 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
       at: deps.clock.now(),
       schedules,
       groups,
+      ...listedSources(views.flatMap(view => view.sources ?? [])),
       notices: [...new Set([...missingNotices(parts), ...views.flatMap(view => view.notices), ...notices])],
       ...(views.length === parts.length && sumsOf(views)),
       ...(tables && { cluster: clusterView(tables, parts) }),

@@ -11,6 +11,7 @@ import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../../actors/ports/journal.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
 import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
+import { sourceFindings } from './sources.js'
 
 /** How many actors a finding names. */
 export const NAMED_MAX = 3
@@ -206,12 +207,13 @@ function queueFinding(queue: UnservedQueue): Finding {
   }
 }
 
-/** Names the consumer groups that hold back retention. Never rejects. */
+/** Names the consumer groups that hold back retention, and the sources. Never rejects. */
 export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding[]> {
   const about = 'consumer groups'
   try {
-    const { at, groups } = await api.system()
-    return groups.flatMap(({ name, type, pending, retrying, lag, syncedAt = at }): Finding[] => {
+    const system = await api.system()
+    const { at, groups } = system
+    const ofGroups = groups.flatMap(({ name, type, pending, retrying, lag, syncedAt = at }): Finding[] => {
       const count = pending + (lag?.unread ?? 0)
       if (count === 0 && lag?.isPartial !== true) return []
       const since = Math.min(lag?.oldestAt ?? syncedAt, pending > 0 ? syncedAt : at)
@@ -227,6 +229,7 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
         },
       ]
     })
+    return [...ofGroups, ...sourceFindings(system)]
   } catch (error) {
     return [{ about, verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` }]
   }

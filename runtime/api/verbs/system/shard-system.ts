@@ -15,6 +15,7 @@ import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
 import { nextTickOf } from '../../../features/schedules/ticks.js'
 import type { ScheduleContext } from '../../../features/schedules/types.js'
 import { LagCounter } from './lag.js'
+import { listedSources, sourceViews } from './sources.js'
 
 /** Schedules, and consumer groups, that a response has at most. */
 export const LISTED_MAX = 200
@@ -37,6 +38,7 @@ export function storedSystem({ journal, now, scan }: SystemDeps): () => Promise<
     return {
       at: now(),
       schedules: schedules.views,
+      ...listedSources(sourceViews(journal())),
       groups: isOwnLog ? await lags.withLag(groups.views) : groups.views,
       notices: [schedules, groups].flatMap(({ type, isCut }) => (isCut ? cutNotice(type) : [])),
     }

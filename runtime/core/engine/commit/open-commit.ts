@@ -254,7 +254,7 @@ export class OpenCommit {
   }
 
   /** Records that the delivery's inbox was read up to its offset. */
-  consume({ place }: Delivery): void {
+  consume({ place }: Pick<Delivery, 'place'>): void {
     if (place !== undefined) this.#offsets.set(place.inbox, place)
   }
 
@@ -318,7 +318,8 @@ export function durableState(journal: Journal, actor: ShardState['actor']): Shar
 }
 
 /** An inbox may compute these fields lazily, so they are read only for the offsets that are committed. */
-function plainPosition({ inbox, sequence, hash, index }: InboxPosition): InboxPosition {
+function plainPosition({ inbox, sequence, hash, index, reader }: InboxPosition): InboxPosition {
+  if (reader !== undefined) return { inbox, sequence, hash, reader }
   return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
 }
 

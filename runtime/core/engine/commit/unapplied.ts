@@ -80,6 +80,8 @@ export function refuse(
 ): void {
   const value = toErrorValue(error)
   open.reply(delivery, { ok: false, error })
+  const place = keep && delivery?.place !== undefined ? delivery.postpone?.(error) : undefined
+  if (place !== undefined) return open.consume({ place })
   sendResult(open, command, 'refused', { status: 'error', error: value, retry: false })
   if (keep && wantsNoReply(command, delivery) && !isInRecord(command)) addDeadLetter(open, command, value)
 }

@@ -23,6 +23,7 @@ import {
 import { idOf } from '../../../../actors/model/address.js'
 import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
 import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
+import type { SourceBatch } from '../../../../actors/model/source.js'
 import { coalesced } from '../../../../actors/util/coalesced.js'
 import { BLOBS_VERB, type ClusterClient, type ClusterCommitLog } from '../../../../cluster/index.js'
 import type { PageRequest } from '../../../api/nats/cluster-events.js'
@@ -43,6 +44,7 @@ import { Feed } from './feed.js'
 import { describedToOlderClient } from './legacy.js'
 import { MemberActors } from './member-actors.js'
 import { ShardEvents } from './shard-events.js'
+import { receiveBatch, SOURCE_VERB } from './source-batches.js'
 import { type CommitWatchDeps, whileCommitting } from './while-committing.js'
 
 export interface ShardEndpointsDeps extends CommitWatchDeps {
@@ -249,6 +251,7 @@ class ShardVerbs {
 
   #result(verb: string, request: unknown): Promise<unknown> {
     if (verb === QUEUE_VERB) return this.#deps.shard.host.queues.receive(request as QueueMessage)
+    if (verb === SOURCE_VERB) return receiveBatch(request as SourceBatch, this.#deps)
     if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
     if (verb === 'eventPage') return this.#deps.events.page(request as PageRequest)
     if (verb === 'shardOffsets') return this.#deps.events.offset(request as Input<'shardOffsets'>)

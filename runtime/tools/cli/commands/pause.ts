@@ -31,6 +31,8 @@ export function resumeCommand(): Command {
   const command = new Command('resume')
     .summary('end a pause')
     .description('End the pause of a runtime or a cluster. What has become due meanwhile runs at once.')
+    .option('--source <name>', 'instead, let a source go on that waits for an operator')
+    .option('--skip', 'with --source: leave out the messages that are in its stream now')
     .action(resume)
   return withHelp(withSourceOptions(command), ['resume', 'resume --nats nats://nats-1:4222'])
 }
@@ -48,7 +50,16 @@ async function pause(flags: Flags): Promise<void> {
   )
 }
 
-async function resume(flags: SourceFlags): Promise<void> {
+async function resume(
+  flags: SourceFlags & { source?: string; skip?: boolean },
+  command: Command,
+): Promise<void> {
+  const { source: name, skip } = flags
+  if (name !== undefined) {
+    const { wasWaiting } = await withApi(flags, api => api.resumeSource({ name, skip }))
+    return flags.json ? printJson({ wasWaiting }) : printLine(wasWaiting ? 'resumed' : 'it was not waiting')
+  }
+  if (skip) command.error("error: option '--skip' needs --source")
   const { wasPaused } = await withApi(flags, api => api.resume())
   if (flags.json) printJson({ wasPaused })
   else printLine(wasPaused ? 'resumed' : 'it was not paused')

@@ -9,6 +9,7 @@ import { printError, printJson, printLine } from '../output/output.js'
 interface Flags {
   readonly clusterName: string
   readonly type?: readonly string[]
+  readonly stream?: readonly string[]
   readonly largeValues?: boolean
   readonly domain?: string
   readonly inbox?: string
@@ -19,7 +20,10 @@ export function permissionsCommand(): Command {
   const command = new Command('permissions')
     .summary('the NATS permissions of a member, client or worker')
     .description("Print the permissions that a user of NATS needs, for a server's configuration.")
-    .addArgument(new Argument('<role>', 'what the user runs').choices(['member', 'client', 'worker']))
+    .addArgument(
+      new Argument('<role>', 'what the user runs').choices(['member', 'client', 'worker', 'source']),
+    )
+    .option('--stream <name...>', 'let a member, or a source with its own connection, read these streams')
     .option('--type <type...>', 'limit a client to the actors of these types')
     .option('--large-values', 'let a limited client use the object store of blobs, which all types share')
     .option(
@@ -34,11 +38,16 @@ export function permissionsCommand(): Command {
 }
 
 async function permissions(role: NatsRole, flags: Flags): Promise<void> {
-  const { clusterName: name, type: types, domain, inbox, largeValues } = flags
+  const { clusterName: name, type: types, domain, inbox, largeValues, stream: streams } = flags
+  if (streams === undefined ? role === 'source' : role === 'client' || role === 'worker')
+    throw new SetupError(
+      'InvalidDefinition',
+      '--stream is required for a source, and applies also to a member',
+    )
   if (types !== undefined && role !== 'client')
     throw new SetupError('InvalidDefinition', `--type applies only to a client, not to a ${role}`)
   const { permissionsOf } = await import('../../../../cluster/index.js')
-  const permitted = permissionsOf(role, { name, types, domain, inbox, largeValues })
+  const permitted = permissionsOf(role, { name, types, domain, inbox, largeValues, streams })
   if (types !== undefined && largeValues)
     printError(
       'warning: with --large-values, this client can read and overwrite the large values of every type',

@@ -13,6 +13,7 @@ import {
   SCHEDULE_TICKS,
 } from '../../../../actors/model/problem.js'
 import { ownFramesFirst } from '../../../core/util/stack-frames.js'
+import { sourceAdvice, sourceText } from '../../../core/views/source-text.js'
 import { stuckGroupText } from '../../../core/views/stuck-group.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
 import { BATCH_TYPE, type BatchInput } from '../../../features/batches/batch-workflow.js'
@@ -86,9 +87,11 @@ async function listProblems(flags: Flags): Promise<void> {
     isPartial,
     queues = [],
     consumerGroups = [],
+    sources = [],
   } = await withApi(flags, api => api.problems({ type: flags.type }))
   if (flags.json) for (const problem of problems) printJson(problem)
-  else if (problems.length + queues.length + consumerGroups.length === 0) printLine('no problems')
+  else if (problems.length + queues.length + consumerGroups.length + sources.length === 0)
+    printLine('no problems')
   else if (problems.length > 0)
     printTable(
       problems,
@@ -103,6 +106,7 @@ async function listProblems(flags: Flags): Promise<void> {
   // Scripts pass each line of JSON to 'problems retry', which cannot help a queue.
   const print = flags.json ? printError : printLine
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
+  for (const source of sources) print(`the source ${sourceText(source)}: ${sourceAdvice(source)}`)
   for (const group of consumerGroups)
     print(`the consumer group ${stuckGroupText(group)}: see the log of its consumers`)
   if (more > 0)

@@ -22,7 +22,7 @@ import {
   memberClusterNameOption,
   natsOption,
 } from '../input/cluster-flags.js'
-import { definitionsOf, exportedHooks, exportedOutbox } from '../input/definitions.js'
+import { definitionsOf, exportedHooks, exportedOutbox, exportedSources } from '../input/definitions.js'
 import { type AccessFlags, listeningOf, withAccessOptions } from '../input/tokens.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -161,7 +161,11 @@ async function run(module: string, flags: Flags): Promise<void> {
   const definitions = await definitionsOf(module)
   const path = dataDirectory(flags.path)
   const cluster = await memberClusterOptions(flags, path)
-  const hooks = { ...(await exportedHooks(module)), outbox: await exportedOutbox(module) }
+  const hooks = {
+    ...(await exportedHooks(module)),
+    outbox: await exportedOutbox(module),
+    sources: await exportedSources(module),
+  }
   let failed = (_error: Error) => {}
   const failure = new Promise<Error>(resolve => {
     failed = resolve

@@ -49,6 +49,12 @@ async function system(flags: SourceFlags): Promise<void> {
     unread: unreadOf,
     ...fields('pending', 'retrying', 'handled'),
   })
+  printSection(view.sources ?? [], {
+    source: row => row.name,
+    ...fields('stream', 'state', 'sequence'),
+    unread: row => row.lag ?? 'unknown',
+    missed: row => row.missed,
+  })
   if (notices.length > 0) printLine('')
   for (const notice of notices) printLine(notice)
 }

@@ -34,6 +34,7 @@ import {
   versionFindings,
 } from '../../../api/verbs/system/findings.js'
 import { storedSystem } from '../../../api/verbs/system/shard-system.js'
+import { SOURCES } from '../../../api/verbs/system/sources.js'
 import { type Bindings, checkDefinitions, lettersExpireAt } from '../../../core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../../core/shard/directory-mode.js'
 import { readPause } from '../../../core/shard/pause-file.js'
@@ -78,7 +79,9 @@ export async function directoryFindings(path: string, actors: string | undefined
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
-    ...(isEmbedded && checks[0]?.integrity !== undefined ? await groupFindings(path) : []),
+    ...(isEmbedded && checks[0]?.integrity !== undefined
+      ? await groupFindings(path, running !== undefined)
+      : []),
   ]
 }
 
@@ -87,20 +90,21 @@ async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) => about === REPLICA || about === QUEUES)
+    return findings.filter(({ about }) => about === REPLICA || about === QUEUES || about === SOURCES)
   } catch (error) {
     return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
   }
 }
 
-async function groupFindings(path: string): Promise<Finding[]> {
+async function groupFindings(path: string, isRunning: boolean): Promise<Finding[]> {
   const journal = openReadOnly(path)
   const system = storedSystem({
     journal: () => journal,
     now: () => new SystemClock().now(),
     scan: async slices => runToCompletion(slices),
   })
-  return groupFindingsOf({ system }).finally(() => journal.close())
+  const findings = await groupFindingsOf({ system }).finally(() => journal.close())
+  return findings.filter(({ about }) => !isRunning || about !== SOURCES)
 }
 
 async function runtimeFinding(path: string): Promise<{ finding: Finding; running?: Description }> {

@@ -12,6 +12,7 @@ import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { SetupError } from '../../../../actors/errors/errors.js'
 import { behavior, type Definition } from '../../../../actors/model/definition.js'
 import { type Outbox, outboxStore } from '../../../addons/outbox/store.js'
+import { isSource, type StreamSource } from '../../../addons/source/definition.js'
 import type { Hooks } from '../../../core/engine/index.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
@@ -65,6 +66,13 @@ export async function exportedOutbox(module: string): Promise<Outbox | undefined
   const exported = await load(module)
   const outbox = (await (exported.outbox ?? Object(exported.default).outbox)) as Outbox | undefined
   return outbox?.[outboxStore] && outbox
+}
+
+/** Its export `sources`, unless that is something else. */
+export async function exportedSources(module: string): Promise<readonly StreamSource[] | undefined> {
+  const exported = await load(module)
+  const sources: unknown = exported.sources ?? Object(exported.default).sources
+  return Array.isArray(sources) && sources.some(isSource) ? sources : undefined
 }
 
 async function load(module: string): Promise<Record<string, unknown>> {

@@ -2,6 +2,7 @@
 import './problems.css'
 import { useRef } from 'preact/hooks'
 import type { ProblemView } from '../../../../../actors/contract/problems.js'
+import { sourceAdvice, sourceText } from '../../../../core/views/source-text.js'
 import { stuckGroupText } from '../../../../core/views/stuck-group.js'
 import { useQuery } from '../../api/queries.js'
 import { Batches } from '../../batches/batches.js'
@@ -27,18 +28,23 @@ export function ProblemsView() {
       actions={<TypeSelect value={type} onChange={type => setParameters({ type, open: undefined })} />}
     >
       <Loaded query={query}>
-        {({ problems, more, isPartial, queues, consumerGroups }) => (
+        {({ problems, more, isPartial, queues, consumerGroups, sources }) => (
           <>
             <Totals problems={problems} />
             <Batches />
             {queues && <UnservedQueues queues={queues} />}
+            {sources?.map(source => (
+              <Notice key={source.name} tone="danger">
+                The source <Text>{sourceText(source)}</Text>: <Text>{sourceAdvice(source) ?? ''}</Text>.
+              </Notice>
+            ))}
             {consumerGroups?.map(group => (
               <Notice key={group.name} tone={group.isFull ? 'danger' : 'warning'}>
                 The consumer group <Text>{stuckGroupText(group)}</Text>. The log of its consumers has the
                 errors.
               </Notice>
             ))}
-            {((queues ?? consumerGroups) === undefined || problems.length > 0) && (
+            {((queues ?? consumerGroups ?? sources) === undefined || problems.length > 0) && (
               <Groups problems={problems} />
             )}
             {(more > 0 || isPartial) && (

@@ -13,7 +13,7 @@ import { Loaded, Notice } from '../../ui/states.js'
 import { Ago, formatCount, formatDuration, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
 import { Plot } from './plot.js'
-import { Cluster, Groups, Queues, Schedules } from './tables.js'
+import { Cluster, Groups, Queues, Schedules, Sources } from './tables.js'
 
 export function SystemView() {
   const query = useQuery('system', {}, { everyMs: 3_000 })
@@ -39,6 +39,7 @@ export function SystemView() {
             {system.cluster && <Cluster {...system.cluster} />}
             {system.queues && <Queues queues={system.queues} />}
             <Schedules schedules={system.schedules} isComplete={system.position !== undefined} />
+            {system.sources && <Sources sources={system.sources} />}
             <Groups groups={system.groups} isComplete={system.position !== undefined} />
           </>
         )}

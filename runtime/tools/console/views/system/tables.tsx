@@ -7,6 +7,7 @@ import type {
   QueueView,
   ScheduleView,
   ShardView,
+  SourceView,
 } from '../../../../../actors/contract/system.js'
 import { visible } from '../../../../core/util/visible-text.js'
 import { href } from '../../links.js'
@@ -276,6 +277,40 @@ export function Groups({ groups, isComplete }: { groups: readonly GroupView[]; i
     >
       None. <code>runtime.consumerGroup()</code> handles the events that the actors of a type publish.
     </Section>
+  )
+}
+
+const SOURCE_STATES = {
+  reading: { label: 'Reading', tone: 'success' },
+  paused: { label: 'Paused', tone: 'warning' },
+  failing: { label: 'Failing', tone: 'danger' },
+  waiting: { label: 'Needs an operator', tone: 'danger' },
+  stopped: { label: 'Not running', tone: 'neutral' },
+} as const
+
+const SOURCE_COLUMNS: readonly Column<SourceView>[] = [
+  { title: 'Source', cell: row => <Text>{row.name}</Text> },
+  { title: 'Stream', isMinor: true, cell: row => <Text>{row.stream}</Text> },
+  {
+    title: 'State',
+    cell: ({ state, problem }) => (
+      <>
+        <Badge tone={SOURCE_STATES[state].tone}>{SOURCE_STATES[state].label}</Badge>
+        {below(problem)}
+      </>
+    ),
+  },
+  { title: 'Unread', isNumber: true, cell: ({ lag }) => lag !== undefined && count(lag) },
+  { title: 'Oldest', isMinor: true, cell: ({ oldestAt }) => oldestAt !== undefined && <Ago at={oldestAt} /> },
+  { title: 'Sequence', isNumber: true, isMinor: true, cell: row => count(row.sequence) },
+  { title: 'Missed', isNumber: true, cell: row => count(row.missed) },
+]
+
+export function Sources({ sources }: { sources: readonly SourceView[] }) {
+  return (
+    <Card title="Sources" isFlush>
+      <Table label="Sources" columns={SOURCE_COLUMNS} rows={sources} rowKey={row => row.name} />
+    </Card>
   )
 }
 

@@ -1,0 +1,182 @@
+/** A JetStream stream that belongs to the user, as a source reads it. It is never changed, and keeps no position for the source. */
+
+import { type ConsumerConfig, DeliverPolicy, type MsgRequest } from '@nats-io/jetstream'
+import type { Msg } from '@nats-io/transport-node'
+import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import type { StreamPosition } from '../../actors/model/commit.js'
+import { within } from '../../actors/ports/timers.js'
+import { Wakeup } from '../../actors/util/listeners.js'
+import { unlessGone } from '../streams/check-streams.js'
+import { readerConfig, type SessionDeps, StreamSession, storedAtOf } from '../streams/stream-session.js'
+
+/** One request. At most two are in memory before they are routed. */
+const FETCH_MESSAGES = 1_024
+const FETCH_BYTES = 4 * 1024 * 1024
+const COUNTER_IDLE_MS = 5_000
+
+export interface RawMessage {
+  readonly subject: string
+  readonly sequence: number
+  /** As in `StreamPosition`. */
+  readonly time: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly data: Uint8Array
+}
+
+export interface StreamBounds {
+  /** The position before the first message. */
+  readonly start: StreamPosition
+  readonly end: StreamPosition
+}
+
+interface StreamDeps extends Pick<SessionDeps, 'connection' | 'clock' | 'limits' | 'stream'> {
+  readonly filter: readonly string[]
+}
+
+export class SourceStream {
+  readonly #deps: StreamDeps
+
+  constructor(deps: StreamDeps) {
+    this.#deps = deps
+  }
+
+  /** @throws SetupError `InvalidDefinition` for a stream that deletes what is read; UnavailableError; errors of the NATS client */
+  async bounds(): Promise<StreamBounds> {
+    const { connection, stream } = this.#deps
+    if (!connection.isConnected)
+      throw new UnavailableError(connection.problem ?? 'there is no connection to NATS')
+    const info = await unlessGone(connection.jsm.streams.info(stream))
+    if (info === undefined) throw new UnavailableError(`the stream ${stream} does not exist`)
+    const { config, state, created } = info
+    if (config.retention !== 'limits')
+      throw new SetupError(
+        'InvalidDefinition',
+        `the stream ${stream} has '${config.retention}' retention, and a source needs 'limits', since it reads messages again after a crash. ` +
+          `Read a copy of it: nats stream add ${stream}_COPY --source ${stream} --retention limits`,
+      )
+    return {
+      start: { created, sequence: Math.max(0, state.first_seq - 1), time: '0' },
+      end: { created, sequence: state.last_seq, time: String(nanosOf(state.last_ts)) },
+    }
+  }
+
+  /** Whether this is still the stream that was read up to the position. A snapshot of NATS keeps only the times of its messages. */
+  async continues(position: StreamPosition, { end }: StreamBounds): Promise<boolean> {
+    if (end.sequence < position.sequence) return false
+    const time = position.sequence === 0 ? undefined : await this.#timeOf({ seq: position.sequence })
+    return time === undefined ? end.created === position.created : time <= BigInt(position.time)
+  }
+
+  async hasMessageAfter(sequence: number): Promise<boolean> {
+    for (const subject of this.#deps.filter)
+      if ((await this.#timeOf({ seq: sequence + 1, next_by_subj: subject })) !== undefined) return true
+    return false
+  }
+
+  async #timeOf(query: MsgRequest & { readonly next_by_subj?: string }): Promise<bigint | undefined> {
+    const message = await this.#deps.connection.jsm.streams.getMessage(this.#deps.stream, query)
+    return message === null ? undefined : nanosOf(message.timestamp)
+  }
+
+  /** Counts the messages after a sequence or a time, and gives the sequence after which they begin. */
+  async after(place: { sequence: number } | { time: string }): Promise<{ count: number; sequence: number }> {
+    const { connection, stream, filter } = this.#deps
+    const config: Partial<ConsumerConfig> =
+      'sequence' in place
+        ? readerConfig(filter, place.sequence + 1, COUNTER_IDLE_MS)
+        : {
+            ...readerConfig(filter, undefined, COUNTER_IDLE_MS),
+            deliver_policy: DeliverPolicy.StartTime,
+            opt_start_time: timestampOf(BigInt(place.time) + 1n),
+          }
+    const { name, num_pending: count, delivered } = await connection.jsm.consumers.add(stream, config)
+    connection.jsm.consumers.delete(stream, name).catch(() => {})
+    return { count, sequence: delivered.stream_seq }
+  }
+
+  async read(after: number): Promise<SourceCursor> {
+    const cursor = new SourceCursor(this.#deps)
+    await cursor.open(after)
+    return cursor
+  }
+}
+
+/** Reads in order and a little ahead, until a message may have been missed. */
+export class SourceCursor {
+  /** Messages that the server had left at its last delivery. */
+  pending = 0
+  readonly #deps: StreamDeps
+  readonly #changed = new Wakeup()
+  #session: StreamSession | undefined
+  #messages: RawMessage[] = []
+  #lostBy: string | undefined
+  #stopListening = () => {}
+
+  constructor(deps: StreamDeps) {
+    this.#deps = deps
+  }
+
+  async open(after: number): Promise<void> {
+    const onMessage: SessionDeps['onMessage'] = (message, sequence, pending) => {
+      this.pending = pending
+      if (this.#messages.push(rawMessage(message, sequence)) === 1) this.#changed.notify()
+    }
+    const onIdle = (): void => this.#changed.notify()
+    const onLost = (why: string): void => this.close(why)
+    this.#session = await StreamSession.open({ ...this.#deps, onMessage, onIdle, onLost }, after + 1)
+    this.#stopListening = this.#deps.connection.onChange(() => this.close('the connection was lost'))
+  }
+
+  /** The messages that have arrived. It waits up to `waitMs` for one. @throws UnavailableError once the cursor is closed */
+  async next(waitMs: number): Promise<readonly RawMessage[]> {
+    this.#ask()
+    if (this.#messages.length === 0) await within(this.#deps.clock, waitMs, () => this.#changed.wait())
+    this.#ask()
+    const messages = this.#messages
+    this.#messages = []
+    return messages
+  }
+
+  get isEmpty(): boolean {
+    return this.#messages.length === 0
+  }
+
+  #ask(): void {
+    if (this.#lostBy !== undefined)
+      throw new UnavailableError(`the consumer of the stream ${this.#deps.stream} has ended: ${this.#lostBy}`)
+    if (this.#session?.isAsking === false) this.#session.ask(FETCH_MESSAGES, FETCH_BYTES)
+  }
+
+  close(why = 'it was closed'): void {
+    this.#lostBy ??= why
+    this.#stopListening()
+    this.#session?.close()
+    this.#changed.notify()
+  }
+}
+
+function rawMessage(message: Msg, sequence: number): RawMessage {
+  const { subject, data } = message
+  return { subject, sequence, time: storedAtOf(message), headers: headersOf(message), data }
+}
+
+function headersOf(message: Msg): RawMessage['headers'] {
+  try {
+    const { headers } = message
+    return headers ? Object.fromEntries([...headers].map(([name, values]) => [name, values.join(', ')])) : {}
+  } catch {
+    // The server stores headers that this client cannot parse.
+    return {}
+  }
+}
+
+/** An empty stream has a time in the year 1, which becomes 0. */
+function nanosOf(timestamp: string): bigint {
+  const seconds = Math.max(0, Math.floor(Date.parse(timestamp) / 1000))
+  return BigInt(`${seconds}${(/\.(\d+)/.exec(timestamp)?.[1] ?? '').padEnd(9, '0')}`)
+}
+
+function timestampOf(nanos: bigint): string {
+  const belowMs = String(nanos % 1_000_000n).padStart(6, '0')
+  return new Date(Number(nanos / 1_000_000n)).toISOString().replace('Z', `${belowMs}Z`)
+}

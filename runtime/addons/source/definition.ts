@@ -1,0 +1,141 @@
+/** The definition of a source, and the checks of its options. */
+
+import type { AnyActorLogic, EventFromLogic, InputFrom } from 'xstate'
+import { refuseOption } from '../../../actors/contract/queues.js'
+import type { Duration } from '../../../actors/options/duration.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
+import type { ClusterOptions } from '../../../cluster/index.js'
+import type { ActorDefinition } from '../../../machines/index.js'
+import type { Sendable } from '../../core/handle/types.js'
+import { quietLogger } from '../../core/util/default-logger.js'
+
+export interface StreamSourceOptions extends Omit<ClusterOptions, 'name' | 'servers' | 'inbox'> {
+  /** Its position is stored under this name, so a source with a new name begins again. */
+  readonly name: string
+  /** NATS servers, as for a cluster. Default for a member: its own connection. */
+  readonly servers?: ClusterOptions['servers']
+  /** A stream with `limits` retention. */
+  readonly stream: string
+  /** Subject filters that do not overlap. Default: all messages. */
+  readonly subjects?: readonly string[]
+  /** Where a source without a stored position begins. Default: `'start'`, the oldest message. */
+  readonly from?: 'start' | 'now'
+  /** Turns a message into starts and events. It must be synchronous and depend only on the message. If it throws, the message becomes a dead letter. */
+  route(message: SourceMessage, to: RouteTargets): void
+}
+
+/** A message of a source's stream. */
+export interface SourceMessage {
+  readonly subject: string
+  /** Its sequence in the stream. */
+  readonly sequence: number
+  /** When the stream stored it, in ms since 1970. */
+  readonly at: number
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly data: Uint8Array
+  /** @throws TypeError if it is not UTF-8 */
+  string(): string
+  /** @throws if it is not JSON */
+  json<Value = unknown>(): Value
+}
+
+/** The actors that `route` can reach. */
+export interface RouteTargets {
+  actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): RouteHandle<L>
+}
+
+/** Like the methods of an actor's handle, but the commands are sent after `route` has returned. An `id` is needed only if a publisher repeats messages. */
+export interface RouteHandle<L extends AnyActorLogic> {
+  start(input: InputFrom<L>, options?: { id?: string }): void
+  send(
+    event: Sendable<EventFromLogic<L>>,
+    options?: { id?: string; start?: InputFrom<L>; delayMs?: Duration },
+  ): void
+}
+
+export const sourceOptions: unique symbol = Symbol.for('perdure.source')
+
+/** Pass it to `createRuntime` under `sources`. */
+export interface StreamSource {
+  readonly name: string
+  readonly [sourceOptions]: StreamSourceOptions
+}
+
+const CONNECTION_OPTIONS = {
+  domain: true,
+  user: true,
+  password: true,
+  token: true,
+  credentialsFile: true,
+  nkeySeed: true,
+  tls: true,
+} as const
+
+const OPTIONS = new OptionNames<StreamSourceOptions>('streamSource', {
+  name: true,
+  servers: true,
+  stream: true,
+  subjects: true,
+  from: true,
+  route: true,
+  ...CONNECTION_OPTIONS,
+})
+
+/**
+ * Defines a source: each message of a JetStream stream takes effect once, in the stream's order for each actor.
+ * @throws SetupError for invalid options
+ */
+export function streamSource(options: StreamSourceOptions): StreamSource {
+  OPTIONS.assertForSetup(options, quietLogger())
+  const { name, servers, stream, subjects = ['>'], from = 'start', route } = options
+  if (!matches(/^[\w-]{1,64}$/, name)) refuseOption('name', 'at most 64 of A–Z a–z 0–9 _ -', name)
+  if (!matches(/^[^\s.*>/\\]+$/, stream)) refuseOption('stream', 'the name of a JetStream stream', stream)
+  if (
+    !Array.isArray(subjects) ||
+    subjects.length === 0 ||
+    !subjects.every(subject => matches(/^([^\s.>]+\.)*[^\s.]+$/, subject))
+  )
+    refuseOption('subjects', "an array of subjects, such as ['orders.raw.>']", subjects)
+  if (from !== 'start' && from !== 'now') refuseOption('from', "'start' or 'now'", from)
+  if (typeof route !== 'function' || Symbol.toStringTag in route)
+    refuseOption('route', 'a synchronous function', route)
+  for (const option of Object.keys(CONNECTION_OPTIONS))
+    if (servers === undefined && Reflect.get(options, option) !== undefined)
+      refuseOption('servers', `the servers that '${option}' is for`, servers)
+  return { name, [sourceOptions]: { ...options } }
+}
+
+function matches(pattern: RegExp, value: unknown): boolean {
+  return typeof value === 'string' && pattern.test(value)
+}
+
+export function isSource(value: unknown): value is StreamSource {
+  return sourceOptions in Object(value)
+}
+
+/** Checks the option `sources` of a runtime. @throws SetupError */
+export function assertSources({
+  sources = [],
+  cluster,
+  time,
+}: {
+  sources?: unknown
+  cluster?: unknown
+  time?: unknown
+}): void {
+  if (!Array.isArray(sources) || !sources.every(isSource))
+    return refuseOption('sources', 'an array of the results of streamSource()', typeof sources)
+  const names = new Set<string>()
+  for (const source of sources) {
+    const { name, servers } = source[sourceOptions]
+    if (time !== undefined) refuseOption('sources', 'a runtime on the system clock', "time: 'event'")
+    if (names.has(name)) refuseOption('sources', 'each name once', name)
+    if ((servers ?? cluster) === undefined)
+      refuseOption(
+        'servers',
+        `the NATS servers of the source '${name}', since the runtime is embedded`,
+        servers,
+      )
+    names.add(name)
+  }
+}

@@ -1,0 +1,78 @@
+/** Sends a source's commands to their shards: to all shards at once, and to each one batch at a time. */
+
+import { typeOf } from '../../../actors/model/address.js'
+import type { SourceBatch } from '../../../actors/model/source.js'
+import { shardOf } from '../../../cluster/index.js'
+import { awaitSchemas } from '../../core/engine/index.js'
+import type { Shard, ShardService } from '../../core/shard/shard-service.js'
+import { BlobUpload, blobsIn } from '../../core/util/blobs.js'
+import type { SourceNetwork } from '../../hosts/member/api/source-batches.js'
+import type { RoutedCommand } from './router.js'
+
+/** What a request adds to a command, besides its version. */
+const OVERHEAD_BYTES = 96
+
+export interface Shards {
+  readonly shardCount: number
+  /** Its fields are set while this process owns the shard. */
+  shard(
+    number: number,
+  ): { readonly shard: Shard | undefined; readonly service: ShardService | undefined } | undefined
+  /** Absent in an embedded runtime. */
+  readonly sourceNetwork?: SourceNetwork
+}
+
+/** Resolves once all commands are durable. @param home the source's home shard, which pins their blobs until then */
+export async function deliver(
+  batch: SourceBatch<RoutedCommand>,
+  shards: Shards,
+  home: ShardService,
+): Promise<void> {
+  const byShard = new Map<number, RoutedCommand[]>()
+  let upload: BlobUpload | undefined
+  try {
+    for (let routed of batch.commands) {
+      const { command } = routed
+      if (blobsIn(command).length > 0) {
+        upload ??= new BlobUpload(command.target, home.blobs, home.limits)
+        routed = { ...routed, command: await upload.store(command) }
+        await awaitSchemas(routed.command, home.bindings, false)
+      }
+      const number = shardOf(command.target, shards.shardCount)
+      if (byShard.get(number)?.push(routed) === undefined) byShard.set(number, [routed])
+    }
+    const results = await Promise.allSettled(
+      [...byShard].map(([number, commands]) => deliverTo(number, { ...batch, commands }, shards, home)),
+    )
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  } finally {
+    upload?.release()
+  }
+}
+
+async function deliverTo(
+  number: number,
+  batch: SourceBatch<RoutedCommand>,
+  shards: Shards,
+  home: ShardService,
+): Promise<void> {
+  const local = shards.shard(number)?.shard
+  if (local !== undefined) return local.host.sourceIntake.take(batch)
+  const network = shards.sourceNetwork!
+  let commands: RoutedCommand[] = []
+  let bytes = 0
+  for (const routed of batch.commands) {
+    // A dead letter belongs to the home shard. That has moved, and its new owner reads the message again.
+    if (routed.refusal !== undefined) throw routed.refusal
+    const callerVersion = home.bindings.current(typeOf(routed.command.target)).version
+    const size = routed.bytes + OVERHEAD_BYTES + Buffer.byteLength(callerVersion)
+    if (commands.length > 0 && bytes + size > network.bytesMax) {
+      await network.send(number, { ...batch, commands })
+      commands = []
+      bytes = 0
+    }
+    commands.push({ ...routed, command: { callerVersion, ...routed.command } })
+    bytes += size
+  }
+  await network.send(number, { ...batch, commands })
+}

@@ -1,0 +1,339 @@
+/**
+ * Reads one source for as long as this process owns its home shard. After any failure it begins again at its position; the shards drop
+ * what they have taken (runtime/core/engine/commit/source-intake.ts). So a former owner that still reads does no harm.
+ *
+ * Invariant: the commands of all messages up to the position are durable in their shards.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { SourceView } from '../../../actors/contract/system.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { SourceState, StreamPosition } from '../../../actors/model/commit.js'
+import { isAfter, sourcesIn } from '../../../actors/model/source.js'
+import { within } from '../../../actors/ports/timers.js'
+import { defined } from '../../../actors/util/defined.js'
+import { Wakeup } from '../../../actors/util/listeners.js'
+import {
+  asUnavailable,
+  type RawMessage,
+  type SourceCursor,
+  type SourceStream,
+  type StreamBounds,
+  shardOf,
+} from '../../../cluster/index.js'
+import type { AttachedReader } from '../../core/engine/index.js'
+import type { Shard, ShardService } from '../../core/shard/shard-service.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import type { StreamSourceOptions } from './definition.js'
+import { deliver, type Shards } from './delivery.js'
+import { msOf, type RoutedCommand, Router } from './router.js'
+
+/** After this many unroutable messages in a row, the fault is probably in `route`. */
+const THROWS_MAX = 100
+/** How often an idle reader moves its position past the messages of other subjects. */
+const IDLE_MS = 1_000
+const RETRY_MS = [100, 200, 500, 1_000, 2_000, 5_000]
+/** Fewer failures in a row are no problem, since each move of a shard may cause some. */
+const FAILURES_REPORTED = 4
+
+export interface ReaderDeps {
+  readonly options: StreamSourceOptions
+  readonly shards: Shards
+  readonly home: Shard
+  readonly service: ShardService
+  readonly logger: HostLogger
+  /** The stream when the runtime started, if it could be read. */
+  readonly boundsAtStart: StreamBounds | undefined
+  /** In an embedded runtime: a note that the source has run in this data directory. No backup or replica has it. */
+  readonly note: { exists(): boolean; write(): void } | undefined
+  stream(): Promise<SourceStream>
+}
+
+interface Resumption {
+  readonly skips: boolean
+  resolve(wasWaiting: boolean): void
+  reject(error: unknown): void
+}
+
+/** Ends an attempt to read that probably needs an operator. Its message has nothing of the stream's contents. */
+class Wait extends Error {}
+
+export class SourceReader implements AttachedReader {
+  readonly #deps: ReaderDeps
+  readonly #router: Router
+  readonly #woken = new Wakeup()
+  readonly #resumptions: Resumption[] = []
+  #state: SourceState | undefined
+  #cursor: SourceCursor | undefined
+  #lag: number | undefined
+  #oldestAt: number | undefined
+  #problem: Error | undefined
+  #failures = 0
+  #isStopped = false
+
+  constructor(deps: ReaderDeps) {
+    const { options, service, shards, home } = deps
+    this.#deps = deps
+    this.#router = new Router(options, service, shards.sourceNetwork?.bytesMax ?? Number.POSITIVE_INFINITY)
+    this.#state = sourcesIn(home.journal.taken()).get(options.name)
+  }
+
+  view(): SourceView {
+    const { name, stream } = this.#deps.options
+    const { sequence = 0, missed = 0, missedAt } = this.#state ?? {}
+    const problem = this.#problem
+    const running = this.#deps.home.host.isPaused ? 'paused' : 'reading'
+    const state = problem === undefined ? running : problem instanceof Wait ? 'waiting' : 'failing'
+    const known = defined({ lag: this.#lag, oldestAt: this.#oldestAt, missedAt, problem: problem?.message })
+    return { name, stream, state, sequence, missed, ...known }
+  }
+
+  async resume(skips: boolean): Promise<boolean> {
+    if (this.#isOver) throw new UnavailableError('the source has stopped here')
+    return new Promise((resolve, reject) => {
+      this.#resumptions.push({ skips, resolve, reject })
+      this.wake()
+    })
+  }
+
+  async reroute(unroutable: Command): Promise<void> {
+    await this.#deliver(await this.#router.routeAgain(unroutable), undefined)
+  }
+
+  /** Ends the present attempt, or the pause before the next. */
+  wake(): void {
+    this.#cursor?.close()
+    this.#woken.notify()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.wake()
+  }
+
+  get #isOver(): boolean {
+    return this.#isStopped || this.#deps.home.host.refusal !== undefined
+  }
+
+  /** Never rejects. */
+  async run(): Promise<void> {
+    const { options, service } = this.#deps
+    while (!this.#isOver) {
+      const resumption = this.#resumptions.shift()
+      try {
+        await this.#attempt(resumption)
+      } catch (thrown) {
+        const error = thrown instanceof Wait ? thrown : asUnavailable(`the stream ${options.stream}`, thrown)
+        resumption?.reject(error)
+        this.#failed(error)
+      }
+      this.#cursor?.close()
+      if (this.#isOver || this.#resumptions.length > 0) continue
+      await within(service.clock, RETRY_MS[this.#failures - 1] ?? RETRY_MS.at(-1)!, () => this.#woken.wait())
+    }
+    for (const { reject } of this.#resumptions) reject(new UnavailableError('the source has stopped here'))
+  }
+
+  #failed(error: Error): void {
+    const { logger, options } = this.#deps
+    if (this.#isOver || (++this.#failures < FAILURES_REPORTED && !(error instanceof Wait))) return
+    if (error.message !== this.#problem?.message)
+      logger.error({ source: options.name, error: toErrorValue(error) }, 'a source cannot continue')
+    this.#problem = error
+  }
+
+  #worked(): void {
+    this.#failures = 0
+    this.#problem = undefined
+  }
+
+  /** Reads until something fails. During a pause it only measures the lag. */
+  async #attempt(resumption: Resumption | undefined): Promise<void> {
+    const { home, options, boundsAtStart } = this.#deps
+    const stream = await this.#deps.stream()
+    const bounds = await stream.bounds()
+    home.host.sourceIntake.assertOpen()
+    if (this.#state === undefined) {
+      const position = options.from === 'now' ? (boundsAtStart ?? bounds).end : bounds.start
+      await this.#begin({
+        ...position,
+        stream: options.stream,
+        generation: 1,
+        throws: 0,
+        missed: 0,
+        formerMarks: [],
+      })
+    }
+    const { reason, next } = await this.#examine(stream, bounds)
+    const isWaiting = reason !== undefined || (next.throws >= THROWS_MAX && this.#lag !== 0)
+    if (resumption !== undefined && isWaiting) {
+      await this.#begin({ ...next, ...(resumption.skips && bounds.end), throws: 0 })
+      this.#deps.logger.warn(
+        { source: options.name, messages: this.#lag, skipped: resumption.skips },
+        'a source was resumed',
+      )
+      if (resumption.skips) this.#lag = 0
+    } else if (reason !== undefined) throw new Wait(reason)
+    resumption?.resolve(isWaiting)
+    if (home.host.isPaused) return this.#worked()
+    const state = { ...this.#state!, created: bounds.end.created }
+    this.#cursor = await stream.read(state.sequence)
+    if (!(await stream.continues(state, await stream.bounds())))
+      throw new UnavailableError('the stream has just changed')
+    await this.#read(stream, this.#cursor, state)
+  }
+
+  /** The state must be durable before a shard gets a command of its generation. */
+  async #begin(state: SourceState): Promise<void> {
+    const { home, options, note } = this.#deps
+    const isNew = this.#state === undefined
+    // A crash between note and commit must neither look like a restore, nor run messages that an operator has skipped.
+    if (isNew) note?.write()
+    this.#save(state)
+    await home.host.sourceIntake.whenSaved(options.name)
+    if (!isNew) note?.write()
+    this.#worked()
+  }
+
+  #save(state: SourceState): void {
+    this.#state = state
+    this.#deps.home.host.sourceIntake.save(this.#deps.options.name, state)
+  }
+
+  /** Finds why the source must wait for an operator, if it must, and the state with which it would go on. Also measures the lag. */
+  async #examine(
+    stream: SourceStream,
+    bounds: StreamBounds,
+  ): Promise<{ reason?: string; next: SourceState }> {
+    const { options, note } = this.#deps
+    const { isRestored, ...state } = this.#state!
+    const isSame = state.stream === options.stream && (await stream.continues(state, bounds))
+    const { count, sequence } = await stream.after(
+      isSame ? { sequence: state.sequence } : { time: state.time },
+    )
+    this.#lag = count
+    if (isSame)
+      return isRestored || note?.exists() === false
+        ? { reason: 'the data was restored, so the unread messages may have run before', next: state }
+        : { next: state }
+    const { created } = bounds.end
+    const what =
+      created === state.created ? 'has lost messages that were read' : 'is not the one that was read'
+    return {
+      reason: `the stream ${options.stream} ${what}`,
+      next: {
+        ...state,
+        stream: options.stream,
+        created,
+        sequence,
+        generation: state.generation + 1,
+        formerMarks: [],
+      },
+    }
+  }
+
+  /** Routes the next messages while the commands of those before are being committed. */
+  async #read(stream: SourceStream, cursor: SourceCursor, from: SourceState): Promise<void> {
+    let state = from
+    let delivering: Promise<void> | undefined
+    try {
+      while (!this.#isOver && this.#resumptions.length === 0) {
+        const messages = (await cursor.next(IDLE_MS)).filter(({ sequence }) => sequence > state.sequence)
+        const { pending } = cursor
+        const { commands, throws, count, wait } = await this.#route(messages, state)
+        const routed = messages.slice(0, count)
+        const next = { ...(await this.#advanced(state, routed, stream)), throws }
+        await delivering
+        if (this.#deps.home.host.isPaused) throw new UnavailableError('the runtime is paused')
+        if (messages[0] !== undefined) this.#lag = pending + messages.length
+        this.#oldestAt = messages[0] && msOf(messages[0])
+        if (next.sequence > state.sequence) {
+          delivering = this.#commit(
+            commands,
+            next,
+            count === 0 && !wait ? 0 : pending + messages.length - count,
+          )
+          delivering.catch(() => cursor.close())
+        } else if (wait === undefined) this.#worked()
+        if (wait !== undefined) throw wait
+        state = next
+      }
+    } finally {
+      await delivering
+    }
+  }
+
+  /** @returns `count`, the number of messages that the commands stand for */
+  async #route(
+    messages: readonly RawMessage[],
+    { throws, formerMarks }: SourceState,
+  ): Promise<{ commands: RoutedCommand[]; throws: number; count: number; wait?: Wait }> {
+    const commands: RoutedCommand[] = []
+    for (const [count, message] of messages.entries()) {
+      const routing = this.#router.route(message)
+      const ofMessage = routing instanceof Promise ? await routing : routing
+      const cause = ofMessage[0]?.refusal
+      if (cause !== undefined && throws >= THROWS_MAX) {
+        const reason = `${THROWS_MAX} messages in a row became dead letters, and message ${message.sequence} cannot be routed either`
+        return { commands, throws, count, wait: new Wait(reason, { cause }) }
+      }
+      throws = cause === undefined ? 0 : throws + 1
+      for (const routed of ofMessage)
+        if (formerMarks.every(marks => isAfter(routed, marks[shardOf(routed.command.target, marks.length)]!)))
+          commands.push(routed)
+    }
+    return { commands, throws, count: messages.length }
+  }
+
+  /** The state after these messages, or without any at the end of the stream. Counts the sequences on the way that have expired. */
+  async #advanced(
+    state: SourceState,
+    messages: readonly RawMessage[],
+    stream: SourceStream,
+  ): Promise<SourceState> {
+    let last: Omit<StreamPosition, 'created'> | undefined = messages.at(-1)
+    let missed = 0
+    if (last?.sequence !== state.sequence + messages.length) {
+      const { start, end } = await stream.bounds()
+      if (end.created !== state.created || end.sequence < state.sequence)
+        throw new UnavailableError('the stream has just changed')
+      // A message that is on its way here may have expired too, so the cursor must have nothing left.
+      if (
+        last === undefined &&
+        (end.sequence === state.sequence ||
+          (await stream.hasMessageAfter(state.sequence)) ||
+          !this.#cursor?.isEmpty)
+      )
+        return state
+      last ??= end
+      // With a filter, a gap among the messages that the stream still has is one of other subjects.
+      const goneUpTo = this.#deps.options.subjects ? Math.min(start.sequence, last.sequence) : last.sequence
+      missed = goneUpTo - state.sequence - messages.filter(({ sequence }) => sequence <= goneUpTo).length
+    }
+    const { sequence, time } = last
+    const formerMarks = state.formerMarks.filter(marks => marks.some(mark => mark.sequence > sequence))
+    const loss = missed > 0 && { missed: state.missed + missed, missedAt: this.#deps.service.clock.now() }
+    return { ...state, sequence, time, formerMarks, ...loss }
+  }
+
+  async #commit(commands: readonly RoutedCommand[], next: SourceState, lag: number): Promise<void> {
+    const { logger, options } = this.#deps
+    await this.#deliver(commands, next.generation)
+    const { missed, sequence: after } = this.#state!
+    if (next.missed > missed)
+      logger.error(
+        { source: options.name, upTo: next.missed - missed, after },
+        'messages were removed from the stream before their source read them',
+      )
+    this.#save(next)
+    this.#lag = lag
+    if (lag === 0) this.#oldestAt = undefined
+    this.#worked()
+  }
+
+  #deliver(commands: readonly RoutedCommand[], generation: number | undefined): Promise<void> {
+    const { options, shards, service } = this.#deps
+    return deliver({ source: options.name, generation, commands }, shards, service)
+  }
+}

@@ -1,0 +1,132 @@
+/** Calls a source's `route`, and makes the commands of one message: all that it has asked for, or the one that becomes its dead letter. */
+
+import { withBlobs } from '../../../actors/codec/blob.js'
+import { encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
+import { InvalidEventError, type PerdureError, ValueTooLargeError } from '../../../actors/errors/errors.js'
+import { addressOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import { behavior } from '../../../actors/model/definition.js'
+import { type SourceCommand, sourceAddress } from '../../../actors/model/source.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
+import type { RawMessage } from '../../../cluster/index.js'
+import { messageCommand, type Sender, startCommand, withStart } from '../../core/handle/admission.js'
+import type { ShardService } from '../../core/shard/shard-service.js'
+import type { RouteTargets, SourceMessage, StreamSourceOptions } from './definition.js'
+
+const UNROUTABLE = '$unroutable'
+/** A dead letter stands for its whole message, so it comes after any command that other code makes of that message. */
+const LETTER_INDEX = 2 ** 30
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
+const START_OPTIONS = new OptionNames<{ id?: unknown }>('start', { id: true })
+const SEND_OPTIONS = new OptionNames<{ id?: unknown; start?: unknown; delayMs?: unknown }>('send', {
+  id: true,
+  start: true,
+  delayMs: true,
+})
+
+export interface RoutedCommand extends SourceCommand {
+  /** Set if the message could not be routed. */
+  readonly refusal?: PerdureError
+}
+
+export class Router {
+  readonly #options: StreamSourceOptions
+  readonly #service: ShardService
+  readonly #commandBytesMax: number
+
+  constructor(options: StreamSourceOptions, service: ShardService, commandBytesMax: number) {
+    this.#options = options
+    this.#service = service
+    this.#commandBytesMax = commandBytesMax
+  }
+
+  /** Never fails. Synchronous unless a schema is asynchronous. */
+  route(message: RawMessage): RoutedCommand[] | Promise<RoutedCommand[]> {
+    const made: (Command | Promise<Command>)[] = []
+    try {
+      this.#collect(message, made)
+      if (!made.some(command => command instanceof Promise)) return this.#numbered(message, made as Command[])
+      return Promise.all(made)
+        .then(commands => this.#numbered(message, commands))
+        .catch((error: unknown) => this.#unroutable(message, error))
+    } catch (error) {
+      void Promise.allSettled(made)
+      return this.#unroutable(message, error)
+    }
+  }
+
+  /** Routes the message that a dead letter keeps. @throws InvalidEventError */
+  async routeAgain(letter: Command): Promise<RoutedCommand[]> {
+    if (letter.kind !== 'message' || letter.event.type !== UNROUTABLE)
+      throw new InvalidEventError(letter.target, 'a message of the stream', 'a command of a client')
+    const commands = await this.route(letter.event as unknown as RawMessage)
+    if (commands[0]?.refusal !== undefined) throw commands[0].refusal
+    return commands
+  }
+
+  #collect(message: RawMessage, made: (Command | Promise<Command>)[]): void {
+    const { limits, logger, bindings } = this.#service
+    const mintId = (): string => `${this.#idOf(message)}:${made.length}`
+    const service: Sender = { limits, logger, mintId, remembers: () => false }
+    const to: RouteTargets = {
+      actor(definition, key) {
+        bindings.current(definition.type)
+        const target = { address: addressOf(definition.type, key), behavior: definition[behavior], service }
+        return {
+          start(input, options) {
+            if (options) START_OPTIONS.assertForCall(options, target.address, logger)
+            made.push(startCommand(target, input, { id: options?.id }))
+          },
+          send(event, options) {
+            if (options) SEND_OPTIONS.assertForCall(options, target.address, logger)
+            made.push(messageCommand(target, event, options ? withStart(target, options) : {}))
+          },
+        }
+      },
+    }
+    const returned: unknown = this.#options.route(viewOf(message), to)
+    if (!(returned instanceof Promise)) return
+    returned.catch(() => {})
+    throw new TypeError('route returned a promise, and must be synchronous')
+  }
+
+  /** The time tells the message from one with the same sequence in another stream. A restore keeps both, and so the idempotency keys. */
+  #idOf({ sequence, time }: RawMessage): string {
+    return `${this.#options.name}:${sequence}:${time}`
+  }
+
+  #numbered({ sequence }: RawMessage, commands: readonly Command[]): RoutedCommand[] {
+    const { blobBytesMax } = this.#service.limits
+    return commands.map((command, index) => {
+      const { result: bytes, blobs } = withBlobs(() => encodedLength(command))
+      if (bytes > this.#commandBytesMax)
+        throw new ValueTooLargeError(command.target, 'the command', bytes, this.#commandBytesMax)
+      for (const { size } of blobs)
+        if (size > blobBytesMax) throw new ValueTooLargeError(command.target, 'a Blob', size, blobBytesMax)
+      return { command, bytes, sequence, index }
+    })
+  }
+
+  #unroutable(message: RawMessage, thrown: unknown): RoutedCommand[] {
+    const target = sourceAddress(this.#options.name)
+    const event = { type: UNROUTABLE, ...message, data: new Uint8Array(message.data) }
+    const command: Command = { kind: 'message', commandId: this.#idOf(message), target, event }
+    const error = toErrorValue(thrown)
+    const refusal = new InvalidEventError(
+      target,
+      'a message that can be routed',
+      `${error.name}: ${error.message}`,
+    )
+    return [{ command, bytes: message.data.length, sequence: message.sequence, index: LETTER_INDEX, refusal }]
+  }
+}
+
+export function msOf({ time }: RawMessage): number {
+  return Number(time.slice(0, -6))
+}
+
+function viewOf(message: RawMessage): SourceMessage {
+  const { subject, sequence, headers, data } = message
+  const string = (): string => UTF8.decode(data)
+  return { subject, sequence, at: msOf(message), headers, data, string, json: () => JSON.parse(string()) }
+}

@@ -1,0 +1,130 @@
+/** A source in a runtime: it has the connection, and starts a reader whenever this process gets the source's home shard. */
+
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { sourceAddress } from '../../../actors/model/source.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { repeat } from '../../../actors/ports/timers.js'
+import {
+  type ClusterConnection,
+  connectCluster,
+  logDenials,
+  SourceStream,
+  type StreamBounds,
+  shardOf,
+} from '../../../cluster/index.js'
+import { syncDirectory } from '../../../journal/index.js'
+import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
+import type { Shard } from '../../core/shard/shard-service.js'
+import type { HostLogger } from '../../core/util/default-logger.js'
+import type { Endpoint } from '../../hosts/embedded/embedded-runtime.js'
+import { type StreamSource, type StreamSourceOptions, sourceOptions } from './definition.js'
+import type { Shards } from './delivery.js'
+import { type ReaderDeps, SourceReader } from './reader.js'
+
+const OWNERSHIP_CHECK_MS = 200
+
+export interface SourceDeps {
+  readonly shards: Shards
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly metrics?: EngineMetrics
+  /** The data directory of an embedded runtime. */
+  readonly directory?: string
+}
+
+export class RunningSource implements Endpoint {
+  readonly #options: StreamSourceOptions
+  readonly #deps: SourceDeps
+  #ownConnection: Promise<ClusterConnection> | undefined
+  #current: { readonly home: Shard; readonly reader: SourceReader } | undefined
+  #stopChecks = () => {}
+  #isRetired = false
+
+  constructor(source: StreamSource, deps: SourceDeps) {
+    this.#options = source[sourceOptions]
+    this.#deps = deps
+  }
+
+  /** An outage does not fail the start, since the reader reports it. @throws SetupError for refused credentials, or an unfit server or stream */
+  async start(): Promise<void> {
+    const { clock, metrics } = this.#deps
+    const bounds = await this.#stream()
+      .then(stream => stream.bounds())
+      .catch((error: unknown) => (error instanceof SetupError ? Promise.reject(error) : undefined))
+    if (this.#isRetired) return
+    this.#follow(bounds)
+    this.#stopChecks = repeat(clock, OWNERSHIP_CHECK_MS, async () => this.#follow(bounds))
+    metrics?.sources.add(() => this.#current?.reader.view(), clock)
+  }
+
+  #follow(boundsAtStart: StreamBounds | undefined): void {
+    const { shards, logger, directory } = this.#deps
+    const options = this.#options
+    const { shard: home, service } =
+      shards.shard(shardOf(sourceAddress(options.name), shards.shardCount)) ?? {}
+    if (home === this.#current?.home) return
+    this.#current?.reader.stop()
+    this.#current = undefined
+    if (home === undefined || service === undefined || home.host.refusal !== undefined) return
+    const note = directory === undefined ? undefined : noteAt(join(directory, `source-${options.name}`))
+    const stream = (): Promise<SourceStream> => this.#stream()
+    const reader = new SourceReader({ options, shards, home, service, logger, boundsAtStart, note, stream })
+    this.#current = { home, reader }
+    home.host.sourceIntake.readers.set(options.name, reader)
+    void reader.run()
+  }
+
+  async #stream(): Promise<SourceStream> {
+    const { stream, subjects: filter = ['>'] } = this.#options
+    const { clock, limits } = this.#deps
+    return new SourceStream({ connection: await this.#connection(), clock, limits, stream, filter })
+  }
+
+  async #connection(): Promise<ClusterConnection> {
+    const { name, servers, ...options } = this.#options
+    if (this.#isRetired) throw new UnavailableError('the runtime is stopping')
+    if (servers === undefined) return this.#deps.shards.sourceNetwork!.connection
+    if (this.#ownConnection === undefined) {
+      this.#ownConnection = connectCluster(
+        { ...options, servers },
+        `perdure source ${name}`,
+        this.#deps.limits,
+      )
+      this.#ownConnection.then(
+        connection => logDenials(connection, this.#deps),
+        () => {
+          this.#ownConnection = undefined
+        },
+      )
+    }
+    return this.#ownConnection
+  }
+
+  retire(): void {
+    this.#isRetired = true
+    this.#stopChecks()
+    this.#current?.reader.stop()
+  }
+
+  async close(): Promise<void> {
+    this.retire()
+    await this.#ownConnection?.then(
+      connection => connection.close(),
+      () => {},
+    )
+  }
+}
+
+function noteAt(file: string): ReaderDeps['note'] {
+  return {
+    exists: () => existsSync(file),
+    write() {
+      writeFileSync(file, '', { flush: true })
+      syncDirectory(file)
+    },
+  }
+}

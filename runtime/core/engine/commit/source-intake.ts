@@ -1,0 +1,266 @@
+/**
+ * A shard's side of sources (runtime/addons/source). It takes batches of commands, and drops those up to its mark, so any number of
+ * readers may send the same commands. In a source's home shard it also stores the state of the reader, and passes requests on to it.
+ *
+ * Invariant: the commit that applies, holds or dead-letters a command moves the mark to it, and the mark passes no other command.
+ */
+
+import type { SourceView } from '../../../../actors/contract/system.js'
+import {
+  type PerdureError,
+  QuarantinedError,
+  SuspendedError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Commit, InboxPosition, SourceState } from '../../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import {
+  isAfter,
+  markIn,
+  markPosition,
+  readerPosition,
+  SOURCE_PREFIX,
+  type SourceBatch,
+  type SourceCommand,
+} from '../../../../actors/model/source.js'
+import type { CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
+import { Wakeup } from '../../../../actors/util/listeners.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { awaitHeldSchemas } from '../step/parse-command.js'
+import { isDeadLetterCommand } from './dead-letters.js'
+import type { Extension, Host, Steps } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { refusedBy } from './unapplied.js'
+
+/** The reader of a source, as its home shard sees it. */
+export interface AttachedReader {
+  view(): SourceView
+  /** Ends a wait for an operator. Resolves with whether there was one. */
+  resume(skips: boolean): Promise<boolean>
+  /** Routes the message of a dead letter again, and delivers its commands. */
+  reroute(unroutable: Command): Promise<void>
+  /** Called when a pause or the shard has ended. */
+  wake(): void
+}
+
+interface IntakeHost extends Host {
+  readonly refusal: PerdureError | undefined
+  readonly isOver: boolean
+  readonly format: number
+  deliver(delivery: Delivery): void
+}
+
+type CheckedCommand = SourceCommand & Pick<Delivery, 'refusal'>
+
+/** What the deliveries of one batch share. */
+interface Progress {
+  readonly settle: (outcome: CommandOutcome) => void
+  /** The first command that was refused for now, and the mark before it. */
+  postponed?: { readonly number: number; readonly mark: InboxPosition; readonly error: PerdureError }
+}
+
+class SourceDelivery implements Delivery {
+  readonly command: Command
+  readonly bytes: number
+  readonly refusal: PerdureError | undefined
+  readonly wantsNoReply = true
+  readonly settle: Delivery['settle']
+  readonly place: InboxPosition
+  readonly #before: InboxPosition
+  readonly #number: number
+  readonly #progress: Progress
+
+  /** @param marks the mark before each command of the batch, and after the last */
+  constructor(checked: CheckedCommand, number: number, marks: readonly InboxPosition[], progress: Progress) {
+    this.command = checked.command
+    this.bytes = checked.bytes
+    this.refusal = checked.refusal
+    this.settle = progress.settle
+    this.place = marks[number + 1]!
+    this.#before = marks[number]!
+    this.#number = number
+    this.#progress = progress
+  }
+
+  get blockedBy(): Progress['postponed'] {
+    const { postponed } = this.#progress
+    return postponed !== undefined && postponed.number <= this.#number ? postponed : undefined
+  }
+
+  postpone(error: PerdureError): InboxPosition | undefined {
+    // A stopped actor refuses only when its record is full, and must not stop all others.
+    const isOfStoppedActor = error instanceof SuspendedError || error instanceof QuarantinedError
+    if (!error.retryable || isOfStoppedActor || error === this.refusal) return undefined
+    this.#progress.postponed = { number: this.#number, mark: this.#before, error }
+    return this.#before
+  }
+}
+
+export class SourceIntake implements Extension {
+  readonly readers = new Map<string, AttachedReader>()
+  readonly #options: Pick<ShardOptions, 'journal' | 'bindings'>
+  readonly #host: IntakeHost
+  /** The last batch of each source. Never rejects. */
+  readonly #batches = new Map<string, Promise<unknown>>()
+  /** States of readers that are not durable yet. */
+  readonly #unsaved = new Map<string, SourceState>()
+  /** The ids of the redrives whose messages have been routed again. */
+  readonly #rerouted = new Set<string>()
+  readonly #changed = new Wakeup()
+  wantsCommit = false
+
+  constructor(options: Pick<ShardOptions, 'journal' | 'bindings'>, host: IntakeHost) {
+    this.#options = options
+    this.#host = host
+  }
+
+  /** Resolves once all commands are durable. After an error, some of the first may be, and the batch can be sent again. */
+  take(batch: SourceBatch<CheckedCommand>): Promise<void> {
+    const taken = Promise.resolve(this.#batches.get(batch.source)).then(() => this.#take(batch))
+    this.#batches.set(
+      batch.source,
+      taken.catch(() => {}),
+    )
+    return taken
+  }
+
+  async #take({ source, generation, commands }: SourceBatch<CheckedCommand>): Promise<void> {
+    const { journal, bindings } = this.#options
+    const host = this.#host
+    await Promise.all(
+      commands.flatMap(({ command, refusal }) =>
+        refusal ? [] : (awaitHeldSchemas(command, bindings, host) ?? []),
+      ),
+    )
+    this.assertOpen()
+    if (generation === undefined) return this.#takeUnmarked(commands)
+    if (host.isPaused) throw new UnavailableError('the runtime is paused')
+    const mark = markIn(journal.taken(), source, generation)
+    const fresh = commands.filter(offset => isAfter(offset, mark))
+    const marks = [mark, ...fresh].map(offset => markPosition(source, generation, offset))
+    let left = fresh.length
+    const progress: Progress = {
+      settle: outcome => {
+        if ((outcome.ok || outcome.error.code !== 'JournalFull') && --left === 0) this.#changed.notify()
+      },
+    }
+    fresh.forEach(
+      (checked, number) => void host.deliver(new SourceDelivery(checked, number, marks, progress)),
+    )
+    await this.#until(() => left <= 0)
+    if (progress.postponed !== undefined) throw progress.postponed.error
+  }
+
+  async #takeUnmarked(commands: readonly CheckedCommand[]): Promise<void> {
+    for (const { command, bytes, refusal } of commands) {
+      const outcome = await new Promise<CommandOutcome>(settle =>
+        this.#host.deliver({ command, bytes, refusal, settle, wantsNoReply: true }),
+      )
+      this.assertOpen()
+      if (!outcome.ok && outcome.error.code === 'JournalFull') throw outcome.error
+    }
+  }
+
+  /** @throws UnavailableError */
+  assertOpen(): void {
+    if (this.#host.refusal !== undefined) throw this.#host.refusal
+    if (this.#host.format < FORMAT_OF.sources)
+      throw new UnavailableError(
+        `sources need a cluster that writes format ${FORMAT_OF.sources}: see 'perdure format'`,
+      )
+  }
+
+  /** A shard that ends also settles the commands that it has not committed, so its end is always an error. */
+  async #until(isDone: () => boolean): Promise<void> {
+    while (!isDone() && !this.#host.isOver) await this.#changed.wait()
+    if (this.#host.isOver) this.assertOpen()
+  }
+
+  /** Adds the state of a reader to the next commit. */
+  save(name: string, state: SourceState): void {
+    this.#unsaved.set(name, state)
+    this.wantsCommit = true
+    this.#host.wake()
+  }
+
+  whenSaved(name: string): Promise<void> {
+    return this.#until(() => !this.#unsaved.has(name))
+  }
+
+  /** @throws UnavailableError */
+  reader(name: string): AttachedReader {
+    const reader = this.readers.get(name)
+    if (reader !== undefined) return reader
+    const reason = `no source named '${name}' is running: check the name, and the option 'sources' of each process`
+    throw new UnavailableError(reason, undefined, false)
+  }
+
+  /** Leaves out the commands that follow a postponed one. */
+  hold(_: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    const blockedBy = delivery instanceof SourceDelivery ? delivery.blockedBy : undefined
+    if (blockedBy === undefined) return false
+    open.consume({ place: blockedBy.mark })
+    open.reply(delivery, { ok: false, error: blockedBy.error })
+    return true
+  }
+
+  /** The redrive of an unroutable message comes twice: first to route the message, and then to remove its letter. */
+  intercept(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
+    const { target, commandId } = command
+    if (
+      !isDeadLetterCommand(command) ||
+      command.order.type !== 'redrive' ||
+      !target.startsWith(SOURCE_PREFIX)
+    )
+      return false
+    const { open } = steps
+    const id = command.order.letter
+    const isRerouted = this.#rerouted.delete(commandId)
+    const letter = open.resolvedLetters.has(id) ? undefined : open.base.state.letter(id)
+    if (letter?.command.target !== target || delivery === undefined) return false
+    if (isRerouted) {
+      open.resolvedLetters.set(id, { id, how: 'redriven' })
+      steps.tookEffect(command)
+      open.reply(delivery, { ok: true, letter: { commandId, position: open.position, handled: true } })
+    } else void this.#reroute(letter.command, delivery)
+    return true
+  }
+
+  async #reroute(unroutable: Command, redrive: Delivery): Promise<void> {
+    try {
+      await this.reader(unroutable.target.slice(SOURCE_PREFIX.length)).reroute(unroutable)
+      this.assertOpen()
+      this.#rerouted.add(redrive.command.commandId)
+      this.#host.deliver(redrive)
+    } catch (error) {
+      redrive.settle({ ok: false, error: refusedBy(error, unroutable.target).error })
+    }
+  }
+
+  beforeCommit(open: OpenCommit): void {
+    if (!this.wantsCommit) return
+    this.wantsCommit = false
+    for (const [name, state] of this.#unsaved) open.consume({ place: readerPosition(name, state) })
+  }
+
+  committed({ taken }: Commit): void {
+    if (this.#unsaved.size === 0) return
+    for (const [name, state] of this.#unsaved)
+      if (taken?.some(({ reader }) => reader === state)) this.#unsaved.delete(name)
+    this.#changed.notify()
+  }
+
+  rolledBack(): void {
+    this.wantsCommit = this.#unsaved.size > 0
+  }
+
+  resumed(): void {
+    for (const reader of this.readers.values()) reader.wake()
+  }
+
+  stop(): void {
+    this.#changed.notify()
+    this.resumed()
+  }
+}

@@ -1,0 +1,18 @@
+/** Describes a source, for `doctor`, the command line and the console. */
+
+import type { SourceView } from '../../../actors/contract/system.js'
+
+export function sourceText({ name, stream, state, sequence, lag, problem }: SourceView): string {
+  if (state === 'stopped') return `'${name}' is not running, and has read ${stream} up to message ${sequence}`
+  if (state === 'waiting') return `'${name}' waits for an operator: ${problem}. ${lag} message(s) would run`
+  if (state === 'failing') return `'${name}' keeps failing: ${problem}`
+  const unread = lag === undefined ? '' : `, with ${lag} unread message(s)`
+  return `'${name}' ${state === 'paused' ? 'is paused' : `reads ${stream}`}${unread}`
+}
+
+export function sourceAdvice({ name, state }: SourceView): string | undefined {
+  if (state === 'waiting')
+    return `'perdure resume --source ${name}' runs them; with --skip it leaves them out`
+  if (state === 'failing') return 'it continues by itself once that is repaired'
+  return state === 'stopped' ? "if it should run, give every process the option 'sources'" : undefined
+}

@@ -1,0 +1,64 @@
+/** The request by which the reader of a source sends commands to a shard of another member. */
+
+import { decodeReceived, encode } from '../../../../actors/codec/codec.js'
+import { InvalidEventError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { SourceBatch } from '../../../../actors/model/source.js'
+import type { ClusterClient, ClusterConnection } from '../../../../cluster/index.js'
+import { errorIn } from '../../../api/control/wire-reply.js'
+import { refusedBy } from '../../../core/engine/index.js'
+import type { Shard, ShardService } from '../../../core/shard/shard-service.js'
+import { checkCommand } from '../shards/inbox.js'
+
+export const SOURCE_VERB = 'sourceBatch'
+/** Bytes of a message that are left for its headers and the fields of the batch. */
+const RESERVE_BYTES = 8 * 1024
+
+export interface SourceNetwork {
+  readonly connection: ClusterConnection
+  /** The size of the commands in one batch. */
+  readonly bytesMax: number
+  send(shard: number, batch: SourceBatch): Promise<unknown>
+}
+
+export function sourceNetwork(
+  connection: ClusterConnection,
+  client: ClusterClient,
+  limits: Limits,
+): SourceNetwork {
+  // Like a read, a batch may be sent again to the next owner.
+  const options = { timeoutMs: limits.remoteReplyMsMax, isRead: true }
+  return {
+    connection,
+    bytesMax: connection.maxPayload - RESERVE_BYTES,
+    async send(shard, batch) {
+      const response = decodeReceived(await client.owners.ask(shard, SOURCE_VERB, encode(batch), options))
+      if (Object(response).ok !== true) throw errorIn(response)
+    },
+  }
+}
+
+/** The reader has validated the commands, but may have other code. */
+export async function receiveBatch(
+  batch: SourceBatch,
+  { shard, service, isHere }: { shard: Shard; service: ShardService; isHere(address: Address): boolean },
+): Promise<void> {
+  const checking = batch.commands.map(async ({ command, bytes, sequence, index }) => {
+    const { kind, target } = command
+    if ((kind !== 'start' && kind !== 'message') || !isHere(target))
+      throw new InvalidEventError(target, 'a start or an event for this shard', kind)
+    try {
+      return {
+        command,
+        bytes,
+        sequence,
+        index,
+        refusal: await checkCommand(command, undefined, service.bindings, service.logger),
+      }
+    } catch (error) {
+      return { command, bytes, sequence, index, refusal: refusedBy(error, target).error }
+    }
+  })
+  await shard.host.sourceIntake.take({ ...batch, commands: await Promise.all(checking) })
+}

@@ -1,0 +1,22 @@
+/** The ledger (test/ledger), with clients that also publish to the stream of a source. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drawPlan, type Move } from '../../ledger/plan.js'
+import { play } from '../../ledger/play.js'
+import { report } from '../../ledger/shrink.js'
+import { isSoak } from '../../support/effort.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { rawStream } from '../../support/source-fixture.js'
+
+for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
+  test(`the six promises hold with a source for the seed ${seed}`, async t => {
+    const { url: servers } = await serverFor(t)
+    const drawn = drawPlan(seed, seed % 3 === 0 ? 'cluster' : 'directory')
+    const moves = drawn.moves.flatMap((move, index): Move[] =>
+      index % 2 === 0 ? [move] : [{ ...move, row: 'source' }, move],
+    )
+    const plan = { ...drawn, moves }
+    const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
+    if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.match(result.lines.join(), /to the stream/)
+  })

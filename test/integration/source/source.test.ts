@@ -1,0 +1,340 @@
+/** Sources against a real server: routing, dead letters, pauses, and what makes a source wait. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { RetentionPolicy, type StreamConfig } from '@nats-io/jetstream'
+import { headers } from '@nats-io/transport-node'
+import { z } from 'zod'
+import { permissionsOf } from '../../../cluster/index.js'
+import { type StreamSourceOptions, streamSource } from '../../../runtime/addons/source/index.js'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
+import {
+  type Client,
+  createRuntime,
+  defineWorkflow,
+  type Runtime,
+  type RuntimeOptions,
+  sleep,
+} from '../../../runtime/index.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { add, itemsOf, lettersOf, list, OWNER } from '../../support/outbox-actors.js'
+import { apiOf, rawStream, sourceIs } from '../../support/source-fixture.js'
+import { FORGETFUL } from '../../support/source-orders.js'
+import { memberLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+type Route = StreamSourceOptions['route']
+
+const KEYS = ['a', 'b', 'c', 'd']
+/** Of two shards, the member with the first id gets the home of the source. */
+const [READER, OTHER] = ['m-1', 'm-7']
+const toA: Route = (message, to) => to.actor(list, 'a').send(add(message.json()), { start: OWNER })
+const toAll: Route = (message, to) => {
+  for (const key of KEYS) to.actor(list, key).send(add(message.json()), { start: OWNER })
+}
+
+async function fixture(t: TestContext, config?: Partial<StreamConfig>, serverConfig?: string) {
+  const directory = temporaryDirectory()
+  const runtimes: Runtime[] = []
+  t.after(async () => {
+    await Promise.all(runtimes.map(runtime => runtime.stop()))
+    directory.remove()
+  })
+  const server = await serverFor(t, { config: serverConfig })
+  const servers = server.url
+  const at = (name: string) => join(directory.path, name)
+  const start = async (source: Partial<StreamSourceOptions> = {}, options: Partial<RuntimeOptions> = {}) => {
+    const runtime = await createRuntime({
+      actors: [list],
+      path: at('data'),
+      logger: { warn() {}, error() {} },
+      sources: [
+        streamSource({
+          name: 'orders',
+          stream: 'ORDERS',
+          route: toA,
+          ...(!options.cluster && { servers }),
+          ...source,
+        }),
+      ],
+      ...options,
+      limits: { ...memberLimits, ...FORGETFUL, leaveMsMax: 500, ...options.limits },
+    })
+    runtimes.push(runtime)
+    return runtime
+  }
+  return { ...(await rawStream(t, servers, config)), server, servers, at, start }
+}
+
+async function findingsOf(client: Client): Promise<string> {
+  const findings = await apiOf(client).doctor()
+  return findings
+    .flatMap(({ about, verdict, found }) => (about === 'sources' ? `${verdict}: ${found}` : []))
+    .join('\n')
+}
+
+test("a source begins at 'now', reads its subjects, obeys a pause with its lag visible, and continues after a restart", async t => {
+  const { start, publish } = await fixture(t)
+  const source = { from: 'now', subjects: ['orders.raw', 'orders.late'] } as const
+  await publish(['0'])
+  const first = await start(source, { metrics: true })
+  await publish(['1'], 'orders.late')
+  await sourceIs(first, { sequence: await publish(['9'], 'orders.other'), lag: 0 })
+  await first.pause()
+  await publish(['2', '3'])
+  await sourceIs(first, { state: 'paused', lag: 2 })
+  assert.match(await first.metrics(), /^perdure_source_lag_messages\{source="orders"\} 2$/m)
+  assert.deepEqual(await itemsOf(first, 'a'), [1])
+  await first.resume()
+  await sourceIs(first, { lag: 0 })
+  await first.stop()
+  const sequence = await publish(['4'])
+  const second = await start(source)
+  await sourceIs(second, { sequence, missed: 0 })
+  assert.deepEqual(await itemsOf(second, 'a'), [1, 2, 3, 4])
+})
+
+test('if route throws, nothing is sent, and a retry routes the stored message again', async t => {
+  const { start, js, streams } = await fixture(t)
+  let isFixed = false
+  const runtime = await start({
+    route(message, to) {
+      to.actor(list, 'a').send(add([message.subject, message.headers.Shop, message.string()]), {
+        start: OWNER,
+      })
+      to.actor(list, 'missing').send(add(0))
+      if (!isFixed) throw new Error('a bug')
+    },
+  })
+  const sent = headers()
+  sent.set('Shop', 'north')
+  await js.publish('orders.raw', 'é', { headers: sent })
+  await sourceIs(runtime, { sequence: 1 })
+  await streams.purge('ORDERS')
+  const [letter] = await apiOf(runtime).deadLetters({})
+  await assert.rejects(runtime.deadLetters.retry(letter!.id), /a bug/)
+  assert.equal(await itemsOf(runtime, 'a'), undefined)
+  isFixed = true
+  await runtime.deadLetters.retry(letter!.id)
+  assert.deepEqual(await itemsOf(runtime, 'a'), [['orders.raw', 'north', 'é']])
+  assert.deepEqual(await lettersOf(runtime), ['list/missing ADD NotFound'])
+})
+
+test('after 100 throws in a row it waits, until an operator or a deploy lets it go on', async t => {
+  const { start, publish, at } = await fixture(t)
+  const sequence = await publish([...Array(205).fill('x'), '1'])
+  const broken = await start()
+  await sourceIs(broken, { state: 'waiting', sequence: 100, lag: 106 })
+  assert.match(
+    (await perdure(at('data'), 'problems')).stdout,
+    /100 messages in a row.*106 message\(s\) would run/,
+  )
+  assert.equal((await perdure(at('data'), 'resume', '--source', 'orders')).stdout, 'resumed\n')
+  await sourceIs(broken, { state: 'waiting', sequence: 200 })
+  await broken.stop()
+  const fixed = await start({
+    route: (message, to) => (message.string() === 'x' ? undefined : toA(message, to)),
+  })
+  await sourceIs(fixed, { state: 'reading', sequence })
+  assert.deepEqual([await itemsOf(fixed, 'a'), (await lettersOf(fixed)).length], [[1], 200])
+  assert.deepEqual(await apiOf(fixed).resumeSource({ name: 'orders', skip: true }), { wasWaiting: false })
+  await assert.rejects(apiOf(fixed).resumeSource({ name: 'other' }), /no source named 'other'/)
+})
+
+test('a suspended actor holds its messages in order, and one for an ended actor becomes a dead letter', async t => {
+  const { start, publish } = await fixture(t)
+  let hasBug = true
+  const pair = defineWorkflow({
+    type: 'pair',
+    version: '1',
+    events: { ADD: z.object({ item: z.unknown().refine(item => item !== 0) }) },
+    *run({ receive }) {
+      const { item } = yield* receive('ADD')
+      if (hasBug) throw new TypeError('a bug')
+      return [item, (yield* receive('ADD')).item]
+    },
+  })
+  const route: Route = (message, to) => to.actor(pair, 'a').send(add(message.json()), { start: undefined })
+  const broken = await start({ route }, { actors: [pair] })
+  await sourceIs(broken, { sequence: await publish(['1', '0', '2']) })
+  await broken.stop()
+  hasBug = false
+  const fixed = await start({ route }, { actors: [pair] })
+  await until(async () => (await fixed.actor(pair, 'a').getSnapshot())?.status === 'done' || undefined)
+  assert.deepEqual(await fixed.actor(pair, 'a').output(), [1, 2])
+  await sourceIs(fixed, { sequence: await publish(['3']) })
+  assert.deepEqual(await lettersOf(fixed), [
+    'pair/a ADD NotHandled',
+    'perdure:source/orders $unroutable InvalidEvent',
+  ])
+})
+
+test('messages that expired unread are reported', async t => {
+  const { start, publish } = await fixture(t, { max_msgs: 2 })
+  const source = { subjects: ['orders.raw'] }
+  const first = await start(source)
+  await sourceIs(first, { sequence: await publish(['1']) })
+  await first.stop()
+  const sequence = await publish(['2', '3', '4', '5', '6'])
+  const second = await start(source)
+  await sourceIs(second, { sequence, missed: 3 })
+  assert.deepEqual(await itemsOf(second, 'a'), [1, 5, 6])
+  assert.match(await findingsOf(second), /has missed up to 3 message/)
+})
+
+test('a stream that was made anew needs an operator, whether it is shorter or longer', async t => {
+  const { start, publish, streams, create } = await fixture(t)
+  const runtime = await start()
+  await sourceIs(runtime, { sequence: await publish(['1', '2']) })
+  for (const [bodies, skip] of [
+    [['3'], false],
+    [['7', '8', '9'], true],
+  ] as const) {
+    await streams.delete('ORDERS')
+    await create()
+    const sequence = await publish(bodies)
+    await sourceIs(runtime, { state: 'waiting', lag: bodies.length })
+    assert.match(await findingsOf(runtime), /^bad: .*is not the one that was read/)
+    await apiOf(runtime).resumeSource({ name: 'orders', skip })
+    await sourceIs(runtime, { state: 'reading', sequence })
+  }
+  await sourceIs(runtime, { sequence: await publish(['4']), missed: 0 })
+  assert.deepEqual(await itemsOf(runtime, 'a'), [1, 2, 3, 4])
+})
+
+test('after a restore it waits, says how many messages would run, and runs them on request', async t => {
+  const { start, publish, at } = await fixture(t)
+  const original = await start()
+  await sourceIs(original, { sequence: await publish(['1']) })
+  await original.actor(list, 'other').start(OWNER)
+  await original.backup(at('backup'))
+  const sequence = await publish(['2', '3'])
+  assert.equal((await perdure(undefined, 'restore', at('backup'), at('copy'))).code, 0)
+  const copy = await start({}, { path: at('copy') })
+  await sourceIs(copy, { state: 'waiting', lag: 2 })
+  const { stdout } = await perdure(undefined, 'doctor', '--path', at('copy'), '--json')
+  assert.match(stdout, /the data was restored.*2 message\(s\) would run/)
+  assert.doesNotMatch(stdout, /is not running/)
+  assert.deepEqual(await itemsOf(copy, 'a'), [1])
+  await apiOf(copy).resumeSource({ name: 'orders' })
+  await sourceIs(copy, { sequence })
+  assert.deepEqual(await itemsOf(copy, 'a'), [1, 2, 3])
+})
+
+test('a shard that refuses for now makes it wait; a restore to other shards then repeats and skips nothing', async t => {
+  const { start, publish, at, servers } = await fixture(t)
+  const items = [1, 2, 3, 4, 5]
+  const other = defineWorkflow({ type: 'other', version: '1', *run() {} })
+  const member = (id: string, options: Partial<RuntimeOptions>) =>
+    start(
+      { route: toAll },
+      {
+        path: at(id),
+        cluster: { servers, name: 'shop', shards: 2, member: id },
+        limits: { deployCommandsMax: 3 },
+        ...options,
+      },
+    )
+  const newer = await member(READER, { actors: [list, other] })
+  const older = await member(OTHER, { actors: [other], sources: [] })
+  await until(() => (older as ClusterMember).owned.length === 1 || undefined)
+  const sequence = await publish(items.map(String))
+  assert.match(`${(await sourceIs(newer, { state: 'failing' })).problem}`, /wait for a member/)
+  await newer.backup(at('backup'))
+  await older.stop()
+  const restored = await perdure(
+    undefined,
+    'restore',
+    at('backup'),
+    '--nats',
+    servers,
+    '--cluster-name',
+    'copy',
+    '--shards',
+    '3',
+  )
+  assert.equal(restored.code, 0, restored.stderr)
+  const copy = await start({ route: toAll }, { path: at('copy'), cluster: { servers, name: 'copy' } })
+  await sourceIs(copy, { state: 'waiting' })
+  await apiOf(copy).resumeSource({ name: 'orders' })
+  for (const runtime of [newer, copy]) {
+    await sourceIs(runtime, { sequence })
+    for (const key of KEYS) {
+      await runtime.actor(list, key).ask(add(6))
+      assert.deepEqual(await itemsOf(runtime, key), [...items, 6])
+    }
+    assert.deepEqual(await lettersOf(runtime), [])
+  }
+})
+
+test('the printed permissions are enough, and large messages and blobs reach other members', async t => {
+  const users = (['member', 'source'] as const).map(user => ({
+    user,
+    password: 'secret',
+    permissions: permissionsOf(user, { streams: ['ORDERS'] }),
+  }))
+  const config = `no_auth_user: admin\nauthorization: ${JSON.stringify({ users: [...users, { user: 'admin', password: 'secret' }] })}`
+  const { start, publish, at, servers } = await fixture(t, {}, config)
+  const text = 'x'.repeat(200_000)
+  const sink = defineWorkflow({
+    type: 'sink',
+    version: '1',
+    input: z.object({ text: z.string().refine(async text => text !== ''), file: z.custom<Blob>() }),
+    *run(_, input) {
+      yield* sleep(0)
+      return input.file
+    },
+  })
+  const route: Route = (message, to) => {
+    for (let key = 0; key < 16; key++)
+      to.actor(sink, `${key}`).start({ text: message.json(), file: new Blob(['scan']) })
+  }
+  const member = (id: string) =>
+    start(
+      { route },
+      {
+        actors: [sink],
+        path: at(id),
+        cluster: { servers, shards: 2, member: id, user: 'member', password: 'secret' },
+      },
+    )
+  const runtimes = [
+    await start({ route, user: 'source', password: 'secret' }, { actors: [sink] }),
+    await member(READER),
+    await member(OTHER),
+  ]
+  await until(() => (runtimes[2] as ClusterMember).owned.length === 1 || undefined)
+  const sequence = await publish([new Uint8Array(1024 * 1024 - 100), '""', JSON.stringify(text)])
+  for (const runtime of runtimes) {
+    await sourceIs(runtime, { sequence })
+    assert.equal((await lettersOf(runtime)).length, 2)
+    for (let key = 0; key < 16; key++)
+      assert.equal(await (await runtime.actor(sink, `${key}`).output()).text(), 'scan')
+  }
+})
+
+test('wrong options and a work queue are refused; a missing stream is a problem until it exists', async t => {
+  const { start, streams, js } = await fixture(t, { retention: RetentionPolicy.Workqueue })
+  await assert.rejects(start(), /'workqueue' retention.*nats stream add ORDERS_COPY --source ORDERS/)
+  await assert.rejects(start({ route: async () => {} }), /a synchronous function/)
+  await assert.rejects(start({ servers: undefined }), /since the runtime is embedded/)
+  await assert.rejects(start({ name: '../x' }), /name/)
+  await assert.rejects(start({ subjects: ['a..b'] }), /an array of subjects/)
+  const runtime = await start({ stream: 'ORDERS_COPY' })
+  assert.match(`${(await sourceIs(runtime, { state: 'failing' })).problem}`, /ORDERS_COPY does not exist/)
+  await js.publish('orders.raw', '1')
+  await streams.add({ name: 'ORDERS_COPY', sources: [{ name: 'ORDERS' }] })
+  await sourceIs(runtime, { state: 'reading', sequence: 1 })
+})
+
+test('the example feeds orders from a stream, and reads their events with a plain consumer', async () => {
+  const program = fileURLToPath(new URL('../../../examples/stream/main.js', import.meta.url))
+  const { stdout } = await promisify(execFile)(process.execPath, [program])
+  assert.deepEqual(stdout.match(/(?<=event\.order\.o-2\.)\w+/g), ['paid', 'completed'])
+  assert.match(stdout, /dead letter: .*SyntaxError/)
+})
