@@ -207,8 +207,9 @@ export function warnOnce(
 /**
  * For each option, its names in Temporal, BullMQ, Restate, Inngest, DBOS, p-retry, XState, cron schedulers and NATS clients. A
  * name counts only in a function that has the option. Where a name is listed twice, the earlier option is suggested first.
+ * It has no call or spread, so that bundlers can drop it from the browser's client.
  */
-const PEER_NAMES: Readonly<Record<string, string>> = {
+const PEER_NAMES: Readonly<Record<string, string | Readonly<Record<string, string>>>> = {
   // Calls.
   id: 'idempotencyKey idempotencyId idempotency dedupeKey dedupKey dedupeId dedupId deduplicationId deduplicationKey deduplication jobId requestId messageId msgId updateId eventId commandId workflowId',
   delayMs: 'startDelay startAfter after afterMs runAt sendAt deliverAt delayUntil',
@@ -233,7 +234,7 @@ const PEER_NAMES: Readonly<Record<string, string>> = {
   overallMs: 'scheduleToCloseTimeout maxRetryTime maxRetryDuration maxDuration totalTimeout deadline',
   heartbeatMs: 'heartbeatTimeout',
   retry: 'retryPolicy retryOptions retriesAllowed backoff',
-  ...inRetry({
+  inRetry: {
     attempts: 'attempts retries maxAttempts maximumAttempts maxRetries maxRetryAttempts retryLimit tries',
     initialMs:
       'initialMs initialInterval initialRetryInterval initialDelay minTimeout intervalSeconds retryDelay delay backoff',
@@ -241,7 +242,7 @@ const PEER_NAMES: Readonly<Record<string, string>> = {
       'factor backoffCoefficient backoffRate backoffFactor retryIntervalFactor exponentiationFactor multiplier',
     maxMs: 'maxMs maximumInterval maxInterval maxRetryInterval maxTimeout maxDelay',
     nonRetryable: 'nonRetryable nonRetryableErrorTypes nonRetryableErrors nonRetriable shouldRetry',
-  }),
+  },
   once: 'atMostOnce',
   queue: 'taskQueue queueName',
   queues: 'taskQueue taskQueues queueName',
@@ -324,7 +325,10 @@ export function peerNamesFor(name: string, given: object): readonly string[] {
 
 function inverted(): Map<string, string[]> {
   const options = new Map<string, string[]>()
-  for (const [option, peers] of Object.entries(PEER_NAMES))
+  const entries = Object.entries(PEER_NAMES).flatMap(([option, peers]) =>
+    Object.entries(typeof peers === 'string' ? { [option]: peers } : inRetry(peers)),
+  )
+  for (const [option, peers] of entries)
     for (const peer of peers.split(' ').map(plainName))
       options.set(peer, [...(options.get(peer) ?? []), option])
   return options
