@@ -388,12 +388,13 @@ export const ReceiptReply = object(receipt)
 export type ReceiptReply = Described<typeof ReceiptReply>
 export const BeatReply = object(receipt, { stop: stopRequest })
 export type BeatReply = Described<typeof BeatReply>
-export const SendReply = object(handled)
+/** `seq` is the command's place in the history of its actor. */
+export const SendReply = object(handled, { seq: integer })
 export type SendReply = Described<typeof SendReply>
 export const AskReply = object(applied)
 export type AskReply = Described<typeof AskReply>
 /** `reply` is absent if the workflow replied without a value. */
-export const CallReply = object(receipt, { reply: anything })
+export const CallReply = object(receipt, { reply: anything, seq: integer })
 export type CallReply = Described<typeof CallReply>
 export const StartReply = AskReply
 export type StartReply = Described<typeof StartReply>

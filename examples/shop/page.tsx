@@ -5,7 +5,7 @@ import { StrictMode, useState } from 'react'
 import { createRoot } from 'react-dom/client'
 import type { order } from './order.ts'
 
-const client = createClient<[typeof order]>({ url: '/perdure' })
+const client = createClient<[typeof order]>({ url: '/perdure', pauseWhenHidden: true })
 
 function Order({ orderKey }: { orderKey: string }) {
   const { data, error, isLive, send } = useActor(client.actor('order', orderKey), { select: 'status' })

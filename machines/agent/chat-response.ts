@@ -325,7 +325,9 @@ class ChatRequest {
       ...plan,
       endsFor,
     }))
-    return createUIMessageStreamResponse({ stream, keepAliveMs: KEEP_ALIVE_MS })
+    // Without `no-transform`, compression middleware holds the stream back.
+    const headers = { 'cache-control': 'no-cache, no-transform' }
+    return createUIMessageStreamResponse({ stream, headers, keepAliveMs: KEEP_ALIVE_MS })
   }
 }
 

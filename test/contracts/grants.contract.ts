@@ -64,6 +64,21 @@ export async function grantsContract(
     await assert.rejects(own.send(ADD), { code: 'NotHandled', message: 'account/ids has ended' })
   })
 
+  await t.test("gets its actor's own sequence as the position, also for a repeat", async () => {
+    const own = await started('positions')
+    const positions = []
+    for (const id of ['a', 'b', 'a']) {
+      await runtime.actor(account, 'busy').send(ADD)
+      positions.push((await own.send(ADD, { id })).position)
+    }
+    const called = await fetch(`${url}/actors/account/positions/call`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ event: ADD }),
+    })
+    assert.deepEqual([...positions, Object(await called.json()).position], [2, 3, 2, 4])
+  })
+
   await t.test('has a call applied once, though it signs in under another name meanwhile', async () => {
     await started('cart')
     const names = ['guest']

@@ -13,7 +13,7 @@ import { dirname, join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { blocksOf, readPage, root } from '../support/manual.js'
-import { until } from '../support/until.js'
+import { ended, until } from '../support/until.js'
 
 const run = promisify(execFile)
 const blocks = blocksOf(readPage('docs/guides/frameworks.md'))
@@ -100,8 +100,11 @@ async function serve(t: TestContext, cwd: string, args: readonly string[]) {
     output: () => output,
     place: async (id: string) => (await request(`/orders/${id}`, { cents: 900 })).receipt,
     stop: async () => {
+      const headers = { ...ADMIN, accept: 'text/event-stream' }
+      const stream = await fetch(`${url}/perdure/actors/order/watched/changes?after=0`, { headers })
+      assert.equal(stream.status, 200)
       child.kill('SIGTERM')
-      await closed
+      await ended(Promise.all([closed, stream.text().catch(() => {})]))
     },
   }
 }
@@ -139,7 +142,7 @@ async function assertDeploys(old: Server, start: () => Promise<Server>): Promise
 
 for (const name of ['express', 'fastify', 'hono', 'nest'])
   test(name, async t => {
-    const folder = project(name, new RegExp(`^(runtime|${name})\\.ts$`))
+    const folder = project(name, new RegExp(`^(runtime|streams|${name})\\.ts$`))
     const options = {
       strict: true,
       module: 'nodenext',

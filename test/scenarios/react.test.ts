@@ -23,9 +23,9 @@ import { createClient } from 'perdure/client'
 import { useActor } from 'perdure/react'
 import { StrictMode } from 'react'
 import { hydrateRoot } from 'react-dom/client'
-const client = createClient({ url: '/' })
+const client = createClient({ url: '/', pauseWhenHidden: true })
 function Total({ id }) {
-  const { data, isLive, send } = useActor(client.actor('account', id), { select: 'times', argument: 2n, initialData: -1n })
+  const { data, isLive, send } = useActor(id && client.actor('account', id), { select: 'times', argument: 2n, initialData: -1n })
   window.rendered.add(id + ' ' + data)
   return <p onClick={() => send({ type: 'ADD', n: 100 })}>{id + ' ' + data + ' ' + isLive}</p>
 }
@@ -33,6 +33,9 @@ const page = ids => <StrictMode>{ids.map((id, index) => <Total key={index} id={i
 window.rendered = new Set()
 const root = hydrateRoot(document.querySelector('main'), page(window.ids))
 window.show = ids => root.render(page(ids))
+// A headless browser hides no tab by itself.
+window.hide = value =>
+  Object.defineProperty(document, 'hidden', { value, configurable: true }).dispatchEvent(new Event('visibilitychange'))
 window.sendFile = async () => {
   const handle = client.actor('account', 'files')
   await handle.start([new File(['hello'], 'a.txt')])
@@ -82,6 +85,21 @@ test('fifty hooks are rendered on the server, hydrate under StrictMode, and shar
     ['b -1', 'b 1000'],
     "a hook never shows its former actor's value",
   )
+  await t.test('a hidden tab gives up its connection, and catches up when it is shown', async () => {
+    await page.evaluate('hide(true)')
+    await until(() => streams.every(stream => stream.destroyed) || undefined)
+    await runtime.actor(account, 'b').send({ type: 'ADD', n: 1 })
+    await page.getByText('b 1000 false').waitFor()
+    await page.evaluate('hide(false)')
+    await page.getByText('b 1002 true').waitFor()
+  })
+  await t.test('a hook watches nothing until it has its key', async () => {
+    await page.evaluate('show([undefined])')
+    await page.getByText('undefined -1 false').waitFor()
+    await until(() => streams.every(stream => stream.destroyed) || undefined)
+    await page.evaluate("show(['a1'])")
+    await page.getByText('a1 2 true').waitFor()
+  })
   await page.evaluate('show([])')
   await until(() => streams.every(stream => stream.destroyed) || undefined)
 

@@ -21,7 +21,7 @@ export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from '
 export function createClient<Actors extends WebDefinitions = readonly AnyDefinition[]>(
   options: WebClientOptions,
 ): WebClient<Actors> {
-  const problem = problemOfOptions('createClient', 'url, headers, fetch, timeoutMs', options)
+  const problem = problemOfOptions('createClient', 'url, headers, fetch, timeoutMs, pauseWhenHidden', options)
   if (problem !== undefined) throw new SetupError('InvalidDefinition', problem)
   if (typeof options.url !== 'string' || !/^(https?:\/\/[^/@?#]+(?=\/|$)|\/)[^?#]*$/i.test(options.url))
     throw new SetupError(
@@ -29,6 +29,16 @@ export function createClient<Actors extends WebDefinitions = readonly AnyDefinit
       "createClient: expected as 'url' a path such as '/perdure', or an http or https URL, without a query or credentials",
     )
   const connection = new Connection(options)
-  const shared = { connection, watches: new Watches(connection), sequencer: new Sequencer() }
-  return { actor: (type, key) => new FetchHandle(type, key, shared) as never }
+  const shared = {
+    connection,
+    watches: new Watches(connection, options.pauseWhenHidden),
+    sequencer: new Sequencer(),
+  }
+  return {
+    actor: (type, key) => new FetchHandle(type, key, shared) as never,
+    reconnect() {
+      connection.interruptStreams()
+      shared.watches.reset()
+    },
+  }
 }

@@ -62,10 +62,17 @@ export function hexOf(bytes: Uint8Array): string {
 export class Connection {
   readonly timeoutMs: Duration
   readonly #options: WebClientOptions
+  #streams = new AbortController()
 
   constructor(options: WebClientOptions) {
     this.#options = options
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS
+  }
+
+  /** Fails the open streams with a retryable error. */
+  interruptStreams(): void {
+    this.#streams.abort()
+    this.#streams = new AbortController()
   }
 
   /** One attempt. Resolves with the response as it is parsed, with its tags. */
@@ -165,6 +172,7 @@ export class Connection {
     const stops = [
       onNetwork('offline', abort('the network is lost')),
       signal && onAbort(signal, abort('aborted')),
+      expected === EVENT_STREAM ? onAbort(this.#streams.signal, abort('aborted')) : undefined,
     ]
     let isComplete = false
     try {
@@ -185,11 +193,7 @@ export class Connection {
       const type = response.headers.get('content-type') ?? ''
       if (!ok && type.startsWith(TAGGED_JSON))
         throw errorIn(this.revive(this.#parsed(await heard(() => response.text()))))
-      if (!ok || !type.startsWith(expected))
-        throw this.#lost(
-          `the response (status ${status}) is not from Perdure, or from an older version: check 'url' and the server`,
-          status >= 500 || status === 408 || status === 429,
-        )
+      if (!ok || !type.startsWith(expected)) throw this.#foreign(status)
       const reader = response.body?.getReader()
       while (reader !== undefined && !isComplete) {
         const { done, value } = await heard(() => reader.read())
@@ -200,6 +204,17 @@ export class Connection {
       for (const stop of stops) stop?.()
       if (!isComplete) attempt.abort()
     }
+  }
+
+  /** The error for a response of a proxy, or of the application's middleware. */
+  #foreign(status: number): PerdureError {
+    const code = { 401: 'Unauthorized', 403: 'Forbidden' }[status]
+    const message = `${this.#options.url}: the server has refused this caller (${status} ${code})`
+    if (code !== undefined) return errorIn({ error: { code, message, retryable: false } })
+    return this.#lost(
+      `the response (status ${status}) is not from Perdure, or from an older version: check 'url' and the server`,
+      status >= 500 || status === 408 || status === 429,
+    )
   }
 
   #parsed(text: string): Fields {

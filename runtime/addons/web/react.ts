@@ -10,24 +10,33 @@ import { PENDING } from './watches.js'
 export type UsedActor<L extends AnyActorLogic, Data> = Live<Data> &
   Pick<WebHandle<L, unknown>, 'send' | 'call'>
 
+const refuse = (): Promise<never> => Promise.reject(new TypeError('useActor has no handle yet'))
+const NO_ACTOR: Partial<FetchHandle> = {
+  watchJson: () => '',
+  watch: () => ({ unsubscribe() {} }),
+  send: refuse,
+  call: refuse,
+}
+
 /**
  * The actor's snapshot, or the value of a selector, kept up to date. Handle and options may be new in each render; the client may not.
  * On the server nothing is requested. `initialData` is the `data` there, and until the first value or refusal arrives.
+ * While the key is not known, pass `undefined` as the handle: nothing is watched, and `send` and `call` reject.
  */
 export function useActor<L extends AnyActorLogic, S, K extends keyof S>(
-  handle: WebHandle<L, S>,
+  handle: WebHandle<L, S> | null | undefined,
   options: Selection<S, K> & { readonly initialData?: SelectedBy<S[K]> | undefined },
 ): UsedActor<L, SelectedBy<S[K]>>
 export function useActor<L extends AnyActorLogic, S>(
-  handle: WebHandle<L, S>,
+  handle: WebHandle<L, S> | null | undefined,
   options?: { readonly select?: undefined; readonly initialData?: WebSnapshot<L> | undefined },
 ): UsedActor<L, WebSnapshot<L>>
 export function useActor(
-  given: object,
+  given: object | null | undefined,
   { initialData, ...options }: { readonly initialData?: unknown } = {},
 ): unknown {
-  const handle = given as FetchHandle
-  if (typeof handle?.watchJson !== 'function')
+  const handle = (given ?? NO_ACTOR) as FetchHandle
+  if (typeof handle.watchJson !== 'function')
     throw new TypeError("useActor expects a handle of perdure/client: client.actor('order', key)")
   const { subscribe, current } = useMemo(
     () => storeOf(handle, options),

@@ -25,6 +25,8 @@ export interface WebClientOptions {
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>
   /** How long a request is repeated and awaited, unless it has its own `timeoutMs`. Default: 30 s. */
   readonly timeoutMs?: Duration
+  /** Watches give up their connection while the tab is hidden, and catch up when it is shown. Default: off. */
+  readonly pauseWhenHidden?: boolean
 }
 
 export type WebDefinitions = readonly AnyDefinition[] | Readonly<Record<string, AnyDefinition>>
@@ -42,6 +44,8 @@ type HandleOf<Actor> = Actor extends AnyDefinition ? WebHandle<Actor['machine'],
 export interface WebClient<Actors extends WebDefinitions> {
   /** A handle on a root actor. Making one sends nothing. @throws PerdureError `InvalidEvent` for an invalid key */
   actor<Type extends keyof ByName<Actors> & string>(type: Type, key: string): HandleOf<ByName<Actors>[Type]>
+  /** Call it after a login or logout. Watches drop their values, and all streams are opened again with the current credentials. */
+  reconnect(): void
 }
 
 /** A snapshot without `can`, which needs the actor's code. */

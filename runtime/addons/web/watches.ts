@@ -29,16 +29,32 @@ interface Watch {
   text?: string | undefined
 }
 
+type Page = EventTarget & { readonly hidden: boolean }
+
 export class Watches {
   readonly #connection: Connection
+  /** The document, if the watches pause while it is hidden. */
+  readonly #page: Page | undefined
   /** By their JSON in the request. */
   readonly #watches = new Map<string, Watch>()
   #body: string | undefined
   #stream: AbortController | undefined
   #isGathering = false
 
-  constructor(connection: Connection) {
+  constructor(connection: Connection, pauseWhenHidden = false) {
     this.#connection = connection
+    this.#page = pauseWhenHidden ? (globalThis as { document?: Page }).document : undefined
+  }
+
+  /** Drops all values, which may be those of another user, and reads them again. */
+  reset(): void {
+    this.#close()
+    for (const watch of this.#watches.values()) {
+      watch.text = undefined
+      // With `PENDING` itself, a hook would show its `initialData` again.
+      update(watch, { ...PENDING })
+    }
+    this.#gather()
   }
 
   /** @param source the request that reads the same value once */
@@ -60,7 +76,12 @@ export class Watches {
     }
   }
 
-  #gather(): void {
+  #close(): void {
+    this.#stream?.abort()
+    this.#body = undefined
+  }
+
+  readonly #gather = (): void => {
     if (!this.#isGathering) setTimeout(() => this.#reopen(), GATHER_MS)
     this.#isGathering = true
   }
@@ -72,6 +93,14 @@ export class Watches {
     const body = `{"watches":[${[...this.#watches.keys()].slice(0, WATCHES_MAX)}]}`
     for (const watch of watches.splice(WATCHES_MAX))
       fail(watch, new OverloadedError("the client's list of watches", WATCHES_MAX))
+    this.#page?.[watches.length > 0 ? 'addEventListener' : 'removeEventListener'](
+      'visibilitychange',
+      this.#gather,
+    )
+    if (this.#page?.hidden) {
+      for (const watch of watches) update(watch, { ...watch.live, isLive: false })
+      return this.#close()
+    }
     if (body === this.#body) return
     this.#body = body
     this.#open(body, watches, 0)
@@ -103,7 +132,8 @@ export class Watches {
           if (watch === undefined) continue
           this.#receive(watch, json)
           if (json.live) failures = 0
-          else if (!Object(json.error).retryable && refused.add(watch).size === 1) void openLater()
+          else if ((json.retry || !Object(json.error).retryable) && refused.add(watch).size === 1)
+            void openLater()
         }
       } catch (thrown) {
         error = errorOf(thrown)

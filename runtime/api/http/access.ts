@@ -7,6 +7,7 @@ import type { Api, VerbName } from '../../../actors/contract/contract.js'
 import { refuseOption } from '../../../actors/contract/queues.js'
 import { ROLES, type Role } from '../../../actors/contract/schema.js'
 import type { TypeView } from '../../../actors/contract/views.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
 import { AccessError } from '../../../actors/errors/wire-error.js'
 import { CALLER_CHARS_MAX } from '../../../actors/model/caller.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -25,7 +26,7 @@ export interface AccessOptions {
   /**
    * Called for each permission that a request needs, with the request as your server passed it. Return the caller's name to allow it,
    * a grant to allow only some selectors and events, `undefined` for an unknown caller (401), or `false` for one who lacks the permission (403).
-   * Throwing refuses too. Default: all requests are allowed.
+   * Throwing refuses too, but clients retry after an error with `status: 503`. Default: all requests are allowed.
    */
   authorize?(request: IncomingMessage | Request, permission: Permission): Decision | Promise<Decision>
   /** Names of fields whose values are replaced by `[redacted]` in the console, the HTTP API, the inspector and exports. `$blob` stands for all blobs. */
@@ -151,6 +152,11 @@ export class Guard {
       const { status, message } = Object(error)
       if (status === 401) return new AccessError('Unauthorized', String(message))
       if (status === 403) return new AccessError('Forbidden', String(message), { ...shown })
+      if (status === 503) {
+        const problem = "'authorize' cannot decide at present"
+        this.#deps.logger.error({ error: toErrorValue(error), verb, role }, problem)
+        throw new UnavailableError(problem)
+      }
       return this.#failed({ verb, role }, "'authorize' threw an error", { error: toErrorValue(error) })
     }
     if (typeof decision === 'string' && decision !== '') return callerName(decision)

@@ -109,8 +109,8 @@ export async function callGranted(
   input: Fields,
   admit?: (input: Fields) => Promise<void>,
 ): Promise<Fields> {
-  const hidden = <Result>(work: () => Promise<Result>) =>
-    work().catch(error => Promise.reject(shownError(error, input)))
+  const hidden = <Result>(work: () => Promise<Result>, seq?: number) =>
+    work().catch(error => Promise.reject(shownError(error, input, seq)))
   if (!isCommand(verb))
     return { granted: true, value: await hidden(async () => callByName(api, verb, input)) }
   const address = input.address as Address
@@ -128,8 +128,9 @@ export async function callGranted(
   const result = await hidden(async () => {
     await admit?.(command)
     return callByName(api, verb, command) as Promise<Fields>
-  })
-  const { position, durability, duplicate, handled, reply } = result
+  }, actor.seq)
+  // A position in the journal would show how much other actors do. Older runtimes report no `seq`.
+  const { seq: position = actor.seq + 1, durability, duplicate, handled, reply } = result
   return {
     granted: true,
     id: input.id ?? result.id,
@@ -180,8 +181,9 @@ function errorWith(
 /**
  * Of an error only the code is shown, unless its text is about the caller's own event. Even the reason of a refusal may be
  * whatever `accepts` has returned or thrown, and that of a rejected call the error of a failed task.
+ * @param seq the actor's sequence, which replaces the position of a held command
  */
-export function shownError(thrown: unknown, input: Fields): unknown {
+export function shownError(thrown: unknown, input: Fields, seq = 0): unknown {
   const address = input.address as Address
   if (!(thrown instanceof PerdureError))
     return asPublicError(thrown) ? errorWith('Unavailable', address) : thrown
@@ -193,7 +195,8 @@ export function shownError(thrown: unknown, input: Fields): unknown {
   const isAboutEvent = ofSchema.includes(details.expected) || ofSize.includes(details.what)
   if (code === 'InvalidEvent' && actorId === address && isAboutEvent)
     return new PerdureError(code, message, { actorId })
-  const { rejected, held, outcome } = details
+  const { rejected, outcome } = details
+  const held = details.held && { ...details.held, position: seq }
   const commandId = details.commandId && (input.id ?? details.commandId)
   return errorWith(code, address, retryable, defined({ commandId, rejected, held, outcome }))
 }

@@ -159,8 +159,10 @@ class WatchStream {
         const allowed = await this.#deps.guard?.verb(this.#request, watched.verb, watched.input)
         if (typeof allowed === 'object') watched.grant = allowed
         void this.#follow(watched).catch(this.#deps.unexpected).finally(close)
-      } catch (error) {
-        void this.#send(watched, { error: this.#wireError(watched, error), live: false })
+      } catch (thrown) {
+        const error = this.#wireError(watched, thrown)
+        // This stream does not authorize the watch again, so `retry` tells the client to open another.
+        void this.#send(watched, { error, live: false, ...(error.retryable && { retry: true }) })
           .catch(this.#deps.unexpected)
           .finally(close)
       }

@@ -69,7 +69,7 @@ export function sendingVerbs(deps: CommandDeps) {
       const applied = await sendOrHold(request, async holds =>
         submitInOrder(to, command, holds ? STORED : undefined),
       )
-      return { ...receipt(deps, applied), handled: applied.handled }
+      return { ...receipt(deps, applied), handled: applied.handled, seq: applied.seq }
     },
     async ask(request) {
       const to = recipient(service, request)
@@ -91,6 +91,7 @@ export function sendingVerbs(deps: CommandDeps) {
       const applied = await submitInOrder(to, command, undefined, deadline)
       return {
         ...receipt(deps, applied),
+        seq: applied.seq,
         ...defined({ reply: await replyToCall(to, to.service.api, applied, deadline) }),
       }
     },

@@ -488,3 +488,12 @@ test("onError and messageMetadata decide what every route shows of a tool's erro
   )
   assert.deepEqual([model, provider], ['scripted', 'scripted.chat'])
 })
+
+test('the stream of an answer tells compression middleware to leave it alone', async () => {
+  await using fixture = await opened([says('Hello')])
+  const response = await fixture.post({
+    messages: [{ id: 'm', role: 'user', parts: [{ type: 'text', text: 'Hi' }] }],
+  })
+  assert.equal(response.headers.get('cache-control'), 'no-cache, no-transform')
+  assert.match(await response.text(), /text-delta/)
+})

@@ -139,23 +139,26 @@ export class WireService implements RequestHandler {
   async #ask({ command, isNamed, ...waiting }: RequestOf<'ask'>, write: Write): Promise<Uint8Array> {
     const id = isNamed ? command.commandId : this.#deps.mintId()
     let tries = 0
-    const last = await this.#retry<ReceiptReply | AskReply>(waiting.timeoutMs, () => {
-      tries++
-      if (command.kind === 'message' && command.isCall === true) {
-        const { target: address, event, start, trace } = command
-        const ifActive = isIfActive(command) || undefined
-        return this.#deps.api.call({
-          address,
-          id,
-          event,
-          start,
-          trace,
-          ifActive,
-          timeoutMs: waiting.timeoutMs,
-        })
-      }
-      return callVerb(this.#deps.api, { ...command, commandId: id }, waiting)
-    })
+    const { seq: _, ...last } = await this.#retry<(ReceiptReply | AskReply) & { seq?: number }>(
+      waiting.timeoutMs,
+      () => {
+        tries++
+        if (command.kind === 'message' && command.isCall === true) {
+          const { target: address, event, start, trace } = command
+          const ifActive = isIfActive(command) || undefined
+          return this.#deps.api.call({
+            address,
+            id,
+            event,
+            start,
+            trace,
+            ifActive,
+            timeoutMs: waiting.timeoutMs,
+          })
+        }
+        return callVerb(this.#deps.api, { ...command, commandId: id }, waiting)
+      },
+    )
     const reply = { ...last, duplicate: last.duplicate && tries === 1 }
     if (!('snapshot' in reply)) return write({ ok: true, ...reply })
     const { snapshot, ...receipt } = reply

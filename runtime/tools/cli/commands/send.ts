@@ -89,7 +89,8 @@ async function send(request: Input<'send'>, flags: Flags): Promise<void> {
     withApi(flags, async api => withReason(api, request, await api.send({ ...request, id }))),
   )
   if (!reply.handled) process.exitCode = exitCodes.no
-  if (flags.json) return printJson(reply)
+  const { seq: _, ...receipt } = reply
+  if (flags.json) return printJson(receipt)
   printLine(receiptText(reply, why))
 }
 
@@ -109,7 +110,7 @@ async function ask(request: Input<'send'>, flags: Flags): Promise<void> {
 }
 
 async function call(request: Input<'send'>, flags: Flags): Promise<void> {
-  const response = await withCommandId(flags.id, id =>
+  const { seq: _, ...response } = await withCommandId(flags.id, id =>
     interruptible(signal =>
       withApi(flags, api => api.call({ ...request, id, timeoutMs: flags.timeout }), signal),
     ),

@@ -162,3 +162,67 @@ test('a silent connection is reported as offline, and replaced', async t => {
     ['1 true', '1 false', '2 true'],
   )
 })
+
+test("a refusal by the application's middleware is reported as a refusal", async t => {
+  for (const [status, access] of [
+    [401, 'Unauthorized'],
+    [403, 'Forbidden'],
+  ] as const) {
+    const handle = createClient({ url: '/', fetch: async () => new Response('No', { status }) }).actor(
+      'account',
+      'a',
+    )
+    await assert.rejects(handle.send({ type: 'NOTE' }), {
+      message: /refused/,
+      retryable: false,
+      details: { access },
+    })
+    assert.equal((await watched(t, handle).reaches(() => true)).error?.details?.access, access)
+  }
+})
+
+test('a command and a watch are retried when authorize fails with the status 503', async t => {
+  let failures = 3
+  const { runtime, served, client } = await webFixture(t, {
+    authorize(_, { key }) {
+      if (key === 'b' && failures-- > 0) throw Object.assign(new Error('a password'), { status: 503 })
+      return 'ann'
+    },
+  })
+  await runtime.actor(account, 'a').start([])
+  await client.actor('account', 'b').send({ type: 'ADD', n: 1 })
+  failures = 1
+  const neverRenewed = clientOn(served, ({ clock }) => ({
+    clock: {
+      now: () => clock.now(),
+      elapsed: () => clock.elapsed(),
+      soon: task => clock.soon(task),
+      after: (ms, task) => (ms === RENEW_MS ? () => {} : clock.after(ms, task)),
+    },
+  }))
+  // This watch keeps the stream open.
+  watched(t, neverRenewed.actor('account', 'a'), TOTAL)
+  const { all, reaches } = watched(t, neverRenewed.actor('account', 'b'), TOTAL)
+  await reaches(({ data }) => data === 1n)
+  assert.equal(all[0]?.error?.retryable, true)
+  assert.doesNotMatch(String(all[0]?.error), /password/)
+})
+
+test('reconnect drops the values, and authorizes watches and streams again', async t => {
+  let caller: string | undefined = 'ann'
+  const { client } = await webFixture(t, { authorize: () => caller })
+  const handle = client.actor('account', 'a')
+  await handle.start([])
+  const changes = handle.changes({ afterSeq: 0 })[Symbol.asyncIterator]()
+  await changes.next()
+  const { all, reaches } = watched(t, handle, TOTAL)
+  await reaches(({ isLive }) => isLive)
+  caller = undefined
+  client.reconnect()
+  await assert.rejects(changes.next(), /the caller is unknown/)
+  await reaches(({ error }) => error?.details?.access === 'Unauthorized')
+  assert.deepEqual(all[1], { data: undefined, error: undefined, isLive: false })
+  caller = 'bob'
+  client.reconnect()
+  await reaches(({ data, isLive }) => data === 0n && isLive)
+})

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { CommandHeldError, heldIn } from '../../../../actors/errors/errors.js'
+import { shownError } from '../../../../runtime/api/http/grants.js'
 import { grantsContract } from '../../../contracts/grants.contract.js'
 import {
   SECRET as CARD,
@@ -47,3 +49,8 @@ test('a grant admits no other verb, option or actor, even from a hook that gives
 
 for (const isRemote of [false, true])
   test(`a customer of a ${isRemote ? 'client' : 'runtime'}`, t => grantsContract(t, isRemote))
+
+test('the error for a held command has no position of the journal', () => {
+  const held = new CommandHeldError('order/o', 'order@2', 9_000, true)
+  assert.deepEqual(heldIn(shownError(held, { address: 'order/o' }, 3)), { position: 3, isFirst: true })
+})
