@@ -517,11 +517,19 @@ async function startSources(
 
 async function relayFor(
   { outbox, tracing }: RuntimeOptions,
-  { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
+  { clock, limits, logger, metrics }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger' | 'metrics'>,
 ) {
   if (outbox === undefined) return undefined
   const { OutboxRelay } = await import('./addons/outbox/relay.js')
-  return new OutboxRelay({ store: outbox[outboxStore], clock, limits, logger, isTracing: Boolean(tracing) })
+  return new OutboxRelay({
+    store: outbox[outboxStore],
+    hostname: hostname(),
+    metrics: metrics?.outbox,
+    clock,
+    limits,
+    logger,
+    isTracing: Boolean(tracing),
+  })
 }
 
 export function clusterBackup(

@@ -1,17 +1,27 @@
 /**
- * `npm run test:install`: installs the programs that `npm run test:all` needs, unless they are there. nats-server, promtool and
+ * `npm run test:install`: installs the programs that `npm run test:all` needs, unless they are there. nats-server, promtool, the ORMs and
  * Litestream go into the user's cache. Chromium and PostgreSQL are installed with apt, and only by root; other users get Playwright's Chromium.
  */
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { findNatsServer, userCache } from '../dist/runtime/tools/testing/nats-server/find-server.js'
-import { cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
+import { cachedOrms, cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
 
 const INSTALLERS = {
   'nats-server': installNatsServer,
   chromium: () => aptInstall('chromium') || succeeds('playwright-core', ['install', 'chromium']),
   postgres: () => aptInstall('postgresql'),
+  orms: installOrms,
   promtool: () => cache('promtool', fetchPromtool),
   litestream: () => cache('litestream', fetchLitestream),
 }
@@ -80,6 +90,21 @@ function fetchLitestream(folder) {
   const args = ['create', '--yes', '--prefix', join(folder, 'env'), ...channel, 'litestream=0.5.10']
   const isFetched = ['micromamba', 'mamba', 'conda'].some(program => succeeds(program, args))
   return isFetched && join(folder, 'env/bin/litestream')
+}
+
+/** Installs the packages of test/orms, and generates Prisma's client. The folder gets its name only when it is complete. */
+function installOrms() {
+  const target = cachedOrms()
+  mkdirSync(dirname(target), { recursive: true })
+  const cwd = mkdtempSync(`${target}-`)
+  cpSync(new URL('orms', import.meta.url), cwd, { recursive: true })
+  // Prisma downloads its engine for migrations unless it is given a path. Generating a client does not need that engine.
+  const env = { ...process.env, PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' }
+  const isInstalled =
+    succeeds('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd }) &&
+    succeeds(process.execPath, ['node_modules/prisma/build/index.js', 'generate', '--no-hints'], { cwd, env })
+  if (isInstalled) renameSync(cwd, target)
+  else rmSync(cwd, { recursive: true, force: true })
 }
 
 /** Caches the file that `fetch` returns. The file gets its name only when it is complete. */

@@ -161,6 +161,19 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureBackupOld"}', value: 1 }],
         }
+  - name: PerdureOutboxStalled
+    interval: 1m
+    input_series:
+      - { series: 'perdure_outbox_poll_age_seconds{table="unreachable"}', values: 0+60x30 }
+      - { series: 'perdure_outbox_oldest_seconds{table="behind"}', values: 0+60x30 }
+      - { series: 'perdure_outbox_poll_age_seconds{table="healthy"}', values: 1x30 }
+      - { series: 'perdure_outbox_oldest_seconds{table="healthy"}', values: 1x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureOutboxStalled"}', value: 2 }],
+        }
   - name: PerdureReplicaBehind
     interval: 1m
     input_series:

@@ -84,6 +84,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A source waits, or is five minutes behind its stream. Run 'perdure doctor'."
+      - alert: PerdureOutboxStalled
+        expr: perdure_outbox_poll_age_seconds > 60 or perdure_outbox_oldest_seconds > 300
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "This runtime does not deliver the rows of its outbox. Its log says why."
       - alert: PerdureShardBroken
         expr: perdure_cluster_shards{role="broken"} > 0
         for: 1m

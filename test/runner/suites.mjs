@@ -51,6 +51,7 @@ const USES_PROGRAM = {
   'nats-server': /\bstartNatsServer\(|\bfindNatsServer\(\)|\/start-server\.js/,
   chromium: /(?<!function )\bfindChromium\(/,
   postgres: /(?<!function )\bfindPostgres\(/,
+  orms: /(?<!function )\bfindOrms\(/,
   litestream: /(?<!function )\bfindLitestream\(/,
   openssl: /\('openssl'/,
   pgrep: /\('pgrep'/,

@@ -1,14 +1,17 @@
 /** Finds the programs that tests need besides Node. */
-import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { delimiter, dirname, join } from 'node:path'
 import { findInstalledServer, userCache } from '../../runtime/tools/testing/nats-server/find-server.js'
+import { root } from './manual.js'
 
 /** The programs that test/install-programs.mjs installs, each with another way to get it. */
 export const PROGRAMS: Readonly<Record<string, { find(): unknown; advice: string }>> = {
   'nats-server': { find: findInstalledServer, advice: 'set PERDURE_NATS_SERVER to the path of a server' },
   chromium: { find: findChromium, advice: 'set CHROMIUM to the path of a browser' },
   postgres: { find: findPostgres, advice: 'install PostgreSQL and put it on the PATH' },
+  orms: { find: findOrms, advice: 'check that npm can install the packages of test/orms' },
   promtool: { find: findPromtool, advice: 'install Prometheus and put it on the PATH' },
   litestream: { find: findLitestream, advice: 'put version 0.5.10 or later on the PATH' },
 }
@@ -50,6 +53,18 @@ export function findPostgres(): string | undefined {
 
 export function findLitestream(): string | undefined {
   return [cachedProgram('litestream'), ...onPath('litestream')].find(existsSync)
+}
+
+/** The folder in which the packages of test/orms are installed. */
+export function findOrms(): string | undefined {
+  return [cachedOrms()].find(existsSync)
+}
+
+export function cachedOrms(): string {
+  const inputs = ['package-lock.json', 'schema.prisma'].map(name =>
+    readFileSync(join(root, 'test/orms', name)),
+  )
+  return cachedProgram(`orms-${hash('sha256', Buffer.concat(inputs)).slice(0, 12)}`)
 }
 
 export function cachedProgram(name: string): string {

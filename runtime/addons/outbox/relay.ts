@@ -1,5 +1,7 @@
 /**
- * Polls an outbox for the rows of the shards that this process owns. Only an owner can commit, so relays need no lock in the database.
+ * Polls an outbox for the rows of the shards that this process owns. Only an owner can commit, so the relays of one store need no
+ * lock in the database. A lease keeps other stores away.
+ *
  * There is no cursor: transactions commit out of order, so each round asks for the oldest rows that are not marked as delivered.
  */
 
@@ -10,15 +12,23 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { within } from '../../../actors/ports/timers.js'
 import type { Relay } from '../../core/engine/index.js'
+import type { OutboxLevels, OutboxMetrics } from '../../core/observe/outbox-metrics.js'
 import type { Shard, ShardService } from '../../core/shard/shard-service.js'
 import { mintLastingId } from '../../core/util/command-id.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import type { Endpoint } from '../../hosts/embedded/embedded-runtime.js'
+import { OutboxLease } from './lease.js'
 import { ShardDelivery } from './shard-delivery.js'
-import type { OutboxStore } from './store.js'
+import type { OutboxStatus, OutboxStore } from './store.js'
 
 /** How often expired rows are deleted, and a lasting problem is logged. */
 const MAINTENANCE_MS = 60_000
+/** How long a request for metrics waits for the database, and a stop for the release of the lease. */
+const SHORT_WAIT_MS = 2_000
+const FOREIGN =
+  "another data directory or cluster delivers the outbox, so this runtime delivers nothing: run only one, or give each its own 'table'"
+const UNRECORDED =
+  "the outbox does not record who delivers it, so a second data directory would apply its rows again, and a role such as 'anon' may have access: run outboxSchema() in a migration, and let this role read and write the table that it adds"
 
 interface RelayDeps {
   readonly store: OutboxStore
@@ -26,6 +36,8 @@ interface RelayDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   readonly isTracing: boolean
+  readonly hostname: string
+  readonly metrics: OutboxMetrics | undefined
 }
 
 interface Shards {
@@ -40,18 +52,29 @@ interface Shards {
 
 export class OutboxRelay implements Endpoint, Relay {
   readonly #deps: RelayDeps
+  readonly #lease: OutboxLease
   readonly #id = mintLastingId()
   readonly #deliveries = new WeakMap<Shard, ShardDelivery>()
   readonly #markedUntil = new WeakMap<object, number>()
   /** Never rejects. */
   #round: Promise<unknown> = Promise.resolve()
   #cancelTimer = () => {}
+  #cancelRenewal = () => {}
+  /** Known once this process has owned a shard. */
+  #storeId: string | undefined
+  #polledAt: number
+  #backlog: OutboxStatus | undefined
+  #counting: Promise<void> | undefined
+  #isMigrationAdvised = false
   #isRetired = false
   #maintainedAt = Number.NEGATIVE_INFINITY
   #warnedAt = Number.NEGATIVE_INFINITY
 
   constructor(deps: RelayDeps) {
     this.#deps = deps
+    this.#lease = new OutboxLease(deps.store, deps.clock)
+    this.#polledAt = deps.clock.elapsed()
+    if (deps.metrics) deps.metrics.read = () => this.#levels()
   }
 
   start(source: Shards): this {
@@ -60,8 +83,18 @@ export class OutboxRelay implements Endpoint, Relay {
         if (!this.#isRetired) this.#cancelTimer = this.#deps.clock.after(pauseMs, run)
       })
     }
+    // The lease has its own timer, since it must outlast a pause and a slow round.
+    const renew = async () => {
+      await this.#renew(source).catch((error: unknown) => this.#warnOfError(error))
+      if (!this.#isRetired) this.#cancelRenewal = this.#deps.clock.after(this.#lease.renewMs, renew)
+    }
+    void renew()
     run()
     return this
+  }
+
+  get conflict(): string | undefined {
+    return this.#lease.standing === 'foreign' ? FOREIGN : undefined
   }
 
   markedUntil(inbox: object): number {
@@ -79,27 +112,64 @@ export class OutboxRelay implements Endpoint, Relay {
   retire(): void {
     this.#isRetired = true
     this.#cancelTimer()
+    this.#cancelRenewal()
   }
 
   async close(): Promise<void> {
     this.retire()
-    await within(this.#deps.clock, this.#deps.limits.stopMsMax, () => this.#round)
+    const { clock, limits } = this.#deps
+    const storeId = this.#storeId
+    const isIdle = await within(clock, limits.stopMsMax, () => this.#round)
+    // A lease that cannot be released expires.
+    if (isIdle && storeId !== undefined)
+      await within(clock, SHORT_WAIT_MS, () => this.#lease.release(storeId).catch(() => {}))
+  }
+
+  async #renew({ shards }: Shards): Promise<void> {
+    const { store, hostname, logger } = this.#deps
+    const { table } = store
+    this.#storeId ??= shards.find(({ shard }) => shard)?.shard?.host.storeId
+    if (this.#storeId === undefined) return
+    const before = this.#lease.standing
+    await this.#lease.renew(this.#storeId, hostname)
+    const { standing, otherHost } = this.#lease
+    if (standing === 'foreign') this.#warn({ table, otherHost }, FOREIGN)
+    else if (standing === 'own' && before === 'foreign')
+      logger.warn({ table }, 'this runtime has taken the outbox over from a store that stopped delivering it')
+    else if (standing === 'unrecorded' && !this.#isMigrationAdvised) {
+      this.#isMigrationAdvised = true
+      logger.warn({ table }, UNRECORDED)
+    }
+  }
+
+  async #levels(): Promise<OutboxLevels> {
+    const { store, clock } = this.#deps
+    const count = async () => {
+      this.#backlog = await store.status().catch(() => this.#backlog)
+      this.#counting = undefined
+    }
+    this.#counting ??= count()
+    await within(clock, SHORT_WAIT_MS, async () => this.#counting)
+    return { table: store.table, sincePollMs: clock.elapsed() - this.#polledAt, backlog: this.#backlog }
   }
 
   /** Resolves with the pause before the next round. */
   async #runRound(source: Shards): Promise<number> {
-    const { store } = this.#deps
+    const { store, clock } = this.#deps
     // A paused runtime may be about to move, and its copy would never get a row that is marked as delivered here.
-    if (source.shards.some(({ shard }) => shard?.host.isPaused)) return store.pollMs
+    if (source.shards.some(({ shard }) => shard?.host.isPaused)) {
+      this.#polledAt = clock.elapsed()
+      return store.pollMs
+    }
     try {
-      const hadRows = await this.#deliver(source)
+      if (this.#lease.standing === undefined) await this.#renew(source)
+      if (this.#lease.standing === 'foreign') return store.pollMs
+      const hadRows = this.#lease.standing !== undefined && (await this.#deliver(source))
+      this.#polledAt = clock.elapsed()
       await this.#maintain(hadRows)
       return hadRows ? 0 : store.pollMs
     } catch (error) {
-      this.#warn(
-        { error: toErrorValue(error) },
-        'the outbox cannot be delivered; its rows wait, and it is tried again',
-      )
+      this.#warnOfError(error)
       return Math.max(store.pollMs, RECONNECT_MS_MAX)
     }
   }
@@ -116,6 +186,7 @@ export class OutboxRelay implements Endpoint, Relay {
       relay: this.#id,
       shards: owned.map(({ number }) => number),
       shardCount,
+      owner: this.#lease.standing === 'unrecorded' ? undefined : this.#storeId,
     })
     const fetchedAt = clock.now()
     const errors: unknown[] = []
@@ -155,6 +226,13 @@ export class OutboxRelay implements Endpoint, Relay {
         { ...status },
         "rows of the outbox are not delivered: check that every process has their definitions and the option 'outbox'",
       )
+  }
+
+  #warnOfError(error: unknown): void {
+    this.#warn(
+      { error: toErrorValue(error) },
+      'the outbox cannot be delivered; its rows wait, and it is tried again',
+    )
   }
 
   #warn(fields: Record<string, unknown>, message: string): void {

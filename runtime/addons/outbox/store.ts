@@ -38,10 +38,30 @@ export interface RowQuery {
   readonly relay: string
   readonly shards: readonly number[]
   readonly shardCount: number
+  /** If set, no rows are fetched unless this store is the recorded owner. */
+  readonly owner: string | undefined
 }
 
+/** The record of the store that delivers an outbox. */
+export interface OutboxOwner {
+  readonly host: string
+  /** Changes with each renewal, and is `RELEASED` after a clean stop. */
+  readonly renewal: string
+}
+
+export const RELEASED = 'released'
+
 export interface OutboxStore {
+  readonly table: string
   readonly pollMs: number
+  readonly takeoverMs: number
+  /** Records or renews this store as the owner. Another owner is replaced if its `renewal` equals `replaces`, and otherwise returned. */
+  claim(
+    storeId: string,
+    host: string,
+    replaces: string | undefined,
+  ): Promise<'own' | 'unrecorded' | OutboxOwner>
+  release(storeId: string): Promise<void>
   /** The oldest undelivered rows of these shards, in order. Leaves out the actors that this relay has postponed. */
   fetch(query: RowQuery): Promise<{ readonly rows: readonly OutboxRow[]; readonly isAll: boolean }>
   markDelivered(rows: readonly DeliveredRow[]): Promise<void>

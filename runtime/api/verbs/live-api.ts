@@ -23,7 +23,13 @@ import { journalVerbs } from './journal-verbs.js'
 import { withProblemsOfFormat } from './legacy-problems.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
 import { withQueryWarnings } from './query-warnings.js'
-import { FILES_NOT_CHECKED, findingsOf, pauseFindings, replicaFindings } from './system/findings.js'
+import {
+  FILES_NOT_CHECKED,
+  findingsOf,
+  outboxFindings,
+  pauseFindings,
+  replicaFindings,
+} from './system/findings.js'
 import { storedSystem } from './system/shard-system.js'
 import { listedSources, sourceViews } from './system/sources.js'
 import { queueProblems, withQueues } from './waits/queue-waits.js'
@@ -152,6 +158,7 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
         problem === undefined
           ? { about: 'runtime', verdict: 'good', found: 'accepts commands' }
           : { about: 'runtime', verdict: 'bad', found: problem, advice },
+        ...outboxFindings(deps.relay?.conflict),
         ...pauseFindings(deps.pause?.current),
         ...replicaFindings(deps.replication?.()),
         ...(await findingsOf(api())),

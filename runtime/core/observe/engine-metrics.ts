@@ -17,6 +17,7 @@ import type { AttemptRequest, Backlog, QueuedActivity } from '../engine/index.js
 import { type StorageHealth, storageLocations } from '../util/storage-health.js'
 import { withFormerNames } from './legacy.js'
 import type { Load } from './load.js'
+import { OutboxMetrics } from './outbox-metrics.js'
 import { SourceMetrics } from './source-metrics.js'
 import type { StepCounts } from './step-counts.js'
 
@@ -46,6 +47,7 @@ export class EngineMetrics {
   readonly #counters = countersIn(this.#registry)
   readonly #histograms = histogramsIn(this.#registry)
   readonly #gauges = gaugesIn(this.#registry)
+  readonly outbox = new OutboxMetrics(this.#registry)
   readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
   readonly sources = new SourceMetrics(this.#registry)
   readonly paused = new Gauge({
@@ -136,6 +138,7 @@ export class EngineMetrics {
 
   /** All metrics in Prometheus' text format, including those of the process. */
   async text(load: Load, storage: StorageHealth): Promise<string> {
+    await this.outbox.refresh()
     for (const place of storageLocations) this.#storageFailing.set({ place }, Number(storage.has(place)))
     for (const [name, value] of Object.entries(levelsOf(load))) this.#gauges[name as Level].set(value)
     const { cacheHits, cacheMisses, inboxRefused } = this.#counters

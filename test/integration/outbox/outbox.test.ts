@@ -8,12 +8,15 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { z } from 'zod'
+import { OutboxLease } from '../../../runtime/addons/outbox/lease.js'
 import {
   outboxSchema,
   type PostgresOutbox,
   type PostgresOutboxOptions,
   postgresOutbox,
 } from '../../../runtime/addons/outbox/postgres/index.js'
+import { outboxStore } from '../../../runtime/addons/outbox/store.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { activity, createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
@@ -442,4 +445,137 @@ test('a paused runtime leaves the rows to its successor', async t => {
   assert.equal((await outbox.status()).pending, 1)
   await (await start()).resume()
   await delivered()
+})
+
+suite('two stores on one table', () => {
+  test('the second delivers nothing and says so, also while the first is paused or restarts', async t => {
+    const { start, write, delivered, logged, path, pool, table } = await fixture(t, { takeoverMs: '1h' })
+    const send = (item: number) => write(tx => tx.actor(list, 'a').send(add(item), START))
+    const paused = await start({ paused: true })
+    await until(async () => (await pool.query(`SELECT FROM ${table}_owner`)).rows[0])
+    await send(0)
+    let claims = 0
+    const counting = {
+      query(text: string, values?: unknown[]) {
+        if (text.includes('ON CONFLICT')) claims++
+        return pool.query(text, values)
+      },
+    }
+    const second = await start({
+      path: `${path}-2`,
+      outbox: await postgresOutbox(counting, { table, takeoverMs: '1h' }),
+    })
+    await logged(/another data directory or cluster delivers/)
+    await paused.stop()
+    const before = claims
+    await assert.rejects(perdure('doctor', '--path', `${path}-2`), { stdout: /another data directory/ })
+    await until(() => claims > before || undefined)
+    const first = await start()
+    await first.resume()
+    for (const item of [1, 2, 3]) await send(item)
+    await delivered()
+    assert.deepEqual([await itemsOf(first, 'a'), await itemsOf(second, 'a')], [[0, 1, 2, 3], undefined])
+  })
+
+  test('a store that starts after a clean stop, or on a recreated table, delivers at once', async t => {
+    const { start, write, delivered, path, pool, table } = await fixture(t, { takeoverMs: '1h' })
+    for (const name of ['first', 'next', 'recreated']) {
+      if (name === 'recreated')
+        await pool.query(
+          `UPDATE ${table}_owner SET renewed_at = now(); DROP TABLE ${table}; ${outboxSchema(table)}`,
+        )
+      await using runtime = await start({ path: `${path}-${name}` })
+      await write(tx => tx.actor(list, 'a').send(add(name), START))
+      await delivered()
+      assert.deepEqual(await itemsOf(runtime, 'a'), [name])
+    }
+  })
+
+  test('a silent owner is replaced and fetches no more; renewals and outages begin the wait again', async t => {
+    const { outbox, write, pool, table } = await fixture(t)
+    const store = outbox[outboxStore]
+    let now = 0
+    const clock = Object.assign(new SystemClock(), { elapsed: () => now })
+    const [first, second] = [new OutboxLease(store, clock), new OutboxLease(store, clock)]
+    const secondAfter = async (ms: number) => {
+      now += ms
+      await second.renew('second', 'host-2')
+      return second.standing
+    }
+    for (const ms of [0, 60_000]) {
+      await first.renew('first', 'host-1')
+      assert.deepEqual([await secondAfter(ms), second.otherHost], ['foreign', 'host-1'])
+    }
+    await pool.query(`ALTER TABLE ${table} RENAME TO ${table}_away`)
+    await assert.rejects(secondAfter(1))
+    await pool.query(`ALTER TABLE ${table}_away RENAME TO ${table}`)
+    assert.deepEqual(
+      [await secondAfter(600_000), await secondAfter(59_999), await secondAfter(1)],
+      ['foreign', 'foreign', 'own'],
+    )
+    await write(tx => tx.actor(list, 'a').start(OWNER))
+    const fetched = async (owner: string) =>
+      (await store.fetch({ relay: owner, owner, shards: [0], shardCount: 1 })).rows.length
+    assert.deepEqual([await fetched('first'), await fetched('second')], [0, 1])
+  })
+
+  test('an older table is delivered with a warning, and is migrated under a running runtime', async t => {
+    const { start, write, delivered, logged, pool, table } = await fixture(t)
+    await pool.query(`DROP TABLE ${table}_owner`)
+    const runtime = await start({ outbox: await postgresOutbox(pool, { table, takeoverMs: 500 }) })
+    await write(tx => tx.actor(list, 'a').send(add(1), START))
+    await delivered()
+    await logged(/run outboxSchema\(\) in a migration/)
+    await pool.query(outboxSchema(table))
+    await until(async () => (await pool.query(`SELECT FROM ${table}_owner`)).rows[0])
+    await write(tx => tx.actor(list, 'a').send(add(2)))
+    await delivered()
+    assert.deepEqual(await itemsOf(runtime, 'a'), [1, 2])
+  })
+})
+
+test('the roles of browsers get no rights, and a writer needs only those that the guide names', async () => {
+  const { pool } = postgres
+  await pool.query(`CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE writer; CREATE SCHEMA exposed;
+    GRANT USAGE ON SCHEMA exposed TO PUBLIC;
+    ALTER DEFAULT PRIVILEGES IN SCHEMA exposed GRANT ALL ON TABLES TO anon, authenticated;
+    ALTER DEFAULT PRIVILEGES IN SCHEMA exposed GRANT ALL ON SEQUENCES TO anon, authenticated`)
+  const outbox = await postgresOutbox(pool, { table: 'exposed.outbox' })
+  const startAs = (role: string) =>
+    inTransaction(pool, async client => {
+      await client.query(`SET LOCAL ROLE ${role}`)
+      await outbox.in(client).actor(list, 'a').start(OWNER)
+      await outbox.in(client).actor(note, 'n').start('text')
+    })
+  for (const role of ['anon', 'authenticated']) {
+    await assert.rejects(startAs(role), /permission denied/)
+    for (const name of ['outbox', 'outbox_owner', 'outbox_id_seq'])
+      await assert.rejects(
+        pool.query(`SET LOCAL ROLE ${role}; SELECT FROM exposed.${name}`),
+        /permission denied/,
+      )
+  }
+  await pool.query('GRANT INSERT ON exposed.outbox TO writer; GRANT USAGE ON exposed.outbox_id_seq TO writer')
+  await startAs('writer')
+  assert.equal((await outbox.status()).pending, 2)
+})
+
+test('metrics show the backlog and the time since the last successful poll, also while the table is away', async t => {
+  const { start, write, pool, table } = await fixture(t)
+  await write(tx => tx.actor(list, 'a').start(OWNER))
+  await pool.query(`UPDATE ${table} SET created_at = now() - interval '1 hour';
+    ALTER TABLE ${table} ADD CONSTRAINT fails CHECK (attempts = 0)`)
+  const runtime = await start({ metrics: true })
+  const level = async (name: string) =>
+    Number(
+      new RegExp(`^perdure_outbox_${name}{table="${table}"} (.*)`, 'm').exec(await runtime.metrics())?.[1],
+    )
+  await until(async () => (await level('oldest_seconds')) >= 3_600 || undefined)
+  await pool.query(`ALTER TABLE ${table} RENAME TO ${table}_away`)
+  await until(async () => (await level('poll_age_seconds')) > 1.2 || undefined)
+  assert.equal(await level('pending_rows'), 1)
+  await pool.query(`ALTER TABLE ${table}_away RENAME TO ${table}; ALTER TABLE ${table} DROP CONSTRAINT fails`)
+  await until(
+    async () => ((await level('pending_rows')) === 0 && (await level('poll_age_seconds')) < 1) || undefined,
+  )
 })

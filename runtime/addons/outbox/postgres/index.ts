@@ -1,10 +1,11 @@
-/** `perdure/postgres`: an outbox in the application's database. It uses the application's pool, and does not import `pg`. */
+/** `perdure/postgres`: an outbox in the application's database. It uses the application's pool, and imports no database library. */
 
 export type { OutboxStatus } from '../store.js'
+export type { OutboxTransaction, Queryable } from './drivers.js'
 export {
   type OutboxHandle,
   type PostgresOutbox,
   type PostgresOutboxOptions,
   postgresOutbox,
 } from './outbox.js'
-export { outboxSchema, type Queryable } from './table.js'
+export { outboxSchema } from './table.js'

@@ -25,7 +25,8 @@ import { mintLastingId } from '../../../core/util/command-id.js'
 import { quietLogger } from '../../../core/util/default-logger.js'
 import { encodeCommand } from '../encoding.js'
 import { type Outbox, type OutboxStatus, outboxStore } from '../store.js'
-import { DEFAULT_TABLE, OutboxTable, type Queryable } from './table.js'
+import { asPool, asTransaction, type OutboxTransaction, type Queryable } from './drivers.js'
+import { DEFAULT_TABLE, OutboxTable } from './table.js'
 
 export interface PostgresOutboxOptions {
   /** `name` or `schema.name`. Each data directory or cluster needs a table of its own. Default: `perdure_outbox`. */
@@ -36,14 +37,16 @@ export interface PostgresOutboxOptions {
   readonly pollMs?: Duration
   /** How long delivered rows stay. Default: 7 days. */
   readonly retainMs?: Duration
+  /** How long the store that delivers the table must be silent before this one takes over. Default: 1 minute. */
+  readonly takeoverMs?: Duration
   /** The runtime's limits for events, inputs and blobs, if you have changed them. */
   readonly limits?: Pick<LimitOptions, 'payloadBytesMax' | 'blobBytesMax'>
 }
 
 /** A table of commands. Pass it to `createRuntime`, which delivers them. */
 export interface PostgresOutbox extends Outbox {
-  /** Gives handles that write through this client, and so in its transaction. */
-  in(transaction: Queryable): {
+  /** Gives handles that write in this transaction. */
+  in(transaction: OutboxTransaction): {
     actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): OutboxHandle<L>
   }
   /** Counts the rows that wait. */
@@ -68,6 +71,7 @@ const OPTIONS = new OptionNames<PostgresOutboxOptions>('postgresOutbox', {
   createTable: true,
   pollMs: true,
   retainMs: true,
+  takeoverMs: true,
   limits: true,
 })
 
@@ -83,25 +87,28 @@ const START_OPTIONS = new OptionNames<{ id?: string }>(
 )
 
 /**
- * Opens an outbox in the database of a `pg` pool, so that starts and events commit with the application's rows or not at all.
+ * Opens an outbox in the database of a pool of `pg` or postgres.js, so that starts and events commit with the application's rows or not at all.
  * @throws SetupError for invalid options or a missing table, and the errors of the pool.
  */
 export async function postgresOutbox(
-  pool: Queryable,
+  pool: Queryable | { readonly unsafe: unknown },
   options: PostgresOutboxOptions = {},
 ): Promise<PostgresOutbox> {
   const logger = quietLogger()
   OPTIONS.assertForSetup(options, logger)
-  // On a client that the application also uses, a relay would see rows that are not committed.
-  if (typeof pool?.query !== 'function' || 'processID' in pool)
-    refuse('postgresOutbox takes a pool, such as new pg.Pool(), and not a single client or a URL')
+  const connections =
+    asPool(pool) ??
+    refuse(
+      'postgresOutbox takes a pool, such as new pg.Pool() or postgres(), and not an ORM, a single client or a URL',
+    )
   const { table: name = DEFAULT_TABLE, createTable = true, pollMs = 50, retainMs = '7d' } = options
   const limits = limitsWith(options.limits, logger)
   const service: Sender = { limits, logger, mintId: mintLastingId, remembers: () => false }
-  const table = new OutboxTable(pool, {
+  const table = new OutboxTable(connections, {
     table: name,
     pollMs: msOf('pollMs', pollMs),
     retainMs: msOf('retainMs', retainMs),
+    takeoverMs: msOf('takeoverMs', options.takeoverMs ?? '1m'),
   })
   if (!(await table.exists())) {
     if (!createTable)
@@ -110,10 +117,11 @@ export async function postgresOutbox(
   }
   return {
     [outboxStore]: table,
-    in(client) {
-      if (typeof client?.query !== 'function' || client === pool || 'idleCount' in client)
+    in(transaction) {
+      const client = asTransaction(transaction)
+      if (client === undefined || transaction === pool)
         refuse(
-          'outbox.in takes the client of a transaction, as from pool.connect(); a pool would commit the row by itself',
+          'outbox.in takes the client of a transaction, as from pool.connect(), or a transaction of Drizzle, Kysely, Knex, Prisma or postgres.js; a pool would commit the row by itself',
         )
       return {
         actor: (definition, key) =>

@@ -112,6 +112,13 @@ export function replicaFindings(
   return [{ about: REPLICA, verdict: 'bad', found: problem, advice }]
 }
 
+export const OUTBOX = 'outbox'
+
+export function outboxFindings(conflict: string | undefined): Finding[] {
+  const advice = "the log names the other store's host"
+  return conflict === undefined ? [] : [{ about: OUTBOX, verdict: 'bad', found: conflict, advice }]
+}
+
 export function formatPause({ since, by, reason }: Pause): string {
   return `since ${new Date(since).toISOString()}${by ? `, by ${by}` : ''}${reason ? `: ${reason}` : ''}`
 }

@@ -154,6 +154,8 @@ export interface VerifyOptions {
 
 /** What delivers the application's outbox. */
 export interface Relay {
+  /** A message for the operator, while another store delivers the outbox. */
+  readonly conflict: string | undefined
   /** Deletes the rows of a root that is about to be erased, and waits for those that are being delivered. @throws UnavailableError */
   erase(root: Address): Promise<void>
   /**

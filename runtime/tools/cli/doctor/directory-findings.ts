@@ -27,6 +27,7 @@ import {
   groupFindingsOf,
   NAMED_MAX,
   named,
+  OUTBOX,
   pauseFindings,
   QUEUES,
   REPLICA,
@@ -90,7 +91,7 @@ async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) => about === REPLICA || about === QUEUES || about === SOURCES)
+    return findings.filter(({ about }) => [REPLICA, OUTBOX, QUEUES, SOURCES].includes(about))
   } catch (error) {
     return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
   }

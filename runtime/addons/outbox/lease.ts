@@ -1,0 +1,58 @@
+/**
+ * Keeps a second store (data directory or cluster) from delivering an outbox. All relays of the owning store renew one record.
+ *
+ * Another store takes over only after it has itself seen the record unchanged for `takeoverMs`, so an outage of the database changes no
+ * owner. A store that starts after the owner's clean stop takes over at once.
+ */
+
+import type { Clock } from '../../../actors/ports/clock.js'
+import { type OutboxOwner, type OutboxStore, RELEASED } from './store.js'
+
+const RENEW_MS_MAX = 2_000
+
+export class OutboxLease {
+  readonly renewMs: number
+  /** Undefined until the database has responded. An older table is `unrecorded`, and any store delivers it. */
+  standing: 'own' | 'foreign' | 'unrecorded' | undefined
+  readonly #store: OutboxStore
+  readonly #clock: Clock
+  #other: (OutboxOwner & { readonly seenAt: number }) | undefined
+  #renewing: Promise<void> | undefined
+
+  constructor(store: OutboxStore, clock: Clock) {
+    this.#store = store
+    this.#clock = clock
+    this.renewMs = Math.min(RENEW_MS_MAX, store.takeoverMs / 10)
+  }
+
+  get otherHost(): string | undefined {
+    return this.#other?.host
+  }
+
+  renew(storeId: string, host: string): Promise<void> {
+    this.#renewing ??= this.#claim(storeId, host).finally(() => {
+      this.#renewing = undefined
+    })
+    return this.#renewing
+  }
+
+  async release(storeId: string): Promise<void> {
+    await this.#renewing
+    if (this.standing === 'own') await this.#store.release(storeId)
+  }
+
+  async #claim(storeId: string, host: string): Promise<void> {
+    const other = this.#other
+    const isExpired = other !== undefined && this.#clock.elapsed() - other.seenAt >= this.#store.takeoverMs
+    const expired = isExpired ? other.renewal : undefined
+    try {
+      const owner = await this.#store.claim(storeId, host, this.standing === undefined ? RELEASED : expired)
+      this.standing = typeof owner === 'string' ? owner : 'foreign'
+      if (typeof owner === 'string') this.#other = undefined
+      else if (owner.renewal !== other?.renewal) this.#other = { ...owner, seenAt: this.#clock.elapsed() }
+    } catch (error) {
+      this.#other = undefined
+      throw error
+    }
+  }
+}
