@@ -71,7 +71,9 @@ export async function grantsContract(
       await runtime.actor(account, 'busy').send(ADD)
       positions.push((await own.send(ADD, { id })).position)
     }
-    const called = await fetch(`${url}/actors/account/positions/call`, {
+    await own.call(ADD, { id: 'c' })
+    await own.send(ADD)
+    const called = await fetch(`${url}/actors/account/positions/call?commandId=c`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ event: ADD }),

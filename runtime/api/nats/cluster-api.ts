@@ -130,9 +130,10 @@ function commandsThrough(
           : { acceptsHold: until !== undefined, holdIfFailed: until !== undefined }),
       }),
     start: request => applied(toStartCommand(identified(request)), request),
-    send(request) {
+    async send(request) {
       const command = toMessageCommand(identified(request))
-      return sendOrHold(request, holdIfFailed => applied(command, { holdIfFailed }))
+      const reply = await sendOrHold(request, holdIfFailed => applied(command, { holdIfFailed }))
+      return { ...reply, seq: reply.snapshot.seq }
     },
     ask: request => applied(toMessageCommand(identified(request)), request),
     cancel: request => applied(toEndCommand('cancel', identified(request))),

@@ -65,7 +65,7 @@ export function waitingVerbs(
         deadline,
       )
       const { id, position, durability, duplicate } = sent
-      return { id, position, durability, duplicate, ...defined({ reply }) }
+      return { id, position, durability, duplicate, seq: sent.snapshot.seq, ...defined({ reply }) }
     },
   }
 }
