@@ -65,7 +65,7 @@ interface Found extends AdmissionDeps, Pick<AdmittedDirectory, 'copies'> {
 const SAMPLED_ACTORS = 32
 
 /** Other members may have longer leases than this one, so they count as alive for at least this long after a heartbeat. */
-const ALIVE_MS_MIN = 10_000
+const ALIVE_MS_MIN = 30_000
 
 /** @throws SetupError `StreamMismatch` or `ClusterRefused`; UnavailableError. */
 export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirectory> {
