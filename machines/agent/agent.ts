@@ -7,7 +7,6 @@ import {
   type OutputInterface,
   type ToolSet,
 } from 'ai'
-import { createMachine } from 'xstate'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type Behavior, behavior, type Migration } from '../../actors/model/definition.js'
@@ -34,6 +33,7 @@ import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { isWorkflowState, readWorkflowState, workflowReader } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-data.js'
 import { ownId } from './call-ids.js'
+import { agentChart } from './chart.js'
 import { checkEdit } from './edited-input.js'
 import { storedBytes } from './files.js'
 import { rewind } from './history.js'
@@ -59,17 +59,6 @@ import { type AgentData, noUsage, type OpenCall } from './state.js'
 import { ATTEMPT_MS, toolSource } from './tool-call.js'
 import { activeWith, NEW_AGENT, type Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
-
-/** For inspectors, and for the names that a client may wait for. */
-const STATES = {
-  idle: {},
-  model: {},
-  tool: {},
-  waiting: {},
-  stopping: {},
-  done: { type: 'final' },
-  error: { type: 'final' },
-} as const
 
 /**
  * An agent as a persistent actor. Started with a `prompt`, it ends with its answer; started by a message, it is a conversation.
@@ -108,7 +97,7 @@ function agentDefinition(settings: object, edition: Edition): AnyDefinition {
   const rules = { ...checked, subAgents }
   const base = asWorkflow(rules)
   const logic = new AgentActorLogic(rules, base[behavior].logic) as ActorLogic
-  rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }), {
+  rememberMachine(logic, agentChart(type), {
     kind: 'agent',
     takes: DESCRIBED_INPUTS,
   })

@@ -4,7 +4,7 @@
 import type { ActorLogic } from '../../actors/model/logic.js'
 import { regionsOf } from '../statechart/interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.js'
-import { machineOf } from '../statechart/machine-of.js'
+import { drawnAs, machineOf } from '../statechart/machine-of.js'
 
 export interface StateNames {
   /** Paths such as `a` and `a.b`, as in a state's value, in the order of the machine. */
@@ -25,7 +25,8 @@ export function stateNames(logic: ActorLogic): StateNames | undefined {
     names = {
       paths: new Set(pathsBelow(machine.root)),
       tags: new Set(tagsIn(machine.root)),
-      events: eventsIn(machine.root),
+      // An agent's chart lacks the events that change no state.
+      events: drawnAs(machine).kind === 'agent' ? new Map() : eventsIn(machine.root),
     }
     known.set(machine, names)
   }

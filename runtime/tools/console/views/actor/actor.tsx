@@ -112,9 +112,10 @@ function Existing({ actor }: { actor: Actor }) {
           {seq === undefined && agent && <Usage agent={agent} />}
           {seq === undefined && <StateCard actor={actor} rows={rows} depth={agent ? 0 : 1} />}
         </div>
-        {definition?.kind === 'machine' && Boolean(definition.chart?.children.length) && (
-          <ChartCard actor={actor} chart={definition.chart!} rows={rows} seq={seq} />
-        )}
+        {(definition?.kind === 'machine' || definition?.kind === 'agent') &&
+          Boolean(definition.chart?.children.length) && (
+            <ChartCard actor={actor} chart={definition.chart!} rows={rows} seq={seq} />
+          )}
       </div>
       {draft && (
         <SendDialog {...{ actor, definition, draft, commands }} onClose={() => setDraft(undefined)} />

@@ -60,7 +60,7 @@ export function TypeView({ type }: { type: string }) {
             <Root definition={data} scope={scope} versions={versions} counts={counts ?? []} />
           ) : (
             <div class="type-columns">
-              {data.kind === 'machine' && data.chart && (
+              {(data.kind === 'machine' || data.kind === 'agent') && data.chart && (
                 <Card title="Chart" isFlush>
                   <Chart chart={data.chart} label="Chart of the child" />
                 </Card>
@@ -140,7 +140,7 @@ function Root({ definition, scope, versions, counts }: RootProps) {
         </Notice>
       )}
       <div class="type-columns">
-        {kind === 'machine' && chart && (
+        {(kind === 'machine' || kind === 'agent') && chart && (
           <Card
             title="Chart"
             isFlush
