@@ -45,6 +45,8 @@ export {
   type RetryOptions,
 } from './invoke/activity-policy.js'
 export { type AskOptions, asks, type Question, ref, type Start, starts } from './invoke/other-actors.js'
+export { withSender } from './statechart/interpreter/custom-action.js'
+export { toPersistedSnapshot, toStartSnapshot } from './statechart/interpreter/persisted-snapshot.js'
 export { invokingStates } from './statechart/invoking-states.js'
 export { machineLogic, referenceLogic } from './statechart/machine-logic.js'
 export { machineWithContextOf, type Relocated, relocateMachine } from './statechart/migration/relocate.js'

@@ -24,7 +24,7 @@ import { hasLegacyValues } from './legacy.js'
 
 /** Bounds of one stored error. Longer parts are cut or left out. */
 const ERROR_MESSAGE_CHARS_MAX = 8 * 1024
-const ERROR_DETAILS_BYTES_MAX = 64 * 1024
+export const ERROR_DETAILS_BYTES_MAX = 64 * 1024
 const ERROR_STACK_CHARS_MAX = 8 * 1024
 /** Bounds of a stored error together with its causes and aggregated errors. */
 const ERROR_PARTS_MAX = 32
@@ -37,6 +37,8 @@ const FIELDS_MAX = 100
 /** Fields with a meaning of their own. */
 const STANDARD_FIELDS = ['name', 'message', 'code', 'details', 'cause', 'errors', 'stack']
 
+/** See actors/errors/as-thrown.ts. */
+export const AS_THROWN = 'asThrown'
 const IRREGULAR_FIELDS = 'irregularFields'
 /** The fields of Perdure's own error classes, which say no more than their codes and details. */
 const PERDURE_FIELDS = ['retryable', 'actorId', 'accessCode', 'shard', 'kind', 'path']
@@ -81,6 +83,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
     return {
       ...value,
       ...irregularFields(thrown, value, budget, depth),
+      ...(Object.hasOwn(thrown, AS_THROWN) && within({ [AS_THROWN]: read(thrown, AS_THROWN) }, budget)),
       ...ownFields(thrown, value, budget, depth),
     }
   } catch {
@@ -186,7 +189,11 @@ function otherFields(error: object): [string, unknown][] {
     suppressed: read(error, 'suppressed'),
   }
   return [...fieldsOf(both || {}), ...fieldsOf(error)].filter(
-    ([name]) => !STANDARD_FIELDS.includes(name) && name !== IRREGULAR_FIELDS && !(name in Object.prototype),
+    ([name]) =>
+      !STANDARD_FIELDS.includes(name) &&
+      name !== IRREGULAR_FIELDS &&
+      name !== AS_THROWN &&
+      !(name in Object.prototype),
   )
 }
 

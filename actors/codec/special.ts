@@ -25,7 +25,15 @@ export interface Parts {
   readonly parts: unknown
 }
 
-const errors = { Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError }
+export const BUILT_IN_ERRORS = {
+  Error,
+  EvalError,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  TypeError,
+  URIError,
+}
 const arrays = {
   Int8Array,
   Uint8ClampedArray,
@@ -224,7 +232,9 @@ function isAggregate(error: Error): error is AggregateError {
 
 function assembleError(parts: ErrorParts): Error {
   const options = 'cause' in parts ? { cause: parts.cause } : undefined
-  const Class = Object.hasOwn(errors, parts.name) ? errors[parts.name as keyof typeof errors] : Error
+  const Class = Object.hasOwn(BUILT_IN_ERRORS, parts.name)
+    ? BUILT_IN_ERRORS[parts.name as keyof typeof BUILT_IN_ERRORS]
+    : Error
   const error = stackless(() =>
     'errors' in parts
       ? new AggregateError(parts.errors as unknown[], parts.message, options)

@@ -3,7 +3,7 @@
 import { copyKnown, toErrorValue } from '../codec/codec.js'
 import { CLASS_INSTANCE, withDefinedClass } from '../codec/error-class.js'
 import { withoutUrlSecrets } from '../codec/error-fields.js'
-import { ownFieldsIn, stackOf, withIrregularFields } from '../codec/error-value.js'
+import { AS_THROWN, ownFieldsIn, stackOf, withIrregularFields } from '../codec/error-value.js'
 import { hasLegacyValues } from '../codec/legacy.js'
 import { defined } from '../util/defined.js'
 import { setOwn } from '../util/objects.js'
@@ -140,12 +140,12 @@ export function errorOf(value: TracedErrorValue): Error {
   for (const key of ['code', 'errors'] as const)
     if (thrown[key] !== value[key]) setOwn(error, key, thrown[key])
   for (const [key, field] of Object.entries(ownFieldsIn(thrown)))
-    setOwn(error, key, key === CLASS_INSTANCE ? copyKnown(field) : field)
+    if (key !== AS_THROWN) setOwn(error, key, key === CLASS_INSTANCE ? copyKnown(field) : field)
   return withDefinedClass(error)
 }
 
 /**
- * An error where actors get data, as in `onError` and the results of `each`. It, and each error within it, is an instance only if
+ * An error where actors get data, as in `onError` of edition 1 and the results of `each`. It, and each error within it, is an instance only if
  * `defineClass` names its class.
  */
 export function errorAsData(value: ErrorValue): ErrorValue | Error {
@@ -153,7 +153,9 @@ export function errorAsData(value: ErrorValue): ErrorValue | Error {
   if (Reflect.get(value, CLASS_INSTANCE) instanceof Error) return errorOf(value)
   const { cause, errors } = value
   const parts = defined({ cause: cause && errorAsData(cause), errors: errors?.map(errorAsData) })
-  return withIrregularFields({ ...value, ...parts } as ErrorValue)
+  const data = { ...value, ...parts } as ErrorValue
+  Reflect.deleteProperty(data, AS_THROWN)
+  return withIrregularFields(data)
 }
 
 /** An error and its causes in one line. */

@@ -134,9 +134,11 @@ function checkToken(what: string, text: string): string {
   return token
 }
 
-/** Carries out `ref.send()` on behalf of one step or one custom action. */
+/** Carries out `ref.send()` on behalf of one step, custom action or plain promise. */
 export interface Sender {
   send(to: Reference, event: unknown): void
+  /** Reports a mistake of a custom action, without interrupting it. */
+  report?(mistake: Error): void
 }
 
 /** Where `Reference.send` finds the sender for the code that is running now. */

@@ -191,6 +191,8 @@ export const FORMAT_OF = {
   editions: 7,
   /** Members own equal shares of the shards (cluster/members/assignment.ts). */
   evenShards: 7,
+  /** A start from a snapshot of XState (start-snapshot.ts). */
+  startSnapshots: 7,
   /** `Invocation.inline`, and its `keyPrefix`. */
   inlineSteps: 7,
   /** `ActorRecord.keys`, and `keySeed` of a start, of an invocation and of the operation `spawn`. */

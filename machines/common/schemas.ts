@@ -16,6 +16,7 @@ import { limits } from '../../actors/limits/limits.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Behavior } from '../../actors/model/definition.js'
 import type { Parsed, Parser } from '../../actors/model/logic.js'
+import { startSnapshotIn } from '../../actors/model/start-snapshot.js'
 import { suggestion, type WarningLogger } from '../../actors/options/option-names.js'
 import { prototypeHere } from '../../actors/util/objects.js'
 
@@ -170,7 +171,12 @@ export function checksOf(
   const hasParser = parsers.some(parser => parser !== undefined)
   return {
     checkInput: (input, logger) =>
-      then(check('input', schemas?.input, input, logger), problem => problem ?? current?.checkInput(input)),
+      startSnapshotIn(input) !== undefined
+        ? undefined
+        : then(
+            check('input', schemas?.input, input, logger),
+            problem => problem ?? current?.checkInput(input),
+          ),
     checkEvent: (event, logger) => {
       const checked = check(`events.${event.type}`, schemaFor(schemas?.events, event.type), event, logger)
       return hasParser ? then(checked, problem => problem ?? checkByVersions(event)) : checked

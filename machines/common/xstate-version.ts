@@ -1,20 +1,24 @@
 /**
- * Refuses, when it is loaded, a release of XState that Perdure was not made for. Perdure relies on XState's internals, and package
- * managers only warn about a peer dependency. The bundle loads this module before it reads any export of XState (bundle.mjs).
+ * Refuses, when it is loaded, a release of XState outside of the peer dependency's range, about which package managers only warn. The
+ * bundle loads this module before it reads any export of XState (bundle.mjs).
  */
 import { createRequire } from 'node:module'
 import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 
-/** The range of the peer dependency is `~` and this. */
-const OLDEST = '5.33.3'
+/** The range of the peer dependency is `^` and this. */
+const OLDEST = '5.28.0'
+/** The version of `xstate-newest` in package.json. */
+export const NEWEST_TESTED = '5.33.4'
 
-const found = installedVersion()
-if (found !== undefined && !isSupported(found))
+export const xstateVersion = installedVersion()
+export const isTestedXState = xstateVersion !== undefined && !isBefore(NEWEST_TESTED, xstateVersion)
+
+if (xstateVersion !== undefined && (!xstateVersion.startsWith('5.') || isBefore(xstateVersion, OLDEST)))
   throw new SetupError(
     'Unsupported',
-    `XState ${found} is installed, but Perdure needs ${OLDEST} or a later ${minorOf(OLDEST)}x: run npm install xstate@~${OLDEST}`,
-    { xstate: found },
+    `XState ${xstateVersion} is installed, but Perdure needs ${OLDEST} or a later 5.x: run npm install xstate@^${OLDEST}`,
+    { xstate: xstateVersion },
   )
 
 /** Undefined within a bundle that contains XState. */
@@ -26,13 +30,7 @@ function installedVersion(): string | undefined {
   }
 }
 
-function isSupported(version: string): boolean {
-  const minor = minorOf(OLDEST)
-  return (
-    version.startsWith(minor) && Number(version.slice(minor.length)) >= Number(OLDEST.slice(minor.length))
-  )
-}
-
-function minorOf(version: string): string {
-  return version.slice(0, version.lastIndexOf('.') + 1)
+function isBefore(version: string, other: string): boolean {
+  const padded = (text: string): string => text.replace(/\d+/g, digits => digits.padStart(6, '0'))
+  return padded(version) < padded(other)
 }

@@ -1,4 +1,5 @@
 /** The `migrate` option of a definition: what the function is given, and how each kind of actor continues with its result. */
+
 import type { InputFrom, SnapshotFrom } from 'xstate'
 import { decode, encode } from '../../actors/codec/codec.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
@@ -6,6 +7,7 @@ import type { Behavior, Migration, OldActor, Resumed } from '../../actors/model/
 import type { ActorLogic, StepContext } from '../../actors/model/logic.js'
 import type { Timer } from '../../actors/model/record.js'
 import { type StartInput, WorkInProgressError } from '../../actors/model/revision.js'
+import { startSnapshotIn } from '../../actors/model/start-snapshot.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import {
   assertNotRunning,
@@ -98,6 +100,8 @@ function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
     if (recorded !== undefined) return recorded.input
     if (start === undefined)
       throw new Error("its 'input' is unknown, because its first entry is no longer kept")
+    if (startSnapshotIn(start.input) !== undefined)
+      throw new Error("its 'input' is unknown, because it was started from a snapshot")
     return start.input
   }
   return Object.defineProperties(logic.snapshot(logic.decode(old.record.state)), {

@@ -9,9 +9,11 @@ import { type AnyStore, createStore } from '@xstate/store'
 import * as codec from '../../actors/codec/codec.js'
 import { ownCopy } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
+import { senders } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type { ActorLogic, Effect, StepContext } from '../../actors/model/logic.js'
+import { warnOnce } from '../../actors/options/option-names.js'
 import { runDeterministically } from '../common/deterministic-window.js'
 import { isReservedType } from '../common/schemas.js'
 import { statelessSnapshot } from '../statechart/interpreter/transition-logic.js'
@@ -34,6 +36,7 @@ type StoreEffect = ActorEvent | ((enqueue: object) => unknown)
  */
 export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState> {
   const { instance, contextOf } = openStore(store)
+  if (isStore(store)) reportSendsTo(store)
   // With schemas for events, `trigger` has only the types that have a schema.
   const listed = new Set(Object.keys(instance.trigger))
   const hasSchemas = (instance.schemas as { events?: object } | undefined)?.events !== undefined
@@ -91,6 +94,22 @@ function openStore(store: AnyStore | StoreShape): { instance: AnyStore; contextO
   const instance = createStore({ ...store, context: {} } as never) as AnyStore
   if (typeof context === 'function') return { instance, contextOf: input => context(input) }
   return { instance, contextOf: () => codec.normalize(context) }
+}
+
+const watched = new WeakSet<AnyStore>()
+
+/** The user's store is only a template for actors, but it still takes events. */
+function reportSendsTo(store: AnyStore): void {
+  if (watched.has(store)) return
+  // `inspect` first reports the present state, which is no event.
+  store.inspect(({ event }) => {
+    if (!watched.has(store)) return
+    const message = `'${event.type}' was sent to the store that a definition was made from, and reaches no actor: send it to ref(type, key) or to a handle`
+    const action = senders.ofAction()
+    if (action?.report === undefined) warnOnce(`store ${store.sessionId}`, message, {})
+    else action.report(new Error(message))
+  })
+  watched.add(store)
 }
 
 function isStore(store: AnyStore | StoreShape): store is AnyStore {

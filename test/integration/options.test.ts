@@ -178,6 +178,7 @@ const ofHandles: Cases<typeof handle> = {
   child: 'no options',
   terminate: 'no options',
   pending: 'no options',
+  getPersistedSnapshot: 'no options',
   retry: [[o => handle.retry(o), { harmles: 'harmless' }]],
   quarantine: 'no options',
   release: [[o => handle.release(o), { dorp: 'drop' }]],

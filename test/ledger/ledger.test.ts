@@ -32,6 +32,7 @@ test('the operations of those seeds took effect', async () => {
     /resets .*: done/,
     /pauses; .*crashes.* resumes/,
     /cancels .*: done/,
+    /moves in from XState/,
     /erases .*: done/,
     /a batch sends .* [1-9] applied/,
     /a deploy of a changed .*: accepted/,

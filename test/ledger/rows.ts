@@ -4,11 +4,13 @@
  * Left out, because Perdure does not keep its promises there yet:
  * - a restore under running clients of a cluster.
  */
+
 import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
+import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
 import { chargeCard } from './redaction.js'
@@ -542,6 +544,12 @@ const redaction: Row = {
     chargeCard(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const movesIn: Row = {
+  weight: 1,
+  run: (scene, draw) =>
+    moveIn(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
+}
+
 const table = {
   ...clients,
   ...outsideWorld,
@@ -550,6 +558,7 @@ const table = {
   ...combined,
   ...machine,
   redaction,
+  movesIn,
   pause,
 }
 

@@ -171,11 +171,11 @@ test('an XState outside of the range is named with the command for the right one
   const xstate = join(other, 'node_modules/xstate')
   mkdirSync(xstate)
   writeFileSync(join(xstate, 'index.js'), '')
-  for (const version of ['5.33.2', '5.34.0', '6.0.0']) {
+  for (const version of ['4.38.3', '5.9.1', '5.27.0', '6.0.0']) {
     writeFileSync(join(xstate, 'package.json'), JSON.stringify({ version, type: 'module', main: 'index.js' }))
     await assert.rejects(run(process.execPath, ['-e', "import('perdure')"], { cwd: other }), {
       stderr: new RegExp(
-        `XState ${version} is installed.* npm install xstate@${manifest.peerDependencies.xstate}\n`,
+        `XState ${version} is installed.* npm install xstate@\\${manifest.peerDependencies.xstate}\n`,
       ),
     })
   }

@@ -27,6 +27,7 @@ import {
   splitSnapshot,
   storedNodes,
 } from '../interpreter/stored-state.js'
+import { throwInfiniteLoop } from '../interpreter/system.js'
 import type { AnyStateMachine } from '../interpreter/types.js'
 import { type AnyStateNode, home, type OpenSnapshot } from '../interpreter/types.js'
 import { assignOp, stopChildOp } from './child-actions.js'
@@ -41,7 +42,7 @@ export class CompiledLogic extends Executor<MachineState> {
   /** Makes an actor's initial context. */
   readonly #makeContext = contextOp(this.machine)
 
-  initial(input: unknown, context: StepContext): Step<MachineState> {
+  protected enter(input: unknown, context: StepContext): Step<MachineState> {
     return this.transition(undefined, { type: 'xstate.init', input }, context)
   }
 
@@ -193,13 +194,6 @@ class Macrostep {
     for (const child of Object.values(childrenObject(this.step.children)))
       stopChildOp(child as never)(this.step)
   }
-}
-
-/** XState's message. */
-function throwInfiniteLoop(iterationsMax: number): never {
-  throw new Error(
-    `Infinite loop detected: the machine has processed more than ${iterationsMax} microsteps without reaching a stable state. This usually happens when there's a cycle of transitions (e.g., eventless transitions or raised events causing state A -> B -> C -> A).`,
-  )
 }
 
 /** The children of a step as an object; of `ManyChildren`, only those that it has added. */

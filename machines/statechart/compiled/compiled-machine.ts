@@ -1,9 +1,11 @@
 /**
  * A compiled machine: its states, its configurations, and the programs and plans computed so far for each configuration.
  */
+
 import { limits } from '../../../actors/limits/limits.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { assertLegalConfiguration } from '../interpreter/configuration.js'
+import { microstepsMax } from '../interpreter/inert-machine.js'
 import { type HistoryValue, initialStates, withDescendants } from '../interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
 import { type CompiledStates, compileStates } from './compiled-states.js'
@@ -40,7 +42,7 @@ export class CompiledMachine implements Planner {
     const nodes = withDescendants(machine.root)
     this.states = compileStates(machine, nodes)
     this.before = this.configurationOf([this.root])
-    this.iterationsMax = machine.options.maxIterations ?? Number.POSITIVE_INFINITY
+    this.iterationsMax = microstepsMax(machine)
     this.#named = new Set([...this.states.values()].flatMap(({ on }) => [...on.keys()]))
     this.#wildcards = [...this.#named].filter(descriptor => descriptor.endsWith('*'))
   }

@@ -6,6 +6,7 @@
  * order. Running it only evaluates guards.
  */
 
+import { createMachine } from 'xstate'
 import { getProperAncestors, initialStates, isAtomic, regionsOf } from '../interpreter/state-tree.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { CompiledStates } from './compiled-states.js'
@@ -45,11 +46,19 @@ export function candidates(
   on: ReadonlyMap<string, readonly Transition[]>,
   type: string,
 ): readonly Transition[] {
+  if (!FALLS_BACK_TO_WILDCARDS && on.has(type)) return on.get(type)!
   const wildcards = [...on.keys()]
     .filter(descriptor => descriptor !== type && matchesWildcard(type, descriptor))
     .sort((a, b) => b.length - a.length)
   return [...(on.get(type) ?? none), ...wildcards.flatMap(descriptor => on.get(descriptor) ?? none)]
 }
+
+/** Older releases of XState try no wildcard of a state that names the event, even if all its guards fail. */
+const FALLS_BACK_TO_WILDCARDS: boolean = createMachine({
+  on: { A: { guard: () => false }, '*': { actions: () => {} } },
+})
+  .resolveState({ value: {}, context: {} })
+  .can({ type: 'A' })
 
 /** Whether a descriptor is a wildcard that matches the type: `*`, or `a.b.*` for `a.b` and all types below it. */
 export function matchesWildcard(type: string, descriptor: string): boolean {

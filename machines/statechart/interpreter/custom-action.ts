@@ -1,10 +1,12 @@
 /**
- * Runs a custom action after the commit. It gets copies of its arguments, so it cannot change the state. The references in them keep
+ * Runs a custom action after the commit. It gets copies of its arguments, so it cannot change the state, and a change of the context is reported. The references in them keep
  * the action's sender, so that they can also send from a listener that the action has registered.
  */
 
-import { ownCopy } from '../../../actors/codec/codec.js'
+import { types } from 'node:util'
+import { encode, ownCopy } from '../../../actors/codec/codec.js'
 import { Reference, type Sender, senders } from '../../../actors/model/address.js'
+import { withSnapshotMethods } from './child-snapshot.js'
 import { replaceReferences } from './references.js'
 import type { Release } from './spawned-children.js'
 import type { SelfReference } from './system.js'
@@ -14,9 +16,11 @@ import type { ListedAction, OpenSnapshot } from './types.js'
 export function runAction({ info, params, exec }: ListedAction, release: Release, before: unknown): unknown {
   const given = new ActionArguments(release, before as OpenSnapshot | undefined)
   try {
-    return exec!(given.info(info), given.params(params, info))
+    const result = exec!(given.info(info), given.params(params, info))
+    return types.isPromise(result) ? result.finally(() => given.reportWrites()) : result
   } finally {
     given.end()
+    given.reportWrites()
   }
 }
 
@@ -27,6 +31,8 @@ class ActionArguments {
   #isOver = false
   /** Keeps equal references identical. */
   #bound: Map<Reference, Reference> | undefined
+  /** The action's copies of the context and of its parts, with their bytes before it got them. */
+  #watched: (readonly [copy: unknown, bytes: Uint8Array])[] = []
 
   constructor(release: Release, before: OpenSnapshot | undefined) {
     this.#release = release
@@ -35,8 +41,10 @@ class ActionArguments {
 
   /** Context and event are copied on first access, since most actions use little of them. */
   info(info: ListedAction['info']): object {
-    const context = once(() => this.#own(this.#release(info.context)))
-    const event = once(() => this.#own(this.#release(info.event)))
+    const context = once(() => this.#watch(this.#own(this.#release(info.context))))
+    const event = once(() =>
+      withSnapshotMethods(this.#own(this.#release(info.event)), info.event, info.event),
+    )
     const self = once(() => this.#self(info.self as SelfReference))
     return {
       ...info,
@@ -55,15 +63,28 @@ class ActionArguments {
   /** Copies the parts that belong to the actor's state. Other values are passed on unchanged, since the action may be meant to change them. */
   params(params: unknown, { context, event }: ListedAction['info']): unknown {
     if (typeof params !== 'object' || params === null) return params
-    const known = new Set<object>()
-    for (const value of [context, event])
+    const known = new Map<object, unknown>()
+    for (const value of [event, context])
       replaceReferences(value, part => {
-        known.add(part)
+        known.set(part, value)
         return undefined
       })
-    return replaceReferences(this.#release(params), part =>
-      known.has(part) || part instanceof Reference ? this.#own(part) : undefined,
-    )
+    return replaceReferences(this.#release(params), part => {
+      if (!known.has(part) && !(part instanceof Reference)) return undefined
+      const copy = withSnapshotMethods(this.#own(part), part, event)
+      return known.get(part) === context ? this.#watch(copy) : copy
+    })
+  }
+
+  reportWrites(): void {
+    if (this.#watched.every(([copy, bytes]) => Buffer.compare(bytesOf(copy), bytes) === 0)) return
+    this.#watched = []
+    this.#sender?.report?.(new Error('it has changed the context, and that change is not stored: use assign'))
+  }
+
+  #watch<Value>(copy: Value): Value {
+    this.#watched.push([copy, bytesOf(copy)])
+    return copy
   }
 
   end(): void {
@@ -106,6 +127,22 @@ class ActionArguments {
       children: { value: Object.fromEntries(children) },
     })
   }
+}
+
+/** Empty for a value that cannot be stored. */
+function bytesOf(value: unknown): Uint8Array {
+  try {
+    return encode(value)
+  } catch {
+    return new Uint8Array()
+  }
+}
+
+/** Lets the references in a value send through that sender. Returns the value itself if it has none. */
+export function withSender<Value>(value: Value, sender: Sender): Value {
+  return replaceReferences(value, part =>
+    part instanceof Reference ? new ActionReference(part, sender) : undefined,
+  )
 }
 
 class ActionReference extends Reference {

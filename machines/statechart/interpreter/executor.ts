@@ -1,11 +1,14 @@
 /** What the two executors of machines share: all of `ActorLogic` but the computation of a step, and the decoding of a state. */
 
+import './xstate-internals.js'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { hasLegacyValues } from '../../../actors/codec/legacy.js'
+import { thrownValueOf, withThrownForm } from '../../../actors/errors/as-thrown.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { hasListedClass, restoreListedClass } from '../../../actors/errors/listed-class.js'
-import { errorAsData, errorOf } from '../../../actors/errors/wire-error.js'
+import { errorAsData } from '../../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
-import type { FormatGate } from '../../../actors/model/formats.js'
+import { editionOf, FORMAT_OF, type FormatGate, mayUse } from '../../../actors/model/formats.js'
 import type {
   ActorLogic,
   ActorSnapshot,
@@ -14,10 +17,13 @@ import type {
   StepContext,
   Stimulus,
 } from '../../../actors/model/logic.js'
+import { startSnapshotIn } from '../../../actors/model/start-snapshot.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { isReservedType } from '../../common/schemas.js'
+import { withChildSnapshot } from './child-snapshot.js'
 import { effectsOf } from './effects.js'
-import { inertMachine } from './inert-machine.js'
+import { inertMachine, microstepsMax } from './inert-machine.js'
+import { delayTimers, encodeStartSnapshot } from './persisted-snapshot.js'
 import { CACHED_CHILD_IDS_MAX } from './references.js'
 import { sourcesOf } from './sources.js'
 import { resolveSpawnedChildren, spawnEpochs, unchanged } from './spawned-children.js'
@@ -43,21 +49,42 @@ export abstract class Executor<State extends OpenSnapshot> implements ActorLogic
     const { machine, logics } = inertMachine(original)
     this.machine = machine
     this.#sources = sourcesOf(machine.id, logics, logicOf)
-    this.system = new StepSystem(machine.id)
+    this.system = new StepSystem(machine.id, microstepsMax(machine))
   }
 
-  abstract initial(input: unknown, context: StepContext): Step<State>
+  protected abstract enter(input: unknown, context: StepContext): Step<State>
   abstract decode(bytes: Uint8Array): State
   protected abstract transition(state: State, event: ActorEvent, context: StepContext): Step<State>
+
+  initial(input: unknown, context: StepContext): Step<State> {
+    const snapshot = startSnapshotIn(input)
+    if (snapshot === undefined || context.parent !== undefined || !mayUse(context, FORMAT_OF.startSnapshots))
+      return this.enter(input, context)
+    const state = this.decode(encodeStartSnapshot(this.machine, snapshot, context.self))
+    return { state, effects: delayTimers(state, context), handled: true }
+  }
 
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State> {
     const isIgnored = stimulus.type === 'event' && isReservedType(stimulus.event.type)
     if (state.status !== 'active' || isIgnored) return { state, effects: NONE, handled: false }
-    if (stimulus.type !== 'error' || !hasListedClass(stimulus.error))
+    if (stimulus.type === 'snapshot' && editionOf(context) === 2) {
+      const { logic } = Object(this.#sourceOfChild(state, stimulus.id))
+      return withChildSnapshot(
+        stimulus.snapshot,
+        logic instanceof Executor ? logic.machine : undefined,
+        snapshot => this.transition(state, eventOf({ ...stimulus, snapshot }), context),
+      )
+    }
+    if (stimulus.type !== 'error' && stimulus.type !== 'fatal')
       return this.transition(state, eventOf(stimulus), context)
-    const { src } = Object(manyChildrenOf(state)?.byId.get(stimulus.id) ?? state.children[stimulus.id])
-    const error = restoreListedClass(errorOf(stimulus.error), this.source(String(src)))
-    return this.transition(state, { ...eventOf(stimulus), error }, context)
+    // A fatal error belongs to no actor that the machine knows, so that only a wildcard handles it.
+    const actorId = stimulus.type === 'error' ? stimulus.id : ''
+    const error = errorFor(stimulus.error, this.#sourceOfChild(state, actorId), context)
+    return this.transition(state, { type: `xstate.error.actor.${actorId}`, error, actorId }, context)
+  }
+
+  #sourceOfChild(state: State, id: string): Source | undefined {
+    return this.source(String(Object(manyChildrenOf(state)?.byId.get(id) ?? state.children[id]).src))
   }
 
   /**
@@ -75,8 +102,10 @@ export abstract class Executor<State extends OpenSnapshot> implements ActorLogic
       if (spawns !== undefined) release = resolveSpawnedChildren(system.recorded, spawns, next, self, epochs)
       if (spawns !== undefined || before?.[home] !== undefined) next[home] = self
       if (next.status !== 'active') next.children = {}
-      // The error of an actor has the stored form, whatever `errorAsData` has made of it.
-      if (next.error !== undefined && !hasLegacyValues()) next.error = toErrorValue(next.error)
+      // The error of an actor has the stored form, whatever `errorFor` has made of it.
+      if (next.status === 'error' && editionOf(context) === 2)
+        next.error = withThrownForm(toErrorValue(next.error), next.error)
+      else if (next.error !== undefined && !hasLegacyValues()) next.error = toErrorValue(next.error)
     }
     let effects: Step<State>['effects'] = NONE
     if (system.recorded.length > 0) {
@@ -121,25 +150,22 @@ export abstract class Executor<State extends OpenSnapshot> implements ActorLogic
   }
 }
 
+function errorFor(stored: ErrorValue, source: Source | undefined, context: StepContext): unknown {
+  if (editionOf(context) === 1 && !hasListedClass(stored)) return errorAsData(stored)
+  const thrown = thrownValueOf(stored)
+  return thrown instanceof Error ? restoreListedClass(thrown, source) : thrown
+}
+
 /** Cached event types by id, so that equal strings are the same object and are compared faster. */
 const done = new BoundedMap<string, string>(CACHED_CHILD_IDS_MAX)
 
 /** The event that XState itself would send. */
-function eventOf(stimulus: Stimulus): ActorEvent {
+function eventOf(stimulus: Exclude<Stimulus, { type: 'error' | 'fatal' }>): ActorEvent {
   switch (stimulus.type) {
     case 'done': {
       const { id, output } = stimulus
       return { type: done.get(id) ?? done.keep(id, `xstate.done.actor.${id}`), output, actorId: id }
     }
-    case 'error':
-      return {
-        type: `xstate.error.actor.${stimulus.id}`,
-        error: errorAsData(stimulus.error),
-        actorId: stimulus.id,
-      }
-    case 'fatal':
-      // The error belongs to no actor that the machine knows, so that only a wildcard handles it.
-      return { type: 'xstate.error.actor.', error: errorAsData(stimulus.error), actorId: '' }
     case 'snapshot':
       return { type: `xstate.snapshot.${stimulus.id}`, snapshot: stimulus.snapshot }
     default:

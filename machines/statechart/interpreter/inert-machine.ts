@@ -70,8 +70,8 @@ function ownContext(context: unknown): object {
   return { context: () => normalize(context) }
 }
 
-function microstepsMax(machine: AnyStateMachine): number {
-  return Math.min(machine.options.maxIterations ?? limits.microstepsMax, limits.microstepsMax)
+export function microstepsMax(machine: AnyStateMachine): number {
+  return Math.min(machine.config.options?.maxIterations ?? limits.microstepsMax, limits.microstepsMax)
 }
 
 /**

@@ -18,7 +18,8 @@ interface Refusal {
 const refusals: Readonly<Record<string, Refusal>> = {
   callback: {
     what: 'a callback',
-    instead: 'use activity() (emit and heartbeat while it runs), or send events to the actor from a client',
+    instead:
+      'use activity(), or under defineMachine a fromPromise that sends to a reference in its input: input: ({ self }) => ({ parent: self })',
   },
   observable: {
     what: 'an observable',

@@ -35,10 +35,13 @@ export class StepSystem implements Sender {
   #generatedIds = 0
   #self: unknown
   #before: unknown
+  #microsteps = 0
+  readonly #microstepsMax: number
   readonly #machineId: string
   readonly _clock = { setTimeout: () => 0, clearTimeout: () => {} }
 
-  constructor(machineId: string) {
+  constructor(machineId: string, microstepsMax: number) {
+    this.#microstepsMax = microstepsMax
     this.#machineId = machineId
   }
 
@@ -50,6 +53,7 @@ export class StepSystem implements Sender {
     this.handled = false
     this.#seq = context.seq
     this.#generatedIds = 0
+    this.#microsteps = 0
     this.#self = self
     this.#before = before
     this.logs = undefined
@@ -100,11 +104,13 @@ export class StepSystem implements Sender {
   _bookId = (): string => this.nextId()
 
   _sendInspectionEvent = (event: InspectionEvent): void => {
-    if (event.type === '@xstate.microstep')
+    if (event.type === '@xstate.microstep') {
+      // Older releases of XState have no limit of their own.
+      if (this.#microsteps++ > this.#microstepsMax) throwInfiniteLoop(this.#microstepsMax)
       this.handled ||= event._transitions.some(
         taken => taken.target !== undefined || taken.actions.length > 0,
       )
-    else if (event.type === '@xstate.actor') this.recordSpawn(event.actorRef)
+    } else if (event.type === '@xstate.actor') this.recordSpawn(event.actorRef)
   }
 
   /**
@@ -136,6 +142,13 @@ export class StepSystem implements Sender {
   _register = (): void => {}
   _unregister = (): void => {}
   _relay = (_from: unknown, to: SpawnedActor, event: unknown): void => sendToSpawned(to, event)
+}
+
+/** XState's message. */
+export function throwInfiniteLoop(iterationsMax: number): never {
+  throw new Error(
+    `Infinite loop detected: the machine has processed more than ${iterationsMax} microsteps without reaching a stable state. This usually happens when there's a cycle of transitions (e.g., eventless transitions or raised events causing state A -> B -> C -> A).`,
+  )
 }
 
 /** `self` in a step. If the machine stores it, only the address remains. */

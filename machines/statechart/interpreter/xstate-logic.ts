@@ -20,7 +20,7 @@ import type { ListedAction, OpenSnapshot } from './types.js'
 export class ReferenceLogic extends Executor<OpenSnapshot> {
   readonly #scope = scopeOver(this.system)
 
-  initial(input: unknown, context: StepContext): Step<OpenSnapshot> {
+  protected enter(input: unknown, context: StepContext): Step<OpenSnapshot> {
     const next = this.#compute(undefined, context, scope => this.machine.getInitialSnapshot(scope, input))
     // XState catches errors of user code here.
     if (next.status === 'error') throw next.error

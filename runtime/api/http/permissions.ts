@@ -11,6 +11,7 @@ import type { TypeView } from '../../../actors/contract/views.js'
 import { checkedAddresses } from '../../../actors/contract/waits.js'
 import { type Address, addressOf, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import { startSnapshotIn } from '../../../actors/model/start-snapshot.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { IndirectEffect } from '../../core/handle/built-in-type.js'
 import { BUILT_IN_TYPES } from '../../features/requests.js'
@@ -49,6 +50,9 @@ export async function* permissionsFor(
   const actors = await actorsOf(name, input, deps.api)
   for (const address of actors) yield* onActor(name, address, input, deps)
   if (name === 'retry' && input.resume === true) yield* permissionsFor('reset', input, deps)
+  // Whoever starts from a snapshot chooses the actor's state.
+  if ([input.input, Object(input.start).input].some(given => startSnapshotIn(given) !== undefined))
+    yield* permissionsFor('reset', { address: input.address }, deps)
   if (actors.length > 0 && input.type === undefined) return
   const { type, key } = input as Pick<Permission, 'type' | 'key'>
   if (type !== undefined && type !== '') yield { ...asked, type, ...defined({ key }) }

@@ -1,6 +1,6 @@
 /** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It keeps no state of the actor. */
 
-import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
+import type { AnyActorLogic, EventFromLogic, InputFrom, OutputFrom, Snapshot, Subscription } from 'xstate'
 import { ownCopy, toErrorValue } from '../../../actors/codec/codec.js'
 import type { AskReply, EraseReply } from '../../../actors/contract/views.js'
 import {
@@ -37,6 +37,7 @@ import {
   replyToCall,
   stopReasonsAt,
 } from './first-state.js'
+import { persistedSnapshotOf, snapshotStartCommand } from './persisted-snapshots.js'
 import { afterReplies, inOrder, STORED, submitInOrder } from './send-order.js'
 import { type ActorService, type CommittedState, outlineOf, type Recipient } from './service.js'
 import { changesOf } from './states.js'
@@ -86,8 +87,8 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async start(
-    input: InputFrom<L>,
-    options: Wait & { id?: string; until?: Until<L> } = {},
+    input: InputFrom<L> | undefined,
+    options: Wait & { id?: string; until?: Until<L>; snapshot?: Snapshot<unknown> | undefined } = {},
   ): Promise<Applied<L> & { created: boolean }> {
     this.#assertNames(callOptions.start, options)
     if (parentOf(this.id) !== undefined)
@@ -95,7 +96,10 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     const { until } = options
     const condition = until === undefined ? undefined : this.#conditionOf(until)
     const deadline = new Deadline(this.#to, options)
-    const command = startCommand(this.#to, input, options)
+    const command =
+      options.snapshot === undefined
+        ? startCommand(this.#to, input, options)
+        : snapshotStartCommand(this.#to, options)
     let applied: AppliedCommand
     try {
       applied = await submitInOrder(this.#to, command, until === undefined ? STORED : pathIn(until), deadline)
@@ -169,6 +173,10 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     this.#assertNames(callOptions.getSnapshot, options)
     const committed = await this.#service.getState(this.id, options.atSeq)
     return committed && this.#toSnapshot(committed)
+  }
+
+  getPersistedSnapshot(): Promise<Snapshot<unknown>> {
+    return persistedSnapshotOf(this.#to)
   }
 
   async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {

@@ -22,7 +22,7 @@ const NO_DELAY = "an actor starts at once; let it sleep first, or use 'send' wit
 export const callOptions = {
   start: new OptionNames<OptionsOf<'start'>>(
     'start',
-    { id: true, until: true, ...WAIT },
+    { id: true, until: true, snapshot: true, ...WAIT },
     {
       unlisted: ['trace'],
       refused: {

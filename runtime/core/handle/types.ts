@@ -107,12 +107,20 @@ export interface PendingWork extends Pick<PendingView, 'id' | 'src' | 'state' | 
 export interface ActorHandle<L extends AnyActorLogic, S> {
   readonly id: `${string}/${string}`
   /**
+   * Starts a machine in the state that XState's `getPersistedSnapshot()` gave. No entry action runs, and the delays of its states begin.
+   * @throws PerdureError `InvalidEvent` if the snapshot has running children or promises
+   */
+  start(
+    input: undefined,
+    options: Wait & { id?: string; until?: Until<L>; snapshot: Snapshot<unknown> },
+  ): Promise<Applied<L> & { created: boolean }>
+  /**
    * Starts the actor. If it exists already, nothing changes and `created` is false (but see `reopen` of definitions). With `until` it resolves with the first state at or after
    * the start that matches.
    */
   start(
     input: InputFrom<L>,
-    options?: Wait & { id?: string; until?: Until<L> },
+    options?: Wait & { id?: string; until?: Until<L>; snapshot?: Snapshot<unknown> | undefined },
   ): Promise<Applied<L> & { created: boolean }>
   /**
    * Sends an event; resolves when it is durable and applied. With `start`, an actor that does not exist is started first with that input;
@@ -152,6 +160,11 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * @throws PerdureError `NotFound` for an entry that does not exist yet; `details.lastSeq` is the last one.
    */
   getSnapshot(options?: { atSeq?: number }): Promise<DurableSnapshot<L> | undefined>
+  /**
+   * The current state of a machine, for the option `snapshot` of XState's `createActor`. The actor keeps running.
+   * @throws PerdureError `NotFound`; `NotHandled` while it has running children or promises
+   */
+  getPersistedSnapshot(): Promise<Snapshot<unknown>>
   /** The first state that matches, beginning with the current one. @throws PerdureError `Timeout`; `NotFound` when the actor has ended in another state, `StepFailed` when it has ended with an error */
   waitFor(until: Until<L>, options?: Wait): Promise<DurableSnapshot<L>>
   /**

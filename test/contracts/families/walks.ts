@@ -36,7 +36,7 @@ export interface Walked {
 }
 
 /** A virtual clock for XState that fires timers in order of due time. */
-class SteadyClock {
+export class SteadyClock {
   #now = 0
   #last = 0
   readonly #timers = new Map<number, { readonly at: number; readonly task: () => void }>()

@@ -11,7 +11,7 @@ import {
 } from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
-import { accountMachine, shipmentMachine } from './machines.js'
+import { accountMachine, shipmentMachine, voucherMachine } from './machines.js'
 import {
   activities,
   type Code,
@@ -25,7 +25,7 @@ import {
 import type { RootType } from './programs.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
-export type Definitions = Record<RootType | 'job' | 'teller' | 'charge', AnyDefinition>
+export type Definitions = Record<RootType | 'job' | 'teller' | 'charge' | 'voucher', AnyDefinition>
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
@@ -97,6 +97,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
           return yield* debit(input)
         },
       }),
+      voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),
       account: asMachine({
         ...after('account'),

@@ -123,3 +123,21 @@ export const accountMachine = setup({
     },
   },
 })
+
+export const voucherMachine = setup({ types: { context: {} as { blocks: number } } }).createMachine({
+  id: 'voucher',
+  context: { blocks: 0 },
+  initial: 'usable',
+  states: {
+    usable: {
+      initial: 'printed',
+      states: { printed: { on: { SELL: 'sold' } }, sold: {}, last: { type: 'history' } },
+      on: { BLOCK: 'blocked', REDEEM: 'redeemed' },
+    },
+    blocked: {
+      entry: assign({ blocks: ({ context }) => context.blocks + 1 }),
+      on: { UNBLOCK: 'usable.last' },
+    },
+    redeemed: { type: 'final' },
+  },
+})

@@ -83,7 +83,11 @@ export function actionFailure(address: Address, action: string, error: TracedErr
 
 /** The id of an event that a custom action sends. */
 export function actionCommandId(
-  { address, incarnation, seq }: Omit<CustomAction, 'run'>,
+  {
+    address,
+    incarnation,
+    seq,
+  }: Pick<CustomAction, 'address' | 'incarnation'> & { readonly seq: number | string },
   count: number,
 ): string {
   return `${address}.${incarnation}.${seq}.a${count}`

@@ -1,5 +1,5 @@
 /**
- * Delivers the events that custom actions send with `ref.send()`, directly or from their callbacks. An action
+ * Delivers the events that custom actions and plain promises send with `ref.send()`, directly or from their callbacks. An action
  * runs after its commit, so its events are messages in a later commit.
  *
  * Invariant: the reply to a command waits until the events that the actions of its root sent synchronously
@@ -30,6 +30,7 @@ import { isInWindow, isReservedType } from '../../../../machines/index.js'
 import { actionCommandId, actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
+import { type AttemptRequest, isOfAttempt } from '../step/attempt-commands.js'
 import type { CustomAction } from '../step/step-result.js'
 
 const running = new AsyncLocalStorage<Sender>()
@@ -38,6 +39,12 @@ senders.ofAction = () => running.getStore()
 interface ActionSendsDeps extends Pick<ShardOptions, 'clock' | 'limits' | 'time'> {
   submit(command: Command): void
   report(failure: FailureReport): void
+}
+
+/** The action or promise that sends. `seq` makes the ids of its events unique within its actor. */
+interface Origin extends Omit<CustomAction, 'run' | 'seq' | 'at'> {
+  readonly seq: number | string
+  readonly at?: number
 }
 
 /** The replies of one commit for one root. */
@@ -98,7 +105,21 @@ export class ActionSends {
   }
 
   run({ run, ...action }: CustomAction): unknown {
-    return running.run({ send: (to, event) => this.#send(action, to, event) }, run)
+    return running.run(this.#senderOf(action), run)
+  }
+
+  /** The ids of its events have the time, since an attempt that a stop has interrupted runs again under its number. */
+  ofPromise({ token, src, trace }: AttemptRequest): Sender {
+    const seq = `p${token.epoch}-${token.attempt}-${Math.floor(this.#deps.clock.now())}`
+    return this.#senderOf({ address: token.actor, incarnation: token.incarnation, seq, trace, name: src })
+  }
+
+  #senderOf(origin: Origin): Sender {
+    return {
+      send: (to, event) => this.#send(origin, to, event),
+      report: mistake =>
+        this.#deps.report(actionFailure(origin.address, origin.name, toTracedError(mistake))),
+    }
   }
 
   /** Call after the actions of a commit. */
@@ -117,16 +138,18 @@ export class ActionSends {
 
   end(): void {
     this.#isOver = true
-    for (const [{ sender, target }, { action, replies }] of this.#queued) {
+    for (const [message, { action, replies }] of this.#queued) {
+      const { sender, target } = message
       const problem = `the runtime ended before the event of the action '${action}' to ${target} was stored`
-      this.#deps.report(actionFailure(sender!, action, toTracedError(new UnavailableError(problem))))
+      if (!isOfAttempt(message))
+        this.#deps.report(actionFailure(sender!, action, toTracedError(new UnavailableError(problem))))
       if (replies !== undefined) release(replies, problem)
     }
     this.#queued.clear()
   }
 
   /** Reports instead of throwing: the caller may be a timer, whose error would end the process. */
-  #send(action: Omit<CustomAction, 'run'>, to: Reference, event: unknown): void {
+  #send(action: Origin, to: Reference, event: unknown): void {
     // Code in a deterministic window runs again in a replay, and would send the event twice.
     if (isInWindow()) throw cannotSend(to)
     try {
@@ -136,9 +159,11 @@ export class ActionSends {
     }
   }
 
-  #queue({ address, name }: Omit<CustomAction, 'run'>, message: MessageCommand): void {
+  #queue({ address, name }: Origin, message: MessageCommand): void {
     const { limits, submit } = this.#deps
     if (this.#isOver) {
+      // A promise may outlast a move of its actor. Its events then take the way of its result.
+      if (isOfAttempt(message)) return submit(message)
       const why = `'${message.event.type}' was not sent: the runtime has ended, or the actor has moved to another member`
       throw new UnavailableError(why, message.target)
     }
@@ -150,7 +175,7 @@ export class ActionSends {
     submit(message)
   }
 
-  #message(action: Omit<CustomAction, 'run'>, to: Reference, given: unknown): MessageCommand {
+  #message(action: Origin, to: Reference, given: unknown): MessageCommand {
     const { limits, time } = this.#deps
     const { address: target, instance } = to
     const type = (given as Partial<ActorEvent> | null | undefined)?.type

@@ -51,6 +51,7 @@ import {
 } from '../step/attempt-commands.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
 import { sourceOf, taskSource } from '../step/policies.js'
+import type { InvokedPromise } from '../step/step-result.js'
 import { suspendCommand } from '../step/suspension.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
 import type { Followers } from './followers.js'
@@ -134,7 +135,10 @@ export class ActivityRunner {
   readonly #lostAttempts: LostAttempts
   /** Called for each live event of an attempt. */
   onEmit: ((actor: Address) => void) | undefined
+  senderOf: AttemptDeps['senderOf']
   readonly #attemptDeps: AttemptDeps
+  /** The plain promises of the commit that is being dispatched. As in XState, they begin before any timer can stop them. */
+  readonly #newPromises = new WeakSet<Invocation>()
   /** Attempts that run, and those that have ended but are still in the committed record. */
   readonly #attempts = new Map<Address, Attempts>()
   /**
@@ -196,6 +200,7 @@ export class ActivityRunner {
       beat: ({ request: { token, trace } }, details) =>
         this.#submitOperation({ type: 'beat', token, details }, trace),
       timedOut: ({ request }) => (request.edition === 2 ? this.#keepPlace(request.token) : undefined),
+      senderOf: request => this.senderOf?.(request),
       handedOff: attempt => this.#handedOff(attempt),
     }
   }
@@ -271,6 +276,30 @@ export class ActivityRunner {
     else this.#runChanged(committed, changes, now)
     if (isOrdinary) this.#reconciled.add(committed.record)
     this.#host.queues.note(committed, changes)
+  }
+
+  /** Call before `reconcile`. A promise that its own commit has stopped begins here, and its signal is aborted at once. */
+  beginPromise(invoked: InvokedPromise): void {
+    const { record, invocation } = invoked
+    const committed = this.#host.read(record.address)?.record
+    if (committed === undefined || !this.#mayBegin || this.#host.pause.delays(record, invocation.src)) return
+    const token = tokenOf(record, invocation, 0, taskAt(invocation, 0)!)
+    if (committed.incarnation === record.incarnation && invocationIn(committed.invocations, token)) {
+      if (committed.quarantine === undefined) this.#newPromises.add(invocation)
+      return
+    }
+    const source = required(this.#activityOf(invoked, invocation), 'a promise is an activity')
+    // Without a result, no blobs are stored.
+    const run: ActivitySource['run'] = async call => void (await source.run(call))
+    const request = new Request(invoked, invocation, token, { ...source, run }, this.#options)
+    const attempt = new Attempt(
+      request,
+      { ...this.#attemptDeps, ended: ended => ended.unpinBlobs() },
+      undefined,
+    )
+    this.#options.onAttempt?.(request)
+    attempt.start(this.#options.clock.now())
+    attempt.requestStop()
   }
 
   /** Returns the changed invocations, or undefined if all tasks must be examined. */
@@ -369,7 +398,11 @@ export class ActivityRunner {
       else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
       else if (
         !this.#host.pause.delays(record, invocation.src) &&
-        !(state === 'ready' && this.timersFirst.delays(instance, since))
+        !(
+          state === 'ready' &&
+          !this.#newPromises.delete(invocation) &&
+          this.timersFirst.delays(instance, since)
+        )
       )
         this.#begin(instance, invocation, task, source, tokenOf(record, invocation, index, task), now)
     }

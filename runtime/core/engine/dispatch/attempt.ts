@@ -13,11 +13,12 @@ import {
   toErrorValue,
 } from '../../../../actors/codec/codec.js'
 import { stackOf } from '../../../../actors/codec/error-value.js'
+import { withThrownForm } from '../../../../actors/errors/as-thrown.js'
 import { PerdureError, ValueTooLargeError } from '../../../../actors/errors/errors.js'
 import { withListedClass } from '../../../../actors/errors/listed-class.js'
 import { withStorableErrors } from '../../../../actors/errors/returned-errors.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
-import { type Address, identityOf, isBuiltIn } from '../../../../actors/model/address.js'
+import { type Address, identityOf, isBuiltIn, type Sender } from '../../../../actors/model/address.js'
 import { attemptToken } from '../../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
 import { childLogger, type Logger } from '../../../../actors/model/logger.js'
@@ -25,7 +26,7 @@ import type { ActivityCall, Services } from '../../../../actors/model/logic.js'
 import { markerOf, unstoredIn } from '../../../../actors/model/unstored-result.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
-import { NO_SERVICES } from '../../../../machines/index.js'
+import { NO_SERVICES, withSender } from '../../../../machines/index.js'
 import { inEmptyContext } from '../../util/async-context.js'
 import { reconnectDelayMs } from '../../util/backoff.js'
 import { BlobUpload, blobsIn, withLoadedBlobs } from '../../util/blobs.js'
@@ -54,6 +55,8 @@ export interface AttemptDeps {
   beat(attempt: Attempt, details: unknown): void
   /** The attempt continues on an external worker. */
   handedOff(attempt: Attempt): void
+  /** Carries out `send` for the references in the input of a plain promise. */
+  senderOf?(request: AttemptRequest): Sender | undefined
   storedState?: ActivityCall['storedState']
 }
 
@@ -181,7 +184,8 @@ export class Attempt {
     if (isUnknown) return this.#end(UNKNOWN)
     const failure = failureOf(thrown, policy, this.#heartbeat?.latest)
     if (this.request.edition !== 2) return this.#end(failure)
-    this.#end({ ...failure, error: withListedClass(failure.error, thrown, policy.nonRetryableClasses) })
+    const error = withListedClass(failure.error, thrown, policy.nonRetryableClasses)
+    this.#end({ ...failure, error: withThrownForm(error, thrown) })
   }
 
   /** Aborts the function's signal and ignores its result, since the actor no longer waits for it. */
@@ -218,7 +222,8 @@ export class Attempt {
   #run(input: unknown): Promise<unknown> {
     const { source, token } = this.request
     const { services = NO_SERVICES, aroundActivity } = this.#deps.hooks ?? {}
-    const call = new Call(this, services, input)
+    const sender = source.policy.isErrorFinal && this.#deps.senderOf?.(this.request)
+    const call = new Call(this, services, sender ? withSender(input, sender) : input)
     const run =
       aroundActivity === undefined || isBuiltIn(token.actor)
         ? () => source.run(call)

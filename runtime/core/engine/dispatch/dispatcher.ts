@@ -51,6 +51,7 @@ export class Dispatcher {
       submit: command => host.submit(command),
       report: failure => this.#report(failure),
     })
+    runner.senderOf = request => this.#actionSends.ofPromise(request)
   }
 
   dispatch(durable: OpenCommit): void {
@@ -112,6 +113,7 @@ export class Dispatcher {
 
   /** Runs a custom action, or writes a workflow's log line. Best effort: an error is reported and has no other effect. */
   #runDeferred(effect: DeferredEffect): void {
+    if ('invocation' in effect) return this.#runner.beginPromise(effect)
     const { address } = effect
     const name = 'line' in effect ? 'log' : effect.name
     const run = () => ('line' in effect ? this.#log(address, effect.line) : this.#actionSends.run(effect))

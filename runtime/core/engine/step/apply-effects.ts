@@ -208,6 +208,9 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
     of,
     effect.inline?.received,
   )
+  const isPromise = source?.kind === 'activity' && of.kind === 'activity' && of.policy.isErrorFinal
+  if (isPromise && binding.logic.cancel === undefined)
+    draft.deferred = appended(draft.deferred, { record, binding, invocation })
   if (tasks.length === 0) return sendResult(draft, tokenOf(draft, invocation), { status: 'done', output: [] })
   for (let index = 0; index < Math.min(startable, tasks.length); index++)
     beginTask(draft, invocation, index, of)

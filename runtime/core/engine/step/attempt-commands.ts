@@ -89,6 +89,9 @@ export function resultOf(token: InvocationToken, outcome: Outcome, trace: string
 
 /** Whether a running attempt sent the command: a result, a heartbeat or a hand-off. */
 export function isOfAttempt(command: Command): boolean {
+  // The id is that of an event which a plain promise has sent (dispatch/action-sends.ts).
+  if (command.kind === 'message')
+    return command.sender !== undefined && /\.p[\d-]+\.a\d+$/.test(command.commandId)
   if (command.kind !== 'operator') return command.kind === 'result'
   return command.order.type === 'beat' || command.order.type === 'handOff'
 }

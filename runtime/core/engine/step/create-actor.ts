@@ -4,12 +4,19 @@
  */
 
 import { decode, encodePayload } from '../../../../actors/codec/codec.js'
-import { AlreadyStartedError, NotStartedError } from '../../../../actors/errors/errors.js'
+import {
+  AlreadyStartedError,
+  InvalidEventError,
+  NotStartedError,
+  type PerdureError,
+  UnavailableError,
+} from '../../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../../actors/model/address.js'
 import type { Command, OperationOf, StartCommand } from '../../../../actors/model/command.js'
 import { implicitStartIdOf } from '../../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
+import { startSnapshotIn } from '../../../../actors/model/start-snapshot.js'
 import { type ActorInstance, type Binding, NO_STATE } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
 import type { StepDeps, StepResult, Writable } from './step-result.js'
@@ -62,7 +69,30 @@ export function startSubject(
   const version = command.version ?? deps.bindings.current(type).version
   const record = firstRecord(addressOf(type, key), version, before?.record, deps)
   if (link !== undefined && !isDetached) record.link = link
-  return newActor(record, deps.bindings.find(type, version, [], target))
+  const binding = deps.bindings.find(type, version, [], target)
+  const error = deps.isReplay ? undefined : snapshotRefusal(command, binding, deps.format)
+  return error === undefined ? newActor(record, binding) : { kind: 'refused', error }
+}
+
+/** An actor may not start another from a snapshot, since it may only be passing on what a user has sent. */
+function snapshotRefusal(
+  { target, sender, input }: StartCommand,
+  { behavior }: Binding,
+  format: number,
+): PerdureError | undefined {
+  if (startSnapshotIn(input) === undefined) return undefined
+  if (behavior.kind !== 'machine' || sender !== undefined)
+    return new InvalidEventError(
+      target,
+      'an input',
+      'a snapshot, which only a client can give, and only to a machine',
+    )
+  if (format >= FORMAT_OF.startSnapshots) return undefined
+  return new UnavailableError(
+    "'snapshot' is unavailable until all members of the cluster are upgraded",
+    target,
+    false,
+  )
 }
 
 export function newChild(

@@ -12,6 +12,7 @@ import { type Address, parentOf, typeOf } from '../../../../actors/model/address
 import type { ActorEvent, Command } from '../../../../actors/model/command.js'
 import type { Parsed } from '../../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
+import { startSnapshotIn } from '../../../../actors/model/start-snapshot.js'
 import { runDeterministically, seedWithActor } from '../../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
@@ -37,7 +38,7 @@ export function parseCommand(
     if (problem !== undefined) throw new InvalidEventError(target, `${what} to match its schema`, problem)
     return storable(target, `what the schema returns for ${what}`, value, limits)
   }
-  if (command.kind === 'start')
+  if (command.kind === 'start' && startSnapshotIn(command.input) === undefined)
     return { ...command, input: parsed('the input', () => parser.input(command.input)) }
   if (command.kind === 'operator' && command.order.type === 'spawn') {
     const spawn = command.order

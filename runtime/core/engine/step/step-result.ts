@@ -6,7 +6,7 @@ import type { Address } from '../../../../actors/model/address.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../../actors/model/commit.js'
 import type { LogLine } from '../../../../actors/model/logic.js'
-import type { ActorRecord, RecentCommand } from '../../../../actors/model/record.js'
+import type { ActorRecord, Invocation, RecentCommand } from '../../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
 
@@ -39,8 +39,16 @@ export interface StepDeps {
   readonly storeId?: string | undefined
 }
 
-/** A custom action or a log line of a workflow, to be run or written once after the commit. */
-export type DeferredEffect = CustomAction | { readonly address: Address; readonly line: LogLine }
+/** A machine's plain promise. It begins even if a later step of its commit stops it. */
+export interface InvokedPromise extends Pick<ActorInstance, 'record' | 'binding'> {
+  readonly invocation: Invocation
+}
+
+/** A custom action, a plain promise or a log line of a workflow, to be run or written once after the commit. */
+export type DeferredEffect =
+  | CustomAction
+  | InvokedPromise
+  | { readonly address: Address; readonly line: LogLine }
 
 /**
  * A custom action to run after the commit. Events that it sends derive their ids, time and trace from its

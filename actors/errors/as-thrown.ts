@@ -1,0 +1,110 @@
+/**
+ * In edition 2, a machine's `onError` gets what was thrown, as in XState. The stored form of an error has a text as its code, no response,
+ * and a name and a message even if no `Error` was thrown. Its field `asThrown` keeps what that loses.
+ */
+
+import { takePayload } from '../codec/codec.js'
+import {
+  fieldsOf,
+  isOfClient,
+  isPlainObject,
+  keptPart,
+  read,
+  withoutUrlSecrets,
+} from '../codec/error-fields.js'
+import { AS_THROWN, ERROR_DETAILS_BYTES_MAX } from '../codec/error-value.js'
+import { BUILT_IN_ERRORS } from '../codec/special.js'
+import { defined } from '../util/defined.js'
+import { isError } from '../util/objects.js'
+import type { ErrorValue } from './errors.js'
+import { errorOf, storedError } from './wire-error.js'
+
+interface AsThrown {
+  /** What was thrown, if that was no `Error`. It is in a list, since it may be undefined. */
+  readonly value?: readonly [unknown]
+  readonly code?: number
+  readonly response?: object
+}
+
+/** Adds `asThrown` to a stored error and to the errors within it, where they need it. Never throws. */
+export function withThrownForm(
+  stored: ErrorValue,
+  thrown: unknown,
+  budget = { bytes: ERROR_DETAILS_BYTES_MAX },
+): ErrorValue {
+  const value = storableValue(thrown, budget)
+  if (value !== undefined) return { ...stored, [AS_THROWN]: { value } } as ErrorValue
+  const error = Object(thrown)
+  const code = read(error, 'code')
+  const lost = { ...(typeof code === 'number' && { code }), ...responseOf(error) }
+  const errors = Object(read(error, 'errors'))
+  const isComplete = stored.errors?.length === read(errors, 'length')
+  return {
+    ...stored,
+    ...defined({
+      cause: stored.cause && withThrownForm(stored.cause, read(error, 'cause'), budget),
+      errors: isComplete
+        ? stored.errors?.map((inner, index) => withThrownForm(inner, read(errors, String(index)), budget))
+        : undefined,
+    }),
+    ...(Object.keys(lost).length > 0 && { [AS_THROWN]: lost }),
+  }
+}
+
+/** Undefined for an `Error`, and for a value that cannot be stored or exceeds the budget. */
+function storableValue(thrown: unknown, budget: { bytes: number }): AsThrown['value'] {
+  try {
+    if (isError(Object(thrown))) return undefined
+    const { value, bytes } = takePayload(thrown)
+    if (bytes > budget.bytes) return undefined
+    budget.bytes -= bytes
+    return [withoutCredentials(value, false)]
+  } catch {
+    return undefined
+  }
+}
+
+function withoutCredentials(value: unknown, isInClient: boolean): unknown {
+  if (typeof value === 'string') return withoutUrlSecrets(value)
+  if (Array.isArray(value)) return value.map(item => withoutCredentials(item, isInClient))
+  if (!isPlainObject(value)) {
+    const special = (part: unknown): unknown =>
+      isError(Object(part)) ? thrownValueOf(withThrownForm(storedError(part).error, part)) : part
+    return keptPart(value, { values: Number.POSITIVE_INFINITY, isInClient, special })
+  }
+  const isClients = isInClient || isOfClient(value)
+  const fields = fieldsOf(value, isClients).map(([name, field]) => [
+    name,
+    withoutCredentials(field, isClients),
+  ])
+  return { ...Object.fromEntries(fields), ...responseOf(value) }
+}
+
+/** Keeps only the status, since the headers and the body may hold credentials. */
+function responseOf(error: object): Pick<AsThrown, 'response'> {
+  const response = Object(read(error, 'response'))
+  const statuses = ['status', 'statusCode']
+    .map(name => [name, read(response, name)])
+    .filter(([, status]) => typeof status === 'number')
+  return statuses.length === 0 ? {} : { response: Object.fromEntries(statuses) }
+}
+
+/** Restores what was thrown. It is an `Error` unless `withThrownForm` has kept another value. */
+export function thrownValueOf(stored: ErrorValue): unknown {
+  return completed(errorOf(stored), stored)
+}
+
+function completed(error: Error, stored: ErrorValue): unknown {
+  const { value, code, response }: AsThrown = Object(read(stored, AS_THROWN))
+  if (Array.isArray(value)) return value[0]
+  if (stored.cause !== undefined) Reflect.set(error, 'cause', completed(error.cause as Error, stored.cause))
+  const { errors } = error as AggregateError
+  for (const [index, inner] of stored.errors?.entries() ?? []) errors[index] = completed(errors[index], inner)
+  if (Object.getPrototypeOf(error) === Error.prototype && Object.hasOwn(BUILT_IN_ERRORS, error.name))
+    Object.setPrototypeOf(error, BUILT_IN_ERRORS[error.name as keyof typeof BUILT_IN_ERRORS].prototype)
+  if (code !== undefined) Reflect.set(error, 'code', code)
+  // `defineClass` may have restored the whole response.
+  if (response !== undefined && read(error, 'response') === undefined)
+    Reflect.set(error, 'response', response)
+  return error
+}
