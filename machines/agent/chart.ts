@@ -47,7 +47,7 @@ export function agentChart(id: string): AnyStateMachine {
       },
       tool: {
         invoke: { id: 'tool', src: 'tool', onDone: CALL_ENDED, onError: CALL_ENDED },
-        on: { STOP: 'idle', 'agent.report': WAITS },
+        on: { STOP: 'idle', 'agent.report': [COMPLETE, WAITS] },
         after: { totalMs: 'idle' },
       },
       waiting: {
