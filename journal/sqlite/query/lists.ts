@@ -375,7 +375,7 @@ function isExact({ value }: SortKey): boolean {
 }
 
 /** Whether the index may have the two in another order. It may have a fraction as its neighboring number. */
-function isNear({ value: value }: SortKey, { value: other }: SortKey): boolean {
+function isNear({ value }: SortKey, { value: other }: SortKey): boolean {
   if (typeof value === 'string' && typeof other === 'string') {
     const at = unorderedFrom(value)
     return at !== -1 && at === unorderedFrom(other) && other.startsWith(value.slice(0, at))

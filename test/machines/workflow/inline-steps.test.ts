@@ -3,8 +3,16 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow, NonRetryableError, type Step, sleep, step, workflow } from 'perdure'
-import { createTestRuntime, explore } from 'perdure/testing'
+import {
+  createRuntime,
+  defineWorkflow,
+  NonRetryableError,
+  type Step,
+  sleep,
+  step,
+  workflow,
+} from '../../../runtime/index.js'
+import { createTestRuntime, explore } from '../../../runtime/tools/testing/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds } from '../../support/engine-fixture.js'
 
