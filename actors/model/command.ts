@@ -345,7 +345,7 @@ export interface InvocationToken {
 export interface Failure {
   readonly status: 'error'
   readonly error: ErrorValue
-  /** False ends the invocation, even if attempts are left. */
+  /** Whether another attempt may follow. If not, the task fails even if it has attempts left. */
   readonly retry: boolean
   /** Details of the attempt's last heartbeat. */
   readonly heartbeat?: unknown

@@ -135,7 +135,10 @@ export interface ActorLogic<State = unknown> {
   overflow?(state: State, error: ErrorValue, context: StepContext): Step<State>
   /** Whether `cancel` was applied to that state or an earlier one. */
   isCancelled?(state: State): boolean
-  /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
+  /**
+   * Whether the actor runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop.
+   * May run user code.
+   */
   isCleaningUp?(state: State, self: Address): boolean
   /** The ids of its timers that wait for a date, and not for a duration. May run user code. */
   datedTimers?(state: State, self: Address): readonly string[]
@@ -198,7 +201,7 @@ export interface ActorLogic<State = unknown> {
 export interface StateReader {
   /** Strips long recorded steps from a state. The result has the same snapshot, but cannot be stepped. */
   visible(state: StateBytes): Uint8Array
-  /** Whether it has the recorded steps that `replayProblem` needs. */
+  /** Whether the state has the recorded steps that `replayProblem` needs. */
   isReplayable(state: Uint8Array): boolean
   /** The ids of the children and invocations that it has asked to end, and still waits for. */
   ending(state: StateBytes): readonly string[]
@@ -285,7 +288,7 @@ export interface ActivitySource {
 export interface AskSource {
   readonly kind: 'ask'
   readonly actorType: string
-  /** Absent for `calls`, whose result is the reply of a workflow. */
+  /** The selector that computes the answer. `calls` has none, since its answer is a workflow's reply. */
   readonly selector?: string
   readonly timeoutMs: number
 }
@@ -313,7 +316,7 @@ export interface ChildSource {
   /** The cancel event of the child's own definition. */
   readonly cancelEvent?: CancelEvent | undefined
   readonly parser?: Parser | undefined
-  /** Absent for a machine without a definition, which has the edition of its parent. */
+  /** The edition of the child's definition. A machine without a definition inherits its parent's. */
   readonly edition?: Edition | undefined
 }
 
