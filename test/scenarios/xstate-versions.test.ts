@@ -9,6 +9,7 @@ import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { NEWEST_TESTED } from '../../machines/common/xstate-version.js'
+import { sourceRoot } from '../support/source-root.js'
 
 const require = createRequire(import.meta.url)
 const folderOf = (name: string) => dirname(require.resolve(`${name}/package.json`))
@@ -44,7 +45,9 @@ async function loadWith(folder: string, modules: readonly string[]): Promise<str
   return stdout
 }
 
-const oldest: string = require('../../../package.json').peerDependencies.xstate.slice(1)
+const oldest: string = require(
+  join(sourceRoot(import.meta.dirname), 'package.json'),
+).peerDependencies.xstate.slice(1)
 
 for (const [name, version] of [
   ['xstate-oldest', oldest],
