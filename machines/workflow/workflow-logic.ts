@@ -7,6 +7,7 @@
 import { inspect, types } from 'node:util'
 import * as codec from '../../actors/codec/codec.js'
 import {
+  CountLimitError,
   type ErrorValue,
   IdConflictError,
   NotAcceptedError,
@@ -312,7 +313,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const mailbox = cached instanceof Body ? cached.mailbox : cached
     if (mailbox.freeCount >= EVENTS_MAX) {
       State.keep(state, cached)
-      throw new Error(
+      throw new CountLimitError(
         `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for ${data.receives.includes(event.type) ? 'this ' : ''}'${event.type}': send the event again when it has received some`,
       )
     }

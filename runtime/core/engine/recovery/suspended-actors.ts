@@ -17,6 +17,7 @@ import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
+import { eventChecks, heldForSchemas } from '../step/parse-command.js'
 import { repeatableCall } from '../step/repeated-call.js'
 
 /** Actors that are tried in one turn. Each try may replay a workflow. */
@@ -24,6 +25,7 @@ const TRIES_PER_TURN = 8
 
 export class SuspendedActors implements Extension {
   readonly #journal: ShardOptions['journal']
+  readonly #bindings: ShardOptions['bindings']
   readonly #host: Host
   readonly #poisonDetector: Chooser | undefined
   /** An actor that was suspended after this position has failed under the present code. */
@@ -32,9 +34,13 @@ export class SuspendedActors implements Extension {
   #after: Address | undefined
   /** Actors that the scan leaves out. */
   readonly #tried: Set<Address>
+  /** The number of tries that wait for schemas. */
+  #deferredCount = 0
+  #isStopped = false
 
-  constructor({ journal }: Pick<ShardOptions, 'journal'>, host: Host, poisonDetector: Chooser | undefined) {
+  constructor({ journal, bindings }: Pick<ShardOptions, 'journal' | 'bindings'>, host: Host, poisonDetector: Chooser | undefined) {
     this.#journal = journal
+    this.#bindings = bindings
     this.#host = host
     this.#poisonDetector = poisonDetector
     this.#ownedFrom = journal.position
@@ -49,7 +55,7 @@ export class SuspendedActors implements Extension {
   }
 
   get canAdvance(): boolean {
-    return this.#after !== undefined && !this.#host.isPaused && this.#host.waiting.internal < TRIES_PER_TURN
+    return this.#after !== undefined && !this.#host.isPaused && this.#host.waiting.internal + this.#deferredCount < TRIES_PER_TURN
   }
 
   advance(): void {
@@ -58,7 +64,7 @@ export class SuspendedActors implements Extension {
     this.#after = page.at(-1)?.address
     for (const { address } of page) {
       const record = this.#host.read(address)?.record
-      if (record !== undefined && this.#isToBeTried(record)) this.#host.submit(tryCommand(record))
+      if (record !== undefined && this.#isToBeTried(record) && !this.#deferTry(record)) this.#host.submit(tryCommand(record))
     }
     if (this.#after === undefined) this.#tried.clear()
   }
@@ -71,7 +77,7 @@ export class SuspendedActors implements Extension {
     const actor = open.tryActor(target)
     if (actor === undefined || !this.#isToBeTried(actor.record)) return undefined
     const command = tryCommand(actor.record)
-    if (remainingBug(actor, command, open) === undefined) return command
+    if (!this.#deferTry(actor.record) && remainingBug(actor, command, open) === undefined) return command
     this.#tried.add(target)
     return undefined
   }
@@ -100,6 +106,24 @@ export class SuspendedActors implements Extension {
     open.reply(delivery, {
       ok: false,
       error: new SuspendedError(command.target, `${bug.name}: ${bug.message}`),
+    })
+    return true
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** If held events have asynchronous schemas, submits the try after them, since a step cannot wait. Returns whether it does. */
+  #deferTry(record: ActorRecord): boolean {
+    const command = tryCommand(record)
+    const held = heldForSchemas(command, this.#bindings, { read: () => ({ record }) }) ?? []
+    const checks = held.flatMap(heldCommand => eventChecks(heldCommand, this.#bindings, true))
+    if (!checks.some(check => check instanceof Promise)) return false
+    this.#deferredCount++
+    void Promise.allSettled(checks).then(() => {
+      this.#deferredCount--
+      if (!this.#isStopped) this.#host.submit(command)
     })
     return true
   }

@@ -60,12 +60,17 @@ export function parseCommand(
 export async function awaitSchemas(command: Command, bindings: Bindings, isCopy: boolean): Promise<void> {
   const type = typeOf(command.target)
   if (!bindings.has(type) || parentOf(command.target) !== undefined) return
-  const { parser, previous } = bindings.current(type)
+  const { parser } = bindings.current(type)
   const start = command.kind === 'message' ? command.start : command.kind === 'start' ? command : undefined
   if (start !== undefined) await parser?.checkInput(start.input, isCopy)
-  if (command.kind !== 'message') return
-  for (const candidate of [parser, ...previous.map(older => older.parser)])
-    await candidate?.checkEvent(command.event, isCopy)
+  for (const check of eventChecks(command, bindings, isCopy)) await check
+}
+
+/** Checks an event with the schemas of all versions. The result of an asynchronous schema is a promise. */
+export function eventChecks(command: Command, bindings: Bindings, isCopy: boolean): readonly unknown[] {
+  if (command.kind !== 'message' || parentOf(command.target) !== undefined) return []
+  const current = bindings.current(typeOf(command.target))
+  return [current, ...current.previous].map(({ parser }) => parser?.checkEvent(command.event, isCopy))
 }
 
 /** Where the record of an actor is looked up. */
@@ -89,11 +94,20 @@ export function heldForSchemas(
   bindings: Bindings,
   records: Records,
 ): readonly Command[] | undefined {
-  if (!mayRelease(command, bindings)) return undefined
+  const isRelease = mayRelease(command, bindings)
+  if (!isRelease && !mayEndSuspension(command, bindings)) return undefined
   const { parser, previous } = bindings.current(typeOf(command.target))
   if (parser === undefined && previous.every(older => older.parser === undefined)) return undefined
   const { undelivered, quarantine } = records.read(command.target)?.record ?? {}
+  // A try steps a copy of the actor first, and each step uses up one result of a schema.
+  if (quarantine?.suspension !== undefined) return [...quarantine.held, ...quarantine.held]
+  if (!isRelease) return undefined
   return quarantine?.held.length ? [...(undelivered ?? []), ...quarantine.held] : undelivered
+}
+
+function mayEndSuspension(command: Command, bindings: Bindings): boolean {
+  if (command.kind !== 'operator') return false
+  return ['retry', 'dropCommand', 'upgrade'].includes(command.order.type) && bindings.has(typeOf(command.target))
 }
 
 function mayRelease(command: Command, bindings: Bindings): boolean {

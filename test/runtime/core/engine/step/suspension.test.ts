@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { assign, setup } from 'xstate'
+import { z } from 'zod'
 import type { Limits } from '../../../../../actors/limits/limits.js'
 import type { AnyDefinition } from '../../../../../machines/index.js'
 import { findingsOf } from '../../../../../runtime/api/verbs/system/findings.js'
@@ -335,4 +336,53 @@ test('an upgrade resumes a suspended run with the result that it holds', async t
   await using runtime = await createRuntime({ ...options, actors: [second] })
   await runtime.actor(second, 'o').upgrade()
   assert.equal(await runtime.actor(second, 'o').output(), '7.00')
+})
+
+for (const way of ['deploy', 'retry', 'release', 'drop'] as const)
+  test(`held events with an asynchronous schema arrive after a ${way}`, async t => {
+    let digits = -1
+    const till = defineWorkflow({
+      type: 'till',
+      version: '1',
+      events: { PAID: z.object({ cents: z.number().transform(async cents => 2 * cents) }) },
+      *run({ receive }) {
+        const paid: string[] = []
+        while (paid.at(-1) !== '6') paid.push((yield* receive('PAID')).cents.toFixed(digits))
+        return paid
+      },
+    })
+    const rt = new VirtualTimeRuntime({ actors: [till], logger: listeningLogger() })
+    t.after(() => rt.stop())
+    const run = rt.actor(till, 't')
+    await run.start()
+    for (const cents of [1, 1, 3]) await run.send({ type: 'PAID', cents })
+    if (way === 'deploy') digits = 0
+    await rt.crash()
+    await rt.advance(0)
+    digits = 0
+    if (way === 'retry') await run.retry()
+    else if (way !== 'deploy') await run.release({ drop: way === 'drop' })
+    await rt.advance(0)
+    assert.deepEqual(deadLetters(rt), [])
+    assert.deepEqual(await run.output(), way === 'drop' ? ['2', '6'] : ['2', '2', '6'])
+  })
+
+test('a full mailbox refuses an event, and suspends nothing', async t => {
+  const sleeper = defineWorkflow({
+    type: 'sleeper',
+    types: { events: PAID },
+    version: '1',
+    *run({ sleep, receive }) {
+      yield* sleep('1h')
+      for (let count = 0; count < 1_000; count++) yield* receive('PAID')
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [sleeper], logger: listeningLogger() })
+  t.after(() => rt.stop())
+  const run = rt.actor(sleeper, 's')
+  await run.start()
+  await Promise.all(Array.from({ length: 1_000 }, () => run.send(PAID)))
+  await assert.rejects(run.send(PAID), { code: 'StepFailed', message: /mailbox is full/ })
+  await rt.advance('1h')
+  await run.output()
 })
