@@ -171,9 +171,9 @@ export type Operation =
       readonly place?: TimerSortKey
     }
   /** A parent stops its child of that epoch. The child ends at once, or with `cleansUp` as after `cancel`. */
-  | ({ readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true } & PassedReason)
+  | ({ readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true } & PassedReason & PassedWait)
   /** From the actor that started this one: end, after any clean-up. */
-  | ({ readonly type: 'cancel'; readonly token: InvocationToken } & PassedReason)
+  | ({ readonly type: 'cancel'; readonly token: InvocationToken } & PassedReason & PassedWait)
   /** From a client, to any actor: end, after any clean-up. */
   | { readonly type: 'cancel'; readonly reason: string }
   /** From a workflow to itself: its record is full, so it runs its clean-up and ends with the error. */
@@ -228,6 +228,11 @@ export type Operation =
 export interface PassedReason {
   /** Why the sender was cancelled or terminated, if it was. */
   readonly senderReason?: string
+}
+
+export interface PassedWait {
+  /** The sender may compensate for the actor's work, so a workflow ends only after its running attempts. */
+  readonly awaitsAttempts?: true
 }
 
 export type OperationOf<Type extends Operation['type']> = Extract<Operation, { type: Type }>

@@ -205,6 +205,8 @@ export const FORMAT_OF = {
   batchResumes: 7,
   /** `skipping` in the state of a schedule. */
   skippedTicks: 7,
+  /** `awaitsAttempts` of the operations `stop` and `cancel`. */
+  passedWaits: 7,
 } as const
 
 export const FIRST_FORMAT = 1

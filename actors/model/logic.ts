@@ -129,8 +129,8 @@ export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'
 export interface ActorLogic<State = unknown> {
   initial(input: unknown, context: StepContext): Step<State>
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State>
-  /** Asks the actor to end after any clean-up. Without this method it ends at once. */
-  cancel?(state: State, context: StepContext, reason?: string): Step<State>
+  /** Asks the actor to end after any clean-up. Without this method it ends at once. For `awaitsAttempts`, see the effect `stop`. */
+  cancel?(state: State, context: StepContext, reason?: string, awaitsAttempts?: true): Step<State>
   /** Ends an actor whose record is full with that error, after its clean-up. */
   overflow?(state: State, error: ErrorValue, context: StepContext): Step<State>
   /** Whether `cancel` was applied to that state or an earlier one. */
@@ -468,9 +468,10 @@ export type Effect =
     }
   /**
    * End what runs under `id`: cancel the activity, or stop the child. No effect if there is nothing. `isAwaited`: only ask the
-   * child, started actor or attempt under `id` to end, and still report its end.
+   * child, started actor or attempt under `id` to end, and still report its end. `awaitsAttempts`: a compensation may follow, so
+   * that actor must first wait for its running attempts.
    */
-  | { readonly type: 'stop'; readonly id: string; readonly isAwaited?: true }
+  | { readonly type: 'stop'; readonly id: string; readonly isAwaited?: true; readonly awaitsAttempts?: true }
   /**
    * Give `event` to `to` (default: the actor itself) `delayMs` after the command's `at`. A second timer with
    * the same `id` does not replace the first.

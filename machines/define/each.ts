@@ -287,11 +287,11 @@ function withCleanUp(logic: ActorLogic): ActorLogic {
   const isCancelled = (state: unknown) => contextOf(state)?.isCancelled === true
   return wrapLogic(logic, {
     isCancelled,
-    cancel(state, context) {
+    cancel(state, context, _, awaitsAttempts) {
       if (isCancelled(state)) return { state, effects: [], handled: false }
       const step = logic.step(state, { type: 'event', event: { type: CANCEL } }, context)
       const stops = contextOf(step.state)!.results.flatMap((result, index): Effect[] =>
-        result === null ? [{ type: 'stop', id: String(index), isAwaited: true }] : [],
+        result === null ? [{ type: 'stop', id: String(index), isAwaited: true, ...(awaitsAttempts && { awaitsAttempts }) }] : [],
       )
       return { ...step, effects: [...step.effects, ...stops] }
     },

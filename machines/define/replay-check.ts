@@ -56,8 +56,8 @@ export function checkingReplays(logic: ActorLogic, edition: Edition): ActorLogic
     },
     step: (state, stimulus, context) =>
       compared(state, context, (from, own) => logic.step(from, copyKnown(stimulus), own)),
-    cancel: (state, context, reason) =>
-      compared(state, context, (from, own) => logic.cancel!(from, own, reason)),
+    cancel: (state, context, ...how) =>
+      compared(state, context, (from, own) => logic.cancel!(from, own, ...how)),
     inlineStep(state, self, call) {
       runOf(state).lastStep = call.id
       return logic.inlineStep!(state, self, call)

@@ -15,6 +15,7 @@ import type { StoredCall } from './calls.js'
 import type { Mailbox } from './mailbox.js'
 import type { RecordedInputs } from './recorded-inputs.js'
 import {
+  AWAITING,
   BEGINNING,
   CANCELLED,
   COMPENSATING,
@@ -52,7 +53,7 @@ export type BodyInput =
   | Stimulus
   | { readonly type: 'received'; readonly event: ActorEvent; readonly call: StoredCall | undefined }
   | { readonly type: 'overflow'; readonly error: ErrorValue }
-  | { readonly type: 'cancel'; readonly reason: string | undefined }
+  | { readonly type: 'cancel'; readonly reason: string | undefined; readonly awaitsAttempts?: true | undefined }
 
 /** The classes of a body's parts; legacy.ts has others. */
 const PARTS = { Scheduler, StepMaker, Waits }
@@ -109,6 +110,10 @@ export class Body {
       this.recorder.outcome({ id: OVERFLOW, output: input.error })
       this.scheduler.overflow(input.error)
     } else if (input.type === 'cancel') {
+      if (input.awaitsAttempts) {
+        this.recorder.outcome({ id: AWAITING, output: undefined })
+        waits.awaitAttempts()
+      }
       this.recorder.outcome({ id: CANCELLED, output: input.reason })
       this.#cancel(input.reason)
     }
@@ -148,6 +153,7 @@ export class Body {
       if (outcome.id === COMPENSATING) {
         if (compensations === undefined) return 'undo'
       } else if (outcome.id === POSTPONED) compensations?.postpone()
+      else if (outcome.id === AWAITING) this.waits.awaitAttempts()
       else if (outcome.id === CANCELLED) this.#cancel(outputOf(outcome) as string | undefined)
       else if (outcome.id === OVERFLOW) this.scheduler.overflow(outputOf(outcome) as ErrorValue)
       else if (outcome.id === FAILED_TASK) this.scheduler.settleFailedTask(outputOf(outcome) as number)

@@ -178,6 +178,8 @@ export class Wait {
   endsLate = false
   /** Whether it stays pending after a stop until its attempt has ended. Its branch continues at once, but compensations wait. */
   outlivesStop = false
+  /** Whether a compensation of this run or of a caller may follow. A stop then tells the called actor to wait for its attempts. */
+  mayBeUndone = false
   /** Whether the called actor was asked to end. */
   isEnding = false
   /** Whether its timer lasts until a date. */

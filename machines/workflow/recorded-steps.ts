@@ -46,6 +46,8 @@ export const RULES = FORMAT_OF.inputHashes
 export const BEGINNING = ''
 /** The id of the outcome that records a cancellation of the workflow, with the reason as output. No step can have this id. */
 export const CANCELLED = '\0cancelled'
+/** Precedes a cancellation that waits for the running attempts. */
+export const AWAITING = '\0awaiting'
 /** Records that the record was full, with the error in which the workflow ends. */
 export const OVERFLOW = '\0overflow'
 /** Records that a failed task has left a caller waiting, with its number (failed-tasks.ts). */

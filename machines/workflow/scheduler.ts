@@ -297,8 +297,10 @@ export class Scheduler {
     switch (request?.kind) {
       case 'call':
         this.#waits.call(branch, request)
-        if (this.#undoCount > 0 && branch.waits instanceof Wait)
+        if (this.#undoCount > 0 && branch.waits instanceof Wait) {
           branch.waits.outlivesStop = branch.waits.kind === 'attempt'
+          branch.waits.mayBeUndone = !branch.waits.outlivesStop
+        }
         return
       case 'sleep':
         return this.#waits.sleep(branch, request.until)

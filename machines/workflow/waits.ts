@@ -251,7 +251,14 @@ export class Waits {
     }
     wait.isEnding = true
     this.#endingCount++
-    this.recorder.effect({ type: 'stop', id: wait.id, isAwaited: true })
+    this.recorder.effect({ type: 'stop', id: wait.id, isAwaited: true, ...(wait.mayBeUndone && { awaitsAttempts: true }) })
+  }
+
+  /** For a caller that may compensate: the pending attempts, and those of called actors, end as with `onStop: 'wait'`. */
+  awaitAttempts(): void {
+    for (const wait of this.pending.all)
+      if (wait.kind === 'attempt') wait.endsLate = true
+      else wait.mayBeUndone = true
   }
 
   /** For a restart: ends all waits without resuming their branches. */

@@ -169,6 +169,8 @@ interface Wait {
   isCancelled?: boolean
   /** For an activity that began after an `undo`: once it is stopped, only compensations wait for it. */
   delaysUndo?: boolean
+  /** A caller may compensate for it, so a stop waits for its attempts. */
+  mayBeUndone?: boolean
 }
 
 interface Group {
@@ -369,7 +371,7 @@ class Actor {
     this.#run()
   }
 
-  cancel(): void {
+  cancel(awaitsAttempts = false): void {
     if (this.#status === 'new') {
       this.#predecessor!.#successor = undefined
       this.#status = 'ended'
@@ -378,6 +380,7 @@ class Actor {
     if (this.#status !== 'active') return
     this.#assertSameInputs()
     this.#isCancelled = true
+    if (awaitsAttempts) for (const wait of this.#waits) wait.mayBeUndone = true
     this.#stop(this.#main)
     this.#run()
   }
@@ -739,6 +742,7 @@ class Actor {
       messages.push(() => this.complete(wait, end, isOfCleanUp))
     })
     wait.child = child
+    wait.mayBeUndone = this.#undos.length > 0 || this.#undoing !== undefined
     this.#uses.set(program.name, (this.#uses.get(program.name) ?? 0) + 1)
     const id = `${program.name} ${this.#uses.get(program.name)}`
     const holders = this.#children
@@ -756,9 +760,9 @@ class Actor {
     })
   }
 
-  #cancelChild({ child, operation }: Wait): void {
+  #cancelChild({ child, operation }: Wait, awaitsAttempts = false): void {
     const isAbandoned = operation.kind === 'start' && operation.cancel === 'abandon'
-    if (child !== undefined && !isAbandoned) this.#system.messages.push(() => child.cancel())
+    if (child !== undefined && !isAbandoned) this.#system.messages.push(() => child.cancel(awaitsAttempts))
   }
 
   #stop(thread: Thread): void {
@@ -787,11 +791,11 @@ class Actor {
       return this.#schedule(thread, { type: 'stop' })
     }
     const { operation } = wait
-    this.#cancelChild(wait)
     wait.isCancelled =
       operation.kind === 'child' ||
-      (operation.kind === 'activity' && operation.isAwaited) ||
+      (operation.kind === 'activity' && (operation.isAwaited || wait.mayBeUndone === true)) ||
       (operation.kind === 'start' && operation.cancel === 'wait')
+    this.#cancelChild(wait, wait.isCancelled && wait.mayBeUndone)
     if (!wait.isCancelled) this.#resume(wait, { type: 'stop' })
   }
 

@@ -8,7 +8,7 @@ import { isQueued } from '../../../../actors/contract/queues.js'
 import { CountLimitError, type ErrorValue, stopReasonsOf } from '../../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
 import { type Address, childAddress, type InstanceId } from '../../../../actors/model/address.js'
-import type { ActorEvent, MessageCommand, Outcome } from '../../../../actors/model/command.js'
+import type { ActorEvent, MessageCommand, Outcome, PassedWait } from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type {
   ActorSnapshot,
@@ -105,7 +105,7 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
     case 'spawn':
       return spawn(draft, effect, place)
     case 'stop':
-      return effect.isAwaited === true ? requestStop(draft, effect.id) : stop(draft, effect.id)
+      return effect.isAwaited === true ? requestStop(draft, effect) : stop(draft, effect.id)
     case 'timer':
       return setTimer(draft, effect, place)
     case 'cancel':
@@ -314,7 +314,7 @@ export function stop(draft: Draft, id: string, cleansUp = true): void {
   sendStop(draft, child, cleansUp)
 }
 
-function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
+function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean, wait?: PassedWait): void {
   const mayCleanUp = cleansUp && draft.mayUse(FORMAT_OF.cleanUps)
   const target = childAddress(draft.record.address, id)
   sendOperation(draft, target, {
@@ -322,15 +322,17 @@ function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
     epoch,
     ...(mayCleanUp && { cleansUp: true }),
     ...passedReason(draft),
+    ...wait,
   })
 }
 
-function requestStop(draft: Draft, id: string): void {
+function requestStop(draft: Draft, { id, awaitsAttempts }: Extract<Effect, { type: 'stop' }>): void {
+  const wait = awaitsAttempts && draft.mayUse(FORMAT_OF.passedWaits) ? { awaitsAttempts } : undefined
   const child = itemIn(draft.record.children, id)
-  if (child !== undefined) return sendStop(draft, child, true)
+  if (child !== undefined) return sendStop(draft, child, true, wait)
   const invocation = itemIn(draft.record.invocations, id)
   if (invocation === undefined) return
-  cancelLinked(draft, invocation)
+  cancelLinked(draft, invocation, wait)
   const source = sourceOf(draft.binding.logic, invocation)
   const isActivity = taskSource(source)?.kind === 'activity'
   if (!isActivity && source?.kind !== 'each') return

@@ -263,7 +263,8 @@ function cancel(draft: Draft, operation: OperationOf<'cancel'>): void {
       ? operation.reason
       : (operation.senderReason ?? `cancelled by ${operation.token.actor}, which started it`)
   if (draft.mayUse(FORMAT_OF.cancelReasons)) draft.record.cancelled ??= reason
-  if (!cleanUp(draft, reason)) terminate(draft, reason, true)
+  const awaitsAttempts = 'token' in operation ? operation.awaitsAttempts : undefined
+  if (!cleanUp(draft, reason, awaitsAttempts)) terminate(draft, reason, true)
 }
 
 function isStoppedBy(record: ActorRecord, { epoch }: OperationOf<'stop'>): boolean {
@@ -276,7 +277,7 @@ function successorToken({ successor }: ActorRecord): InvocationToken | undefined
   return first?.kind === 'operator' && first.order.type === 'spawn' ? first.order.token : undefined
 }
 
-function stop(draft: Draft, { epoch, cleansUp, senderReason }: OperationOf<'stop'>): void {
+function stop(draft: Draft, { epoch, cleansUp, senderReason, awaitsAttempts }: OperationOf<'stop'>): void {
   const successor = successorToken(draft.record)
   if (successor?.epoch === epoch) {
     delete draft.record.successor
@@ -285,11 +286,11 @@ function stop(draft: Draft, { epoch, cleansUp, senderReason }: OperationOf<'stop
   }
   if (senderReason !== undefined) draft.record[cleansUp ? 'cancelled' : 'terminated'] ??= senderReason
   const reason = senderReason ?? `stopped by its parent ${parentOf(draft.record.address)}`
-  if (!(cleansUp && cleanUp(draft, reason))) end(draft, cleansUp === true)
+  if (!(cleansUp && cleanUp(draft, reason, awaitsAttempts))) end(draft, cleansUp === true)
 }
 
 /** Cancels the actor by the event that its definition names, or by the clean-up of its logic. Returns false if it has neither. */
-function cleanUp(draft: Draft, why: string): boolean {
+function cleanUp(draft: Draft, why: string, awaitsAttempts: true | undefined): boolean {
   const { cancelEvent, logic } = draft.binding
   if (!isCancellable(draft.binding)) return false
   if (cancelEvent !== undefined) {
@@ -300,7 +301,7 @@ function cleanUp(draft: Draft, why: string): boolean {
     stepLogic(draft, { type: 'event', event })
   } else if (logic.cancel !== undefined) {
     const reason = draft.mayUse(FORMAT_OF.passedReasons) ? why : undefined
-    applyStep(draft, logic.cancel(draft.state, draft.context, reason))
+    applyStep(draft, logic.cancel(draft.state, draft.context, reason, awaitsAttempts))
   }
   return true
 }

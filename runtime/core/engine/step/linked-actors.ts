@@ -9,7 +9,7 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../../actors/model/address.js'
 import { ERASED } from '../../../../actors/model/audit.js'
-import type { ActorEvent, InvocationToken, PassedReason } from '../../../../actors/model/command.js'
+import type { ActorEvent, InvocationToken, PassedReason, PassedWait } from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { AskSource, StartSource } from '../../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../../actors/model/record.js'
@@ -113,7 +113,7 @@ function fieldsOf(input: unknown): Readonly<Record<string, unknown>> {
 }
 
 /** Cancels the actors that an invocation started, except abandoned ones. */
-export function cancelLinked(draft: Draft, invocation: Invocation): void {
+export function cancelLinked(draft: Draft, invocation: Invocation, wait?: PassedWait): void {
   for (const [index, task] of itemsOf(invocation.tasks).entries()) {
     if (!isCancelled(task)) continue
     const token = tokenOf(draft, invocation, index, task.attempt)
@@ -121,6 +121,7 @@ export function cancelLinked(draft: Draft, invocation: Invocation): void {
       type: 'cancel',
       token,
       ...passedReason(draft),
+      ...wait,
     })
   }
 }

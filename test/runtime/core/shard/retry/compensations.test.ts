@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, NonRetryableError, step, undo } from '../../../../../runtime/index.js'
+import { activity, defineWorkflow, each, NonRetryableError, starts, step, undo } from '../../../../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { assertRefolds, gate } from '../../../../support/engine-fixture.js'
 import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
 
 type Refund = 'steps' | 'parallel' | 'child'
@@ -219,3 +221,51 @@ test('a canceled parent and its child with a failed compensation can both leave 
   await run.terminate('its child has refunded')
   assert.deepEqual(await problems(), [])
 })
+
+for (const way of ['child', 'grandchild', 'item', 'started actor'] as const)
+  test(`a refund waits for the charge of a stopped ${way}`, async t => {
+    const [begun, reply] = [gate(), gate()]
+    const done: string[] = []
+    const pay = defineWorkflow({
+      type: 'pay',
+      version: '1',
+      *run() {
+        yield* step('charge', async () => {
+          begun.open()
+          await reply.opened
+          done.push('charge')
+        })
+      },
+    })
+    const bill = defineWorkflow({
+      type: 'bill',
+      version: '1',
+      actors: { pay },
+      *run({ pay }) {
+        yield* pay()
+      },
+    })
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { pay, bill, payAll: each(pay), start: starts(pay) },
+      *run({ pay, bill, payAll, start, key }) {
+        yield* undo(() => step('refund', () => done.push('refund')))
+        if (way === 'child') yield* pay()
+        else if (way === 'grandchild') yield* bill()
+        else if (way === 'item') yield* payAll([undefined])
+        else yield* start({ key })
+      },
+    })
+    const runtime = new VirtualTimeRuntime({ actors: [order, pay], activityWaitMs: 0 })
+    t.after(() => runtime.stop())
+    const run = runtime.actor(order, 'o')
+    await run.start()
+    await begun.opened
+    await run.cancel('the customer asked')
+    await runtime.advance('10s')
+    reply.open()
+    await assert.rejects(run.output(), /the customer asked/)
+    assert.deepEqual(done, ['charge', 'refund'])
+    assertRefolds(runtime)
+  })
