@@ -1,6 +1,6 @@
 /** The response of the verb `definition`: a type's chart, its schemas and what it can invoke, as data. */
 
-import { array, boolean, type Described, described, object, oneOf, string, typed } from './schema.js'
+import { array, boolean, type Described, described, integer, object, oneOf, string, typed } from './schema.js'
 
 /** A JSON Schema of draft 2020-12. */
 export type JsonSchema = Readonly<Record<string, unknown>>
@@ -72,6 +72,7 @@ export const DefinitionView = object(
     input: described(jsonSchema, 'Absent without a schema that implements Standard JSON Schema.'),
     cleansUp: described(boolean, 'Whether a cancellation runs its code. Absent without the code.'),
     cancelEvent: described(string, 'The type of the event that a cancellation sends it.'),
+    undoCount: described(integer, 'Only for `withUndoCount`: how many compensations a cancellation would run.'),
     convertedInput: described(array(string), 'Only for `withConverted`.'),
   },
 )

@@ -178,6 +178,8 @@ export type Operation =
   | { readonly type: 'cancel'; readonly reason: string }
   /** From a workflow to itself: its record is full, so it runs its clean-up and ends with the error. */
   | { readonly type: 'overflow'; readonly error: ErrorValue }
+  /** Like `overflow`, after an operator has dropped the error on which the workflow was suspended. */
+  | { readonly type: 'fail'; readonly error: ErrorValue }
   /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
   | { readonly type: 'watch'; readonly token: InvocationToken }
   /**

@@ -131,7 +131,7 @@ export interface ActorLogic<State = unknown> {
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State>
   /** Asks the actor to end after any clean-up. Without this method it ends at once. For `awaitsAttempts`, see the effect `stop`. */
   cancel?(state: State, context: StepContext, reason?: string, awaitsAttempts?: true): Step<State>
-  /** Ends an actor whose record is full with that error, after its clean-up. */
+  /** Ends an actor with that error, after its clean-up: its record is full, or an operator has dropped an error. */
   overflow?(state: State, error: ErrorValue, context: StepContext): Step<State>
   /** Whether `cancel` was applied to that state or an earlier one. */
   isCancelled?(state: State): boolean
@@ -252,6 +252,8 @@ export interface RecordedCalls<State> {
 /** What a workflow has added with `undo`. */
 export interface RecordedCompensations<State> {
   haveBegun(state: State): boolean
+  /** How many a stop would begin. Replays the code. Undefined if that fails, or if the run is ending already. */
+  count(state: State, self: Address): number | undefined
   /** For a run that has ended after they began. Replays its code, and throws if that fails. */
   reopened(state: State, self: Address): Reopened
 }

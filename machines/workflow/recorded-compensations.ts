@@ -8,13 +8,21 @@ import type { Address } from '../../actors/model/address.js'
 import type { RecordedCompensations, Reopened } from '../../actors/model/logic.js'
 import type { BodyDefinition } from './body.js'
 import { COMPENSATING, type Outcome, POSTPONED } from './recorded-steps.js'
-import { replayedBody } from './replay.js'
+import { replayedBody, restoredBody } from './replay.js'
 import { writeWorkflowState } from './stored-workflow.js'
 import { dataOf, type WorkflowState } from './workflow-data.js'
 
 export function recordedCompensations(definition: BodyDefinition): RecordedCompensations<WorkflowState> {
   return {
     haveBegun: ({ recorded }) => recorded.has(COMPENSATING),
+    count(state, self) {
+      try {
+        const { scheduler } = restoredBody(definition, state, self)
+        return scheduler.isRunning ? scheduler.undoCount : undefined
+      } catch {
+        return undefined
+      }
+    },
     reopened: (state, self) => reopened(definition, state, self),
   }
 }

@@ -131,7 +131,7 @@ export class Scheduler {
     return this.compensations !== undefined || isCleaningUp(this.#main)
   }
 
-  get #undoCount(): number {
+  get undoCount(): number {
     return this.#maker.undos.length
   }
 
@@ -297,7 +297,7 @@ export class Scheduler {
     switch (request?.kind) {
       case 'call':
         this.#waits.call(branch, request)
-        if (this.#undoCount > 0 && branch.waits instanceof Wait) {
+        if (this.undoCount > 0 && branch.waits instanceof Wait) {
           branch.waits.outlivesStop = branch.waits.kind === 'attempt'
           branch.waits.mayBeUndone = !branch.waits.outlivesStop
         }
@@ -480,7 +480,7 @@ export class Scheduler {
   }
 
   #restart(next: Restart, abandoned: readonly Branch[]): void {
-    if (this.#undoCount > 0) this.#waits.clear()
+    if (this.undoCount > 0) this.#waits.clear()
     const own = next.caller.codeBranch ?? next.caller
     const others = abandoned.filter(branch => !branch.isPlain && branch !== own)
     // Looking into other branches can run code that would change the input.

@@ -42,6 +42,7 @@ export function definitionView(request: Input<'definition'>, deps: DefinitionDep
       hasCode: true,
       ...withInlineSteps(describeLogic(source), record),
       ...cancellationOf(source),
+      ...(request.withUndoCount && record && undoCountOf(source.logic, record)),
       selectors,
       versions,
     }
@@ -91,6 +92,13 @@ function cancellationOf(source: Behavior | ChildSource): Pick<DefinitionView, 'c
     // The function needs a real reason.
     return { cleansUp }
   }
+}
+
+function undoCountOf(logic: ActorLogic, record: ActorRecord): Pick<DefinitionView, 'undoCount'> {
+  // The code of a quarantined actor may end the process.
+  if (record.quarantine !== undefined) return {}
+  const undoCount = logic.compensations?.count(logic.decode(joined(record.state)), record.address)
+  return undoCount === undefined ? {} : { undoCount }
 }
 
 function recordOf(address: string, type: string, journal: Journal) {

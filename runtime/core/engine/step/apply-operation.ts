@@ -102,7 +102,8 @@ const RULES: { readonly [Type in Operation['type']]: Rules<OperationOf<Type>> } 
 
   spawn: { apply: spawn },
   stop: { inQuarantine: 'applied', affects: isStoppedBy, apply: stop },
-  overflow: { affects: isStillFull, apply: overflow },
+  overflow: { affects: isStillFull, apply: fail },
+  fail: { apply: fail },
   watch: { needsNoLetter: true, isBookkeeping: true, inQuarantine: 'applied', apply: watch },
 
   attempt: { ...OF_ATTEMPT, inQuarantine: 'dropped', affects: attempts.canBegin, apply: attempts.begin },
@@ -194,8 +195,8 @@ function spawn(draft: Draft, { place, input, keySeed }: OperationOf<'spawn'>): v
   startLogic(draft, input)
 }
 
-/** See full-record.ts. */
-function overflow(draft: Draft, { error }: OperationOf<'overflow'>): void {
+/** See full-record.ts and suspension.ts. */
+function fail(draft: Draft, { error }: OperationOf<'overflow' | 'fail'>): void {
   const { logic } = draft.binding
   if (logic.overflow !== undefined) applyStep(draft, logic.overflow(draft.state, error, draft.context))
 }

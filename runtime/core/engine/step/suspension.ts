@@ -50,7 +50,7 @@ export function isBug(draft: Draft, command: Command, thrown: unknown): boolean 
     case 'result':
       return true
     case 'operator':
-      return ['spawn', 'cancel', 'stop', 'overflow'].includes(command.order.type)
+      return ['spawn', 'cancel', 'stop', 'overflow', 'fail'].includes(command.order.type)
   }
 }
 
@@ -140,7 +140,12 @@ function drop(draft: Draft, command: Command, error: ErrorValue): readonly Comma
   if (command.kind === 'result' && command.outcome.status !== 'snapshot') {
     // Code that has thrown on one error would throw on the next one too.
     const ends = command.outcome.status === 'error' ? 'actor' : 'invocation'
-    return [{ ...command, outcome: { ...failure, ends } }]
+    const { target, commandId, at } = command
+    if (ends === 'invocation' || !draft.binding.logic.compensations?.count(draft.state, target))
+      return [{ ...command, outcome: { ...failure, ends } }]
+    // The run is stopped first, so the result only ends the wait for its call.
+    const order = { type: 'fail', error } as const
+    return [{ kind: 'operator', commandId: `${commandId}.fail`, sender: target, target, at, order }, command]
   }
   if (command.kind === 'timer')
     draft.record.timers = draft.record.timers.filter(({ number }) => number !== command.timer)

@@ -15,8 +15,9 @@ export function CancelEffect({
   version?: string
   actor?: ActorView
 }) {
+  const request = { type, version, ...(actor && { ofActor: actor.id, withUndoCount: true }) }
   return (
-    <Loaded query={useQuery('definition', { type, version, ofActor: actor?.id }, { everyMs: false })}>
+    <Loaded query={useQuery('definition', request, { everyMs: false })}>
       {definition => {
         const [isWarning, text] = effectOf(definition, actor)
         const sentence = <Text>{`${actor ? 'This actor' : `An actor of ${type}`} ${text}`}</Text>
@@ -30,18 +31,16 @@ function effectOf(
   definition: DefinitionView,
   actor: ActorView | undefined,
 ): [isWarning: boolean, text: string] {
-  const { kind, cleansUp, cancelEvent } = definition
+  const { kind, cleansUp, cancelEvent, undoCount } = definition
+  if (actor?.quarantine?.error !== undefined)
+    return [true, 'is suspended: it holds the cancellation, and cleans up nothing until it continues.']
   if (cleansUp === undefined) return [true, 'may end without a clean-up: this runtime cannot tell.']
   if (!cleansUp)
     return [
       true,
       'will not clean up: its definition has no cancelEvent, so it ends at once. If it has an event that refunds or releases, send that instead.',
     ]
-  if (kind === 'workflow')
-    return [
-      false,
-      'runs the undo steps and finally blocks that it has reached, and then ends. Its catch blocks do not run.',
-    ]
+  if (kind === 'workflow') return [undoCount === 0, `${cleanUpOf(undoCount)} Its catch blocks do not run.`]
   if (kind === 'agent') return [false, 'stops its model call and its tools, and then ends.']
   if (actor && cancelEvent && !takenEvents(actor, definition).includes(cancelEvent))
     return [
@@ -49,4 +48,10 @@ function effectOf(
       `gets ${cancelEvent}, but its present state names no such event. It may go on without a clean-up.`,
     ]
   return [false, `gets ${cancelEvent ?? 'its cancelEvent'}, and cleans up as its definition says.`]
+}
+
+function cleanUpOf(undoCount: number | undefined): string {
+  if (undoCount === undefined) return 'cleans up only with the undo steps and finally blocks that it has reached, if any.'
+  if (undoCount === 0) return 'has no undo step to run, so only a finally block or a child can clean up.'
+  return `runs any finally blocks and ${undoCount} undo ${undoCount === 1 ? 'step' : 'steps'}, and then ends.`
 }

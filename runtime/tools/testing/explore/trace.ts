@@ -20,6 +20,7 @@ const OPERATIONS: Readonly<Record<Exclude<Operation['type'], OfAttempt>, string>
   terminate: 'was terminated',
   overflow: 'exceeded `recordBytesMax`',
   suspend: 'was suspended by a bug',
+  fail: 'was made to fail',
   repeatCall: 'had a call repeated',
   dropCommand: 'had the command dropped that suspended it',
   quarantine: 'was quarantined',

@@ -269,3 +269,48 @@ for (const way of ['child', 'grandchild', 'item', 'started actor'] as const)
     assert.deepEqual(done, ['charge', 'refund'])
     assertRefolds(runtime)
   })
+
+for (const way of ['activity', 'child'] as const)
+  test(`a run compensates when an operator drops the error of its ${way}`, async t => {
+    const outside = new Outside()
+    outside.down.add('ship')
+    const call = outside.activity()
+    const shipping = defineWorkflow({
+      type: 'shipping',
+      version: '1',
+      actors: { call },
+      *run({ call }) {
+        return yield* call('ship')
+      },
+    })
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { call, shipping },
+      *run({ call, shipping }) {
+        yield* undo(() => call('refund'))
+        try {
+          yield* way === 'child' ? shipping() : call('ship')
+        } catch {
+          throw new TypeError('no response')
+        }
+      },
+    })
+    const runtime = runtimeFor(t, [order])
+    const run = runtime.actor(order, 'o')
+    await run.start()
+    await runtime.advance('1h')
+    assert.deepEqual(outside.done, [])
+    await run.release({ drop: true })
+    await assert.rejects(run.output(), /an operator dropped/)
+    assert.deepEqual(outside.done, ['refund'])
+  })
+
+test('the definition of a run says how many compensations a cancellation would begin', async t => {
+  const { runtime, parent } = shop(t, [])
+  await runtime.actor(parent, 'p').start(false)
+  await runtime.advance(0)
+  const countOf = async (id: string) =>
+    (await getJson(runtime, `/types/parent?withUndoCount=true&ofActor=${id}`)).definition.undoCount
+  assert.deepEqual([await countOf('parent/p'), await countOf('parent/p/order')], [0, 2])
+})
