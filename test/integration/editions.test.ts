@@ -8,7 +8,9 @@ import { type AnyActorLogic, createMachine, fromPromise } from 'xstate'
 import { z } from 'zod'
 import { limits } from '../../actors/limits/limits.js'
 import { behavior } from '../../actors/model/definition.js'
+import type { ActivitySource } from '../../actors/model/logic.js'
 import { openJournal } from '../../journal/index.js'
+import { QueueWorker } from '../../runtime/addons/worker/queue-worker.js'
 import { Bindings } from '../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
 import { checkDefinitions } from '../../runtime/core/engine/verify/versions.js'
@@ -28,7 +30,7 @@ import {
   workflow,
 } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, deadLetters, gate } from '../support/engine-fixture.js'
+import { assertRefolds, deadLetters, gate, listeningLogger } from '../support/engine-fixture.js'
 import { until } from '../support/until.js'
 
 const quiet = { warn() {}, error() {} }
@@ -401,6 +403,34 @@ test('an attempt that has timed out keeps its place until it returns or a minute
   ends[2]!()
   await rt.actor(report, 'a').output()
   assertRefolds(rt)
+})
+
+test('an attempt that has timed out on a worker keeps its slot until it returns', async t => {
+  const ends: (() => void)[] = []
+  const report = calling(
+    'report',
+    activity(() => new Promise<void>(end => ends.push(end)), { queue: 'jobs', attemptMs: '5s' }),
+  )
+  const queues = { jobs: { elsewhere: true } }
+  const rt = new VirtualTimeRuntime({ actors: [report], logger: quiet, activityWaitMs: 0, queues })
+  t.after(() => rt.stop())
+  const { api, clock, blobs } = rt.engine.service
+  const worker = new QueueWorker({
+    ...{ api, clock, blobs, limits, logger: listeningLogger() },
+    ...{ queue: 'jobs', concurrency: 1, perSecond: undefined, leaseMs: 60_000, graceMs: 0 },
+    activities: new Map([['job', report[behavior].logic.source('job') as ActivitySource]]),
+  })
+  worker.start()
+  await rt.actor(report, 'a').start()
+  await until(() => ends.length === 1 || undefined)
+  await rt.advance('30s')
+  assert.equal(ends.length, 1)
+  ends[0]!()
+  await rt.advance('2s')
+  await until(() => ends.length === 2 || undefined)
+  ends[1]!()
+  await rt.actor(report, 'a').output()
+  await Promise.all([worker.stop(), rt.advance('1m')])
 })
 
 const emitting = defineWorkflow({

@@ -40,6 +40,8 @@ export interface LeaseDeps {
   readonly blobs: BlobStore
   /** Called once, when the function no longer takes a slot. */
   freed(): void
+  /** Takes a slot for a function that has timed out, until the result is called. */
+  keepSlot(): (() => void) | undefined
   /** Called once, when there is nothing more to report. */
   closed(attempt: LeasedAttempt): void
 }
@@ -129,6 +131,10 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
 
   beat(_: Attempt, details: unknown): void {
     this.#report({ token: this.#task.token, type: 'beat', details })
+  }
+
+  timedOut(): (() => void) | undefined {
+    return this.#task.edition === 2 ? this.#deps.keepSlot() : undefined
   }
 
   handedOff(): void {

@@ -11,6 +11,7 @@ import type { LeasedTask } from '../../../actors/contract/queues.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import { within } from '../../../actors/ports/timers.js'
 import { ListenerList } from '../../../actors/util/listeners.js'
+import { KEPT_PLACE_MS } from '../../core/engine/index.js'
 import { reconnectDelayMs } from '../../core/util/backoff.js'
 import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
 import { Reporter } from './reporter.js'
@@ -20,7 +21,7 @@ const LEASES_PER_SLOT_MAX = 2
 
 export type WorkerApi = Pick<Api, 'poll' | 'report'>
 
-export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed' | 'closed'> {
+export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed' | 'keepSlot' | 'closed'> {
   readonly api: WorkerApi
   readonly blobs: LeaseDeps['blobs']
   readonly queue: string
@@ -36,6 +37,8 @@ export class QueueWorker {
   readonly #options: QueueWorkerOptions
   readonly #leaseDeps: LeaseDeps
   readonly #attempts = new ListenerList<LeasedAttempt>()
+  /** Each frees the slot of a function that has timed out and still runs. */
+  readonly #keptSlots = new Set<() => void>()
   #takenSlots = 0
   #running: Promise<void> = Promise.resolve()
   #isStopping = false
@@ -52,7 +55,20 @@ export class QueueWorker {
       this.#attempts.leave(attempt.place!)
       this.#wake()
     }
-    this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed }
+    this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed, keepSlot: () => this.#keepSlot() }
+  }
+
+  #keepSlot(): (() => void) | undefined {
+    if (this.#isStopping) return undefined
+    const free = (): void => {
+      if (!this.#keptSlots.delete(free)) return
+      cancelTimer()
+      this.#leaseDeps.freed()
+    }
+    const cancelTimer = this.#options.clock.after(KEPT_PLACE_MS, free)
+    this.#takenSlots++
+    this.#keptSlots.add(free)
+    return free
   }
 
   /** Notifies the runtime that this worker is connected. @throws PerdureError when that fails */
@@ -68,6 +84,7 @@ export class QueueWorker {
   async stop(graceMs = this.#options.graceMs): Promise<void> {
     const { clock, limits } = this.#options
     this.#isStopping = true
+    for (const free of this.#keptSlots) free()
     this.#wake()
     await within(clock, graceMs, () => this.#running)
     for (const { attempt } of this.#attempts.all()) attempt.interrupt('the worker is stopping')

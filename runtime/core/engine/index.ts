@@ -107,6 +107,7 @@ export {
 export {
   type ActivityRunner,
   type AttemptStanding,
+  KEPT_PLACE_MS,
   type Successor,
   standingOf,
 } from './dispatch/activity-runner.js'

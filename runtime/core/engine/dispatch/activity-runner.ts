@@ -68,7 +68,7 @@ export interface RunnerOptions extends ShardOptions {
 }
 
 /** A function that never returns must not take a place forever. */
-const KEPT_PLACE_MS = 60_000
+export const KEPT_PLACE_MS = 60_000
 
 const OBSOLETE = 'the actor no longer waits for this activity'
 
