@@ -469,6 +469,21 @@ test('a consumer waits out an outage in order, and its group is a problem meanwh
   assert.equal(await problems(), undefined)
 })
 
+test('a group whose places are full waits, and is a problem until it has caught up', async t => {
+  const rt = open(t, emitting)
+  const problems = async () => (await rt.engine.service.api.problems({})).consumerGroups
+  let isDown = true
+  const group = await rt.consumerGroup('view', emitting, { events: ['created'] })
+  await Promise.all(Array.from({ length: 1_010 }, (_, key) => rt.actor(emitting, `${key}`).start()))
+  group.consume(() => assert.ok(!isDown, 'down'), { concurrency: 250, retry: { initialMs: '20s', factor: 1 } })
+  await until(async () => (await problems())?.[0]?.retrying === 1_000 || undefined)
+  assert.equal((await problems())?.[0]?.isFull, true)
+  isDown = false
+  await rt.advance('30s')
+  await until(async () => (await group.status()).handled === 1_010 || undefined)
+  assert.equal(await problems(), undefined)
+})
+
 test("the log says once that a child's events reach no group", async t => {
   const parent = calling('parent', emitting)
   const rt = open(t, parent)

@@ -157,7 +157,7 @@ test('a handle and a batch continue suspended actors, and say so if the bug is s
     },
   })
   const runtime = runtimeFor(t, [order, packing])
-  const handles = [runtime.actor(order, 'o'), runtime.actor(packing, 'a'), runtime.actor(packing, 'b')]
+  const handles = [runtime.actor(order, 'o'), runtime.actor(packing, 'a'), runtime.actor(packing, 'b'), runtime.actor(order, 'p')]
   const retryAll = async (id: string) => (await runtime.batch(id, packing, {}, { retry: true })).output()
   for (const handle of handles) await handle.start()
   await runtime.advance('1m')
@@ -166,6 +166,9 @@ test('a handle and a batch continue suspended actors, and say so if the bug is s
   hasBug = false
   assert.deepEqual([await handles[0]!.retry(), await handles[1]!.retry()], [1, 1])
   assert.equal((await retryAll('fixed')).applied, 1)
+  await runtime.actor(order, 'healthy').start()
+  const parents = await runtime.batch('parents', order, {}, { retry: true })
+  assert.deepEqual(await parents.output(), { matched: 1, applied: 1, skipped: 0, failed: 0 })
   for (const handle of handles) await handle.output()
 })
 
@@ -198,3 +201,30 @@ test('inline steps are retried like activities: in parallel, corrected and harml
   await handle.output()
   assert.deepEqual(done, ['mail', 'mark', '1010'])
 })
+
+for (const trouble of ['failed', 'suspended'])
+  test(`after the retry of a ${trouble} run, a due deadline prevents the attempt`, async t => {
+    const outside = new Outside()
+    outside.down.add('charge')
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { call: outside.activity() },
+      *run({ call, race, sleep }) {
+        function* pay() {
+          yield* sleep('1s')
+          if (trouble === 'suspended' && outside.down.size > 0) throw new TypeError('no card')
+          yield* call('charge')
+        }
+        yield* race({ paid: pay(), late: sleep(new Date(Date.now() + 60_000)) })
+      },
+    })
+    const runtime = runtimeFor(t, [order])
+    const handle = runtime.actor(order, 'o')
+    await handle.start()
+    await runtime.advance('1h')
+    outside.repair()
+    assert.equal(await handle.retry(), 1)
+    await handle.output()
+    assert.equal(outside.attempts.length, trouble === 'failed' ? 1 : 0)
+  })

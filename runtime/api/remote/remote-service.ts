@@ -24,7 +24,7 @@ import { BlobGate, SendOrder, STORED, type SubmitUntil } from '../../core/handle
 import type { ActorService, CommittedState, StateListener, Watch } from '../../core/handle/service.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { forwardingApi } from '../../core/views/forwarding-api.js'
-import { listAddresses } from './list-addresses.js'
+import { listAddresses } from '../../core/handle/list-addresses.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
 import { retried } from './retried-verbs.js'

@@ -21,8 +21,12 @@ export async function listedRoot(address: Address, service: Scanner): Promise<Li
 /** Children at any depth that are suspended, or have an attempt that waits after a failure. */
 export async function childrenToRetry(address: Address, service: Scanner): Promise<Address[]> {
   const retrying = await childrenWith({ retrying: true }, address, service)
+  return [...new Set([...retrying, ...(await suspendedChildren(address, service))])]
+}
+
+export async function suspendedChildren(address: Address, service: Scanner): Promise<Address[]> {
   const stopped = await childrenWith({ quarantined: true }, address, service)
-  return [...new Set([...retrying, ...stopped.filter(child => isSuspendedAt(child, service))])]
+  return stopped.filter(child => isSuspendedAt(child, service))
 }
 
 export function isSuspendedAt(address: Address, { journal }: Scanner): boolean {

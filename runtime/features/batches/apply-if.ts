@@ -8,7 +8,7 @@ import type { ListFilter } from '../../../actors/ports/journal.js'
 import { ConditionNotMetError, rememberedCommand } from '../../core/engine/index.js'
 import { endCommand, messageCommand } from '../../core/handle/admission.js'
 import type { Recipient } from '../../core/handle/service.js'
-import { childrenToRetry, isSuspendedAt, listedRoot } from '../../core/shard/listed-actors.js'
+import { childrenToRetry, isSuspendedAt, listedRoot, suspendedChildren } from '../../core/shard/listed-actors.js'
 import type { Retries } from '../../core/shard/retry/retries.js'
 import type { OwnerRevisions } from '../../core/shard/revisions.js'
 import type { ShardService } from '../../core/shard/shard-service.js'
@@ -36,16 +36,17 @@ export async function appliedIf(
     }
     const { retrying, ...others } = request.onlyIf
     const { withChildren } = others
+    const retriesParent = 'retry' in operation && service.journal.read(address)?.record.children.length
+    const suspended = retriesParent ? await suspendedChildren(address, service) : []
     const onlyIf =
-      'retry' in operation && isSuspendedAt(address, service)
+      'retry' in operation && (suspended.length > 0 || isSuspendedAt(address, service))
         ? others
         : withChildren && retrying !== undefined
           ? await stepCondition(request, service)
           : request.onlyIf
     if (!(await isHandled(recipient(), service.revisions, { ...request, onlyIf }))) return 'unhandled'
-    if (withChildren && 'retry' in request.order)
-      for (const child of await childrenToRetry(address, service))
-        await service.submit(retryCommand(child, id, caller))
+    const children = withChildren && 'retry' in operation ? await childrenToRetry(address, service) : suspended
+    for (const child of children) await service.submit(retryCommand(child, id, caller))
     return 'applied'
   } catch (error) {
     if (error instanceof ConditionNotMetError) return 'skipped'

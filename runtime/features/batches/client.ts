@@ -21,6 +21,7 @@ import { LocalActorHandle } from '../../core/handle/actor-handle.js'
 import { admitEvent, admitInput, admitReason } from '../../core/handle/admission.js'
 import { durableSnapshot } from '../../core/handle/durable-snapshot.js'
 import { lazyBehavior, noRuntime } from '../../core/handle/lazy-behavior.js'
+import { listAddresses } from '../../core/handle/list-addresses.js'
 import type { ActorService, CommittedState } from '../../core/handle/service.js'
 import type { ActorHandle, DurableSnapshot, Sendable } from '../../core/handle/types.js'
 import {
@@ -155,6 +156,8 @@ export function batchAccess({
       const pages = await Promise.all(
         queries.map(part => service.addresses(filterOf(part, now), after, limit)),
       )
+      if (input && suspended)
+        pages.push(...(await suspendedRoots(service, filterOf(input.query, now), after, limit)))
       const actors = mergedPage(pages).slice(0, limit)
       return format() >= FORMAT_OF.conditions ? { actors } : actors
     },
@@ -192,6 +195,18 @@ export function batchAccess({
       return replyOf(outcomes, filter !== undefined)
     },
   }
+}
+
+/** Only the problems know the roots of suspended children. Returns a page for each problem. */
+async function suspendedRoots(
+  service: ActorService,
+  filter: ListFilter,
+  after: Address | undefined,
+  limit: number,
+): Promise<Address[][]> {
+  const { problems } = await service.api.problems({ type: filter.type })
+  const filters = problems.flatMap(({ kind, id }) => (kind === 'suspended' ? { ...filter, problem: id } : []))
+  return Promise.all(filters.map(part => listAddresses(service, part, after, limit)))
 }
 
 /** Ends where the first of the pages ends, since its next page may have addresses before those of the others. */

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Api } from '../../../../actors/contract/contract.js'
-import { listAddresses } from '../../../../runtime/api/remote/list-addresses.js'
+import { listAddresses } from '../../../../runtime/core/handle/list-addresses.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
