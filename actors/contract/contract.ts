@@ -182,7 +182,10 @@ export const contract = {
         version: described(string, 'Default: the version of new actors.'),
         ofChild: described(string, "Describe a child instead: its names under `actors`, joined by '/'."),
         ofActor: described(string, 'Describe the code that the actor or child with this id runs.'),
-        withUndoCount: described(boolean, 'With `ofActor`: replays a running workflow to give its `undoCount`.'),
+        withUndoCount: described(
+          boolean,
+          'With `ofActor`: replays a running workflow to give its `undoCount`.',
+        ),
         withConverted: described(
           boolean,
           "With `ofActor`: `convertedInput` names the fields of its stored input that a new start would change; '' is all of it.",

@@ -72,7 +72,10 @@ export const DefinitionView = object(
     input: described(jsonSchema, 'Absent without a schema that implements Standard JSON Schema.'),
     cleansUp: described(boolean, 'Whether a cancellation runs its code. Absent without the code.'),
     cancelEvent: described(string, 'The type of the event that a cancellation sends it.'),
-    undoCount: described(integer, 'Only for `withUndoCount`: how many compensations a cancellation would run.'),
+    undoCount: described(
+      integer,
+      'Only for `withUndoCount`: how many compensations a cancellation would run.',
+    ),
     convertedInput: described(array(string), 'Only for `withConverted`.'),
   },
 )

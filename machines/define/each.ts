@@ -291,7 +291,9 @@ function withCleanUp(logic: ActorLogic): ActorLogic {
       if (isCancelled(state)) return { state, effects: [], handled: false }
       const step = logic.step(state, { type: 'event', event: { type: CANCEL } }, context)
       const stops = contextOf(step.state)!.results.flatMap((result, index): Effect[] =>
-        result === null ? [{ type: 'stop', id: String(index), isAwaited: true, ...(awaitsAttempts && { awaitsAttempts }) }] : [],
+        result === null
+          ? [{ type: 'stop', id: String(index), isAwaited: true, ...(awaitsAttempts && { awaitsAttempts }) }]
+          : [],
       )
       return { ...step, effects: [...step.effects, ...stops] }
     },

@@ -53,7 +53,11 @@ export type BodyInput =
   | Stimulus
   | { readonly type: 'received'; readonly event: ActorEvent; readonly call: StoredCall | undefined }
   | { readonly type: 'overflow'; readonly error: ErrorValue }
-  | { readonly type: 'cancel'; readonly reason: string | undefined; readonly awaitsAttempts?: true | undefined }
+  | {
+      readonly type: 'cancel'
+      readonly reason: string | undefined
+      readonly awaitsAttempts?: true | undefined
+    }
 
 /** The classes of a body's parts; legacy.ts has others. */
 const PARTS = { Scheduler, StepMaker, Waits }

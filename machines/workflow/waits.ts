@@ -251,7 +251,12 @@ export class Waits {
     }
     wait.isEnding = true
     this.#endingCount++
-    this.recorder.effect({ type: 'stop', id: wait.id, isAwaited: true, ...(wait.mayBeUndone && { awaitsAttempts: true }) })
+    this.recorder.effect({
+      type: 'stop',
+      id: wait.id,
+      isAwaited: true,
+      ...(wait.mayBeUndone && { awaitsAttempts: true }),
+    })
   }
 
   /** For a caller that may compensate: the pending attempts, and those of called actors, end as with `onStop: 'wait'`. */

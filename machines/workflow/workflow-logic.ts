@@ -209,7 +209,12 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
-  cancel(state: WorkflowState, context: StepContext, reason?: string, awaitsAttempts?: true): Step<WorkflowState> {
+  cancel(
+    state: WorkflowState,
+    context: StepContext,
+    reason?: string,
+    awaitsAttempts?: true,
+  ): Step<WorkflowState> {
     if (state.data.status !== 'active') return { state, effects: [], handled: false }
     return locatingForgotten(() => this.#proceed(state, context, { type: 'cancel', reason, awaitsAttempts }))
   }

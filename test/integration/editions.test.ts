@@ -475,7 +475,10 @@ test('a group whose places are full waits, and is a problem until it has caught 
   let isDown = true
   const group = await rt.consumerGroup('view', emitting, { events: ['created'] })
   await Promise.all(Array.from({ length: 1_010 }, (_, key) => rt.actor(emitting, `${key}`).start()))
-  group.consume(() => assert.ok(!isDown, 'down'), { concurrency: 250, retry: { initialMs: '20s', factor: 1 } })
+  group.consume(() => assert.ok(!isDown, 'down'), {
+    concurrency: 250,
+    retry: { initialMs: '20s', factor: 1 },
+  })
   await until(async () => (await problems())?.[0]?.retrying === 1_000 || undefined)
   assert.equal((await problems())?.[0]?.isFull, true)
   isDown = false

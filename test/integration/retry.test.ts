@@ -157,7 +157,12 @@ test('a handle and a batch continue suspended actors, and say so if the bug is s
     },
   })
   const runtime = runtimeFor(t, [order, packing])
-  const handles = [runtime.actor(order, 'o'), runtime.actor(packing, 'a'), runtime.actor(packing, 'b'), runtime.actor(order, 'p')]
+  const handles = [
+    runtime.actor(order, 'o'),
+    runtime.actor(packing, 'a'),
+    runtime.actor(packing, 'b'),
+    runtime.actor(order, 'p'),
+  ]
   const retryAll = async (id: string) => (await runtime.batch(id, packing, {}, { retry: true })).output()
   for (const handle of handles) await handle.start()
   await runtime.advance('1m')

@@ -55,7 +55,13 @@ export class QueueWorker {
       this.#attempts.leave(attempt.place!)
       this.#wake()
     }
-    this.#leaseDeps = { ...options, reporter: new Reporter(options), freed, closed, keepSlot: () => this.#keepSlot() }
+    this.#leaseDeps = {
+      ...options,
+      reporter: new Reporter(options),
+      freed,
+      closed,
+      keepSlot: () => this.#keepSlot(),
+    }
   }
 
   #keepSlot(): (() => void) | undefined {

@@ -8,7 +8,12 @@ import type { ListFilter } from '../../../actors/ports/journal.js'
 import { ConditionNotMetError, rememberedCommand } from '../../core/engine/index.js'
 import { endCommand, messageCommand } from '../../core/handle/admission.js'
 import type { Recipient } from '../../core/handle/service.js'
-import { childrenToRetry, isSuspendedAt, listedRoot, suspendedChildren } from '../../core/shard/listed-actors.js'
+import {
+  childrenToRetry,
+  isSuspendedAt,
+  listedRoot,
+  suspendedChildren,
+} from '../../core/shard/listed-actors.js'
 import type { Retries } from '../../core/shard/retry/retries.js'
 import type { OwnerRevisions } from '../../core/shard/revisions.js'
 import type { ShardService } from '../../core/shard/shard-service.js'
@@ -45,7 +50,8 @@ export async function appliedIf(
           ? await stepCondition(request, service)
           : request.onlyIf
     if (!(await isHandled(recipient(), service.revisions, { ...request, onlyIf }))) return 'unhandled'
-    const children = withChildren && 'retry' in operation ? await childrenToRetry(address, service) : suspended
+    const children =
+      withChildren && 'retry' in operation ? await childrenToRetry(address, service) : suspended
     for (const child of children) await service.submit(retryCommand(child, id, caller))
     return 'applied'
   } catch (error) {

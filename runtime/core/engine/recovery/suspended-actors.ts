@@ -38,7 +38,11 @@ export class SuspendedActors implements Extension {
   #deferredCount = 0
   #isStopped = false
 
-  constructor({ journal, bindings }: Pick<ShardOptions, 'journal' | 'bindings'>, host: Host, poisonDetector: Chooser | undefined) {
+  constructor(
+    { journal, bindings }: Pick<ShardOptions, 'journal' | 'bindings'>,
+    host: Host,
+    poisonDetector: Chooser | undefined,
+  ) {
     this.#journal = journal
     this.#bindings = bindings
     this.#host = host
@@ -55,7 +59,11 @@ export class SuspendedActors implements Extension {
   }
 
   get canAdvance(): boolean {
-    return this.#after !== undefined && !this.#host.isPaused && this.#host.waiting.internal + this.#deferredCount < TRIES_PER_TURN
+    return (
+      this.#after !== undefined &&
+      !this.#host.isPaused &&
+      this.#host.waiting.internal + this.#deferredCount < TRIES_PER_TURN
+    )
   }
 
   advance(): void {
@@ -64,7 +72,8 @@ export class SuspendedActors implements Extension {
     this.#after = page.at(-1)?.address
     for (const { address } of page) {
       const record = this.#host.read(address)?.record
-      if (record !== undefined && this.#isToBeTried(record) && !this.#deferTry(record)) this.#host.submit(tryCommand(record))
+      if (record !== undefined && this.#isToBeTried(record) && !this.#deferTry(record))
+        this.#host.submit(tryCommand(record))
     }
     if (this.#after === undefined) this.#tried.clear()
   }

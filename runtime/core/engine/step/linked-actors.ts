@@ -9,7 +9,12 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import { type Address, addressOf } from '../../../../actors/model/address.js'
 import { ERASED } from '../../../../actors/model/audit.js'
-import type { ActorEvent, InvocationToken, PassedReason, PassedWait } from '../../../../actors/model/command.js'
+import type {
+  ActorEvent,
+  InvocationToken,
+  PassedReason,
+  PassedWait,
+} from '../../../../actors/model/command.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import type { AskSource, StartSource } from '../../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task } from '../../../../actors/model/record.js'

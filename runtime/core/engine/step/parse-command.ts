@@ -107,7 +107,9 @@ export function heldForSchemas(
 
 function mayEndSuspension(command: Command, bindings: Bindings): boolean {
   if (command.kind !== 'operator') return false
-  return ['retry', 'dropCommand', 'upgrade'].includes(command.order.type) && bindings.has(typeOf(command.target))
+  return (
+    ['retry', 'dropCommand', 'upgrade'].includes(command.order.type) && bindings.has(typeOf(command.target))
+  )
 }
 
 function mayRelease(command: Command, bindings: Bindings): boolean {

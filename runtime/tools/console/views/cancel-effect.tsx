@@ -51,7 +51,8 @@ function effectOf(
 }
 
 function cleanUpOf(undoCount: number | undefined): string {
-  if (undoCount === undefined) return 'cleans up only with the undo steps and finally blocks that it has reached, if any.'
+  if (undoCount === undefined)
+    return 'cleans up only with the undo steps and finally blocks that it has reached, if any.'
   if (undoCount === 0) return 'has no undo step to run, so only a finally block or a child can clean up.'
   return `runs any finally blocks and ${undoCount} undo ${undoCount === 1 ? 'step' : 'steps'}, and then ends.`
 }

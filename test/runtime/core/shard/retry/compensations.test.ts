@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, each, NonRetryableError, starts, step, undo } from '../../../../../runtime/index.js'
+import {
+  activity,
+  defineWorkflow,
+  each,
+  NonRetryableError,
+  starts,
+  step,
+  undo,
+} from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, gate } from '../../../../support/engine-fixture.js'
 import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
