@@ -212,13 +212,20 @@ export const FORMAT_OF = {
 export const FIRST_FORMAT = 1
 
 /** The format that each schema of journals belongs to. Checkpoints with it are made once all members read that format. */
-export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4, 12: 5, 13: 6 }
+export const schemaFormats: Readonly<Record<number, number>> = {
+  9: FIRST_FORMAT,
+  10: 3,
+  11: 4,
+  12: 5,
+  13: 6,
+  14: 7,
+}
 
 /**
  * Maps the format that a cluster writes to the schema that its journals keep, so that a member can be
  * downgraded to the release of that format. A format whose release has the present schema needs no entry.
  */
-export const DOWNGRADE_SCHEMAS: Readonly<Record<number, number>> = { 4: 11, 5: 12 }
+export const DOWNGRADE_SCHEMAS: Readonly<Record<number, number>> = { 4: 11, 5: 12, 6: 13 }
 
 /**
  * The set of defaults that a definition has. Edition 1 is that of `defineActor`, `workflow` and `agent`, on which released programs rely.

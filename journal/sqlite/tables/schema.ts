@@ -522,6 +522,8 @@ export const migrations: readonly string[] = [
   removals,
   blobs + newSegments + audit + summaries + shortEntries,
   commandIds + hasWorkColumn + recordChunks + sortedAttributes,
+  // No table changes. The number makes earlier releases refuse the journal, since they would drop what format 7 adds to records.
+  '',
 ]
 
 /** The schema this code reads and writes. */
