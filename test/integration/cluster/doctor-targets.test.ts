@@ -16,11 +16,12 @@ test('a directory is checked instead of a cluster only when it is named, or ther
   const subjects = async (path: string) => (await ofClusterOrDirectory({ nats }, path)).map(one => one.about)
   assert.ok((await subjects(embedded)).includes('dead letters'))
   await assert.rejects(subjects(fixture.path('nothing')), { code: 'StreamMismatch' })
+  const doctor = (...args: string[]) =>
+    new Running(embedded, ['doctor', ...args], undefined, { NATS_URL: nats }).ended()
+  assert.match((await doctor()).stdout, /dead letters/)
 
   await add(await fixture.start('m1'), 's-1', 1)
   assert.ok((await subjects(embedded)).includes('shards'))
-  const doctor = (...args: string[]) =>
-    new Running(embedded, ['doctor', ...args], undefined, { NATS_URL: nats }).ended()
   const ofCluster = await doctor()
   assert.match(ofCluster.stdout, /^good +shards/m)
   assert.doesNotMatch(ofCluster.stdout, /dead letters/)

@@ -91,11 +91,14 @@ export async function ofClusterOrDirectory(flags: Flags, path: string): Promise<
   try {
     return await ofCluster(flags)
   } catch (error) {
+    const isNamed = serversOf(flags) !== undefined
     const isAbsent =
-      error instanceof UnavailableError || (error instanceof SetupError && error.details.field === 'it')
+      error instanceof UnavailableError
+        ? !isNamed
+        : error instanceof SetupError && error.details.field === 'it'
     const directory = dataDirectory(path)
     if (!isAbsent || !existsSync(join(directory, 'journal.db'))) throw error
-    const found = `${directory}, since no cluster was found at the default address`
+    const found = `${directory}, since no cluster was found ${isNamed ? 'on the servers' : 'at the default address'}`
     return [{ about: 'directory', verdict: 'note', found }, ...(await ofDirectory(path, flags))]
   }
 }
@@ -111,9 +114,9 @@ async function findingsOf(flags: Flags, command: Command): Promise<readonly Find
   if (namesCluster) return ofCluster(flags)
   if (!process.env.PERDURE_PATH) return hasServers ? ofCluster(flags) : ofClusterOrDirectory(flags, path)
   if (!hasServers) return ofDirectory(path, flags)
-  // The environment of a member names both.
-  const isOfMember = readMemberFile(path) !== undefined
-  return [...(await ofCluster(flags)), ...(isOfMember ? await ofDirectory(path, flags) : [])]
+  // Both are named in the environment of a member, and in that of an embedded runtime that reads a stream.
+  if (readMemberFile(path) === undefined) return ofClusterOrDirectory(flags, path)
+  return [...(await ofCluster(flags)), ...(await ofDirectory(path, flags))]
 }
 
 async function doctor(flags: Flags, command: Command): Promise<void> {
