@@ -1,11 +1,18 @@
 /** A JetStream stream that belongs to the user, as a source reads it. It is never changed, and keeps no position for the source. */
 
-import { type ConsumerConfig, DeliverPolicy, type MsgRequest } from '@nats-io/jetstream'
+import {
+  type ConsumerConfig,
+  DeliverPolicy,
+  type JetStreamManager,
+  jetstreamManager,
+  type MsgRequest,
+} from '@nats-io/jetstream'
 import type { Msg } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { StreamPosition } from '../../actors/model/commit.js'
 import { within } from '../../actors/ports/timers.js'
 import { Wakeup } from '../../actors/util/listeners.js'
+import { domainOf, whileConnected } from '../connection/connection.js'
 import { unlessGone } from '../streams/check-streams.js'
 import { readerConfig, type SessionDeps, StreamSession, storedAtOf } from '../streams/stream-session.js'
 
@@ -45,7 +52,7 @@ export class SourceStream {
     const { connection, stream } = this.#deps
     if (!connection.isConnected)
       throw new UnavailableError(connection.problem ?? 'there is no connection to NATS')
-    const info = await unlessGone(connection.jsm.streams.info(stream))
+    const info = await request(this.#deps, jsm => unlessGone(jsm.streams.info(stream)))
     if (info === undefined) throw new UnavailableError(`the stream ${stream} does not exist`)
     const { config, state, created } = info
     if (config.retention !== 'limits')
@@ -74,7 +81,7 @@ export class SourceStream {
   }
 
   async #timeOf(query: MsgRequest & { readonly next_by_subj?: string }): Promise<bigint | undefined> {
-    const message = await this.#deps.connection.jsm.streams.getMessage(this.#deps.stream, query)
+    const message = await request(this.#deps, jsm => jsm.streams.getMessage(this.#deps.stream, query))
     return message === null ? undefined : nanosOf(message.timestamp)
   }
 
@@ -89,7 +96,11 @@ export class SourceStream {
             deliver_policy: DeliverPolicy.StartTime,
             opt_start_time: timestampOf(BigInt(place.time) + 1n),
           }
-    const { name, num_pending: count, delivered } = await connection.jsm.consumers.add(stream, config)
+    const {
+      name,
+      num_pending: count,
+      delivered,
+    } = await request(this.#deps, jsm => jsm.consumers.add(stream, config))
     connection.jsm.consumers.delete(stream, name).catch(() => {})
     return { count, sequence: delivered.stream_seq }
   }
@@ -123,7 +134,8 @@ export class SourceCursor {
     }
     const onIdle = (): void => this.#changed.notify()
     const onLost = (why: string): void => this.close(why)
-    this.#session = await StreamSession.open({ ...this.#deps, onMessage, onIdle, onLost }, after + 1)
+    const deps = { ...this.#deps, onMessage, onIdle, onLost }
+    this.#session = await StreamSession.open(deps, after + 1, await managerOf(deps))
     this.#stopListening = this.#deps.connection.onChange(() => this.close('the connection was lost'))
   }
 
@@ -153,6 +165,15 @@ export class SourceCursor {
     this.#session?.close()
     this.#changed.notify()
   }
+}
+
+/** A user's stream may be large or far away, so its requests get more time than those to the log. */
+function managerOf({ connection: { nc }, limits }: StreamDeps): Promise<JetStreamManager> {
+  return jetstreamManager(nc, { ...domainOf(nc), timeout: limits.clusterConnectMs, checkAPI: false })
+}
+
+function request<Reply>(deps: StreamDeps, send: (jsm: JetStreamManager) => Promise<Reply>): Promise<Reply> {
+  return whileConnected(deps.connection, () => managerOf(deps).then(send))
 }
 
 function rawMessage(message: Msg, sequence: number): RawMessage {

@@ -7,7 +7,13 @@
  *
  * Invariant: only what was requested is delivered, and requests are bounded in messages and bytes.
  */
-import { AckPolicy, type ConsumerConfig, type ConsumerInfo, DeliverPolicy } from '@nats-io/jetstream'
+import {
+  AckPolicy,
+  type ConsumerConfig,
+  type ConsumerInfo,
+  DeliverPolicy,
+  type JetStreamManager,
+} from '@nats-io/jetstream'
 import { createInbox, type Msg, nanos, type Subscription } from '@nats-io/transport-node'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -76,10 +82,14 @@ export class StreamSession {
    * @param first the sequence to begin with; undefined: whatever is first in the stream.
    * @throws errors as the servers report them.
    */
-  static async open(deps: SessionDeps, first: number | undefined): Promise<StreamSession> {
-    const { connection, limits, stream, filter } = deps
+  static async open(
+    deps: SessionDeps,
+    first: number | undefined,
+    jsm: JetStreamManager = deps.connection.jsm,
+  ): Promise<StreamSession> {
+    const { limits, stream, filter } = deps
     const config = readerConfig(filter, first, CONSUMER_INTERVALS * limits.clusterInboxHeartbeatMs)
-    const info = await connection.jsm.consumers.add(stream, config)
+    const info = await jsm.consumers.add(stream, config)
     return new StreamSession(deps, info)
   }
 

@@ -43,8 +43,8 @@ export interface ReaderDeps {
   readonly home: Shard
   readonly service: ShardService
   readonly logger: HostLogger
-  /** The stream when the runtime started, if it could be read. */
-  readonly boundsAtStart: StreamBounds | undefined
+  /** What `from: 'now'` means: the end of the stream when the runtime started, or that time in ms if the stream could not be read. */
+  readonly startedAt: StreamPosition | number
   /** In an embedded runtime: a note that the source has run in this data directory. No backup or replica has it. */
   readonly note: { exists(): boolean; write(): void } | undefined
   stream(): Promise<SourceStream>
@@ -150,14 +150,13 @@ export class SourceReader implements AttachedReader {
 
   /** Reads until something fails. During a pause it only measures the lag. */
   async #attempt(resumption: Resumption | undefined): Promise<void> {
-    const { home, options, boundsAtStart } = this.#deps
+    const { home, options } = this.#deps
     const stream = await this.#deps.stream()
     const bounds = await stream.bounds()
     home.host.sourceIntake.assertOpen()
     if (this.#state === undefined) {
-      const position = options.from === 'now' ? (boundsAtStart ?? bounds).end : bounds.start
       await this.#begin({
-        ...position,
+        ...(await this.#firstPosition(stream, bounds)),
         stream: options.stream,
         generation: 1,
         throws: 0,
@@ -182,6 +181,14 @@ export class SourceReader implements AttachedReader {
     if (!(await stream.continues(state, await stream.bounds())))
       throw new UnavailableError('the stream has just changed')
     await this.#read(stream, this.#cursor, state)
+  }
+
+  async #firstPosition(stream: SourceStream, { start }: StreamBounds): Promise<StreamPosition> {
+    const { options, startedAt } = this.#deps
+    if (options.from !== 'now') return start
+    if (typeof startedAt !== 'number') return startedAt
+    const time = `${Math.floor(startedAt)}000000`
+    return { ...start, time, sequence: (await stream.after({ time })).sequence }
   }
 
   /** The state must be durable before a shard gets a command of its generation. */

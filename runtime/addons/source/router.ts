@@ -68,6 +68,12 @@ export class Router {
     const { limits, logger, bindings } = this.#service
     const mintId = (): string => `${this.#idOf(message)}:${made.length}`
     const service: Sender = { limits, logger, mintId, remembers: () => false }
+    let hasReturned = false
+    const add = (command: Command | Promise<Command>): void => {
+      if (hasReturned)
+        throw new TypeError('route has returned, so nothing more is sent: it must be synchronous')
+      made.push(command)
+    }
     const to: RouteTargets = {
       actor(definition, key) {
         bindings.current(definition.type)
@@ -75,16 +81,17 @@ export class Router {
         return {
           start(input, options) {
             if (options) START_OPTIONS.assertForCall(options, target.address, logger)
-            made.push(startCommand(target, input, { id: options?.id }))
+            add(startCommand(target, input, { id: options?.id }))
           },
           send(event, options) {
             if (options) SEND_OPTIONS.assertForCall(options, target.address, logger)
-            made.push(messageCommand(target, event, options ? withStart(target, options) : {}))
+            add(messageCommand(target, event, options ? withStart(target, options) : {}))
           },
         }
       },
     }
     const returned: unknown = this.#options.route(viewOf(message), to)
+    hasReturned = true
     if (!(returned instanceof Promise)) return
     returned.catch(() => {})
     throw new TypeError('route returned a promise, and must be synchronous')

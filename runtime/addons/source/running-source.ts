@@ -12,7 +12,6 @@ import {
   connectCluster,
   logDenials,
   SourceStream,
-  type StreamBounds,
   shardOf,
 } from '../../../cluster/index.js'
 import { syncDirectory } from '../../../journal/index.js'
@@ -52,16 +51,17 @@ export class RunningSource implements Endpoint {
   /** An outage does not fail the start, since the reader reports it. @throws SetupError for refused credentials, or an unfit server or stream */
   async start(): Promise<void> {
     const { clock, metrics } = this.#deps
-    const bounds = await this.#stream()
-      .then(stream => stream.bounds())
-      .catch((error: unknown) => (error instanceof SetupError ? Promise.reject(error) : undefined))
+    const now = clock.now()
+    const startedAt = await this.#stream()
+      .then(async stream => (await stream.bounds()).end)
+      .catch((error: unknown) => (error instanceof SetupError ? Promise.reject(error) : now))
     if (this.#isRetired) return
-    this.#follow(bounds)
-    this.#stopChecks = repeat(clock, OWNERSHIP_CHECK_MS, async () => this.#follow(bounds))
+    this.#follow(startedAt)
+    this.#stopChecks = repeat(clock, OWNERSHIP_CHECK_MS, async () => this.#follow(startedAt))
     metrics?.sources.add(() => this.#current?.reader.view(), clock)
   }
 
-  #follow(boundsAtStart: StreamBounds | undefined): void {
+  #follow(startedAt: ReaderDeps['startedAt']): void {
     const { shards, logger, directory } = this.#deps
     const options = this.#options
     const { shard: home, service } =
@@ -72,7 +72,7 @@ export class RunningSource implements Endpoint {
     if (home === undefined || service === undefined || home.host.refusal !== undefined) return
     const note = directory === undefined ? undefined : noteAt(join(directory, `source-${options.name}`))
     const stream = (): Promise<SourceStream> => this.#stream()
-    const reader = new SourceReader({ options, shards, home, service, logger, boundsAtStart, note, stream })
+    const reader = new SourceReader({ options, shards, home, service, logger, startedAt, note, stream })
     this.#current = { home, reader }
     home.host.sourceIntake.readers.set(options.name, reader)
     void reader.run()

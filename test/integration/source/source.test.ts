@@ -20,6 +20,7 @@ import {
   sleep,
 } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
+import { between } from '../../support/faults/link.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { add, itemsOf, lettersOf, list, OWNER } from '../../support/outbox-actors.js'
@@ -113,6 +114,7 @@ test('if route throws, nothing is sent, and a retry routes the stored message ag
   })
   const sent = headers()
   sent.set('Shop', 'north')
+  sent.set('__proto__', 'a name like any other')
   await js.publish('orders.raw', 'é', { headers: sent })
   await sourceIs(runtime, { sequence: 1 })
   await streams.purge('ORDERS')
@@ -207,6 +209,49 @@ test('a stream that was made anew needs an operator, whether it is shorter or lo
   assert.deepEqual(await itemsOf(runtime, 'a'), [1, 2, 3, 4])
 })
 
+test('an operator can accept a new stream that begins with other subjects', async t => {
+  const { start, publish, streams, create } = await fixture(t)
+  const runtime = await start({ subjects: ['orders.raw'] })
+  await sourceIs(runtime, { sequence: await publish(['1']) })
+  await streams.delete('ORDERS')
+  await create()
+  await publish(['8', '9'], 'orders.other')
+  const sequence = await publish(['2'])
+  await sourceIs(runtime, { state: 'waiting' })
+  await apiOf(runtime).resumeSource({ name: 'orders' })
+  assert.deepEqual(await apiOf(runtime).resumeSource({ name: 'orders' }), { wasWaiting: false })
+  await sourceIs(runtime, { sequence })
+  assert.deepEqual(await itemsOf(runtime, 'a'), [1, 2])
+})
+
+test("'now' is the start of the runtime, also if NATS is away then, and slow afterwards", async t => {
+  const { start, publish, servers } = await fixture(t)
+  await publish(['0'])
+  const publishedAt = Date.now()
+  await until(() => Date.now() > publishedAt + 1 || undefined)
+  const link = await between(servers)
+  t.after(() => link.close())
+  await link.refuse()
+  const runtime = await start(
+    { from: 'now', subjects: ['orders.raw'], servers: link.url },
+    { limits: { clusterAckMs: 5 } },
+  )
+  await publish(['8', '9'], 'orders.other')
+  const sequence = await publish(['1'])
+  await link.heal()
+  await link.slow(10)
+  await sourceIs(runtime, { sequence })
+  assert.deepEqual(await itemsOf(runtime, 'a'), [1])
+})
+
+test('a send after route has returned throws, instead of being lost', async t => {
+  const { start, publish } = await fixture(t)
+  const later: (() => void)[] = []
+  const runtime = await start({ route: (message, to) => void later.push(() => toA(message, to)) })
+  await sourceIs(runtime, { sequence: await publish(['1']) })
+  assert.throws(later[0]!, /route has returned/)
+})
+
 test('after a restore it waits, says how many messages would run, and runs them on request', async t => {
   const { start, publish, at } = await fixture(t)
   const original = await start()
@@ -244,7 +289,9 @@ test('a shard that refuses for now makes it wait; a restore to other shards then
   const older = await member(OTHER, { actors: [other], sources: [] })
   await until(() => (older as ClusterMember).owned.length === 1 || undefined)
   const sequence = await publish(items.map(String))
-  assert.match(`${(await sourceIs(newer, { state: 'failing' })).problem}`, /wait for a member/)
+  await until(
+    async () => /wait for a member/.exec(`${(await sourceIs(newer, { state: 'failing' })).problem}`)?.[0],
+  )
   await newer.backup(at('backup'))
   await older.stop()
   const restored = await perdure(
