@@ -124,6 +124,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   readonly #ends: (() => void)[] = []
   /** Set by a stop, on the monotonic clock. */
   #handOverDeadline = Number.POSITIVE_INFINITY
+  #wasReady = false
   #isStopping = false
   #stopped: Promise<void> | undefined
 
@@ -228,7 +229,11 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return {
       ...deps,
       metrics: () => this.metrics(),
-      health: () => memberHealth(this, this.#deps.storage),
+      health: () => {
+        const health = memberHealth(this, this.#deps.storage, this.#wasReady)
+        this.#wasReady ||= health.unready === undefined
+        return health
+      },
     }
   }
 

@@ -22,8 +22,10 @@ export interface WatchedMember {
 /**
  * Ready means: connected, the lease holds, commits can be stored, all shards that the member should own are running, and it has got
  * the histories that it lacked at its start.
+ * @param wasReady A member that has been ready does not wait for shards that another member still runs. When one member leaves, all
+ * others get such shards at the same time, and must go on serving.
  */
-export function memberHealth(member: WatchedMember, storage: StorageHealth): Health {
+export function memberHealth(member: WatchedMember, storage: StorageHealth, wasReady: boolean): Health {
   const { membership, shards, broken, isConnected, isStopping } = member
   const failure = member.failure?.message
   if (failure !== undefined) return { unhealthy: failure, unready: failure }
@@ -37,7 +39,11 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth): Hea
   const stopped = [...broken.keys()]
   if (stopped.length > 0)
     return { unready: `shards that failed to start on this member: ${stopped.join(', ')}` }
-  const missing = [...membership.wanted().own].filter(shard => !owned.has(shard))
+  const runsElsewhere = (shard: number): boolean =>
+    (membership.owner(shard)?.member ?? membership.id) !== membership.id
+  const missing = [...membership.wanted().own].filter(
+    shard => !owned.has(shard) && !(wasReady && runsElsewhere(shard)),
+  )
   if (missing.length > 0)
     return { unready: `shards assigned to this member that are not running yet: ${missing.join(', ')}` }
   const { unready } = member.historyKeeper
