@@ -169,7 +169,7 @@ export class Litestream {
     await this.reset()
     let timeout: NodeJS.Timeout | undefined
     await new Promise<void>((ready, reject) => {
-      const running = this.#spawn(this.#configure('daemon'), ready)
+      const running = this.#spawn(this.#configure('daemon'), 'initialized db', ready)
       this.#running = running
       timeout = setTimeout(() => running.child.kill('SIGKILL'), COMMAND_MS_MAX)
       void running.ended.then(() => reject(new Error(`it ended at its start: ${running.lastLine}`)))
@@ -178,23 +178,28 @@ export class Litestream {
 
   /**
    * Syncs, uploads a snapshot and deletes expired files, while the daemon is stopped. Blocks until the journal is open. Failures go to
-   * `onError`, and `replica` tells whether the snapshot was made.
+   * `onError`.
+   * @returns whether it has reported its success.
    */
-  snapshot(openMsMax: number): Promise<unknown> {
+  snapshot(openMsMax: number): Promise<boolean> {
+    const flags = [...this.#configure('command'), '-once', '-force-snapshot', '-enforce-retention']
+    let isComplete = false
     const { child, ended } = this.#untilOpen(openMsMax, () =>
-      this.#spawn([...this.#configure('command'), '-once', '-force-snapshot', '-enforce-retention']),
+      this.#spawn(flags, 'one-shot replication complete', () => {
+        isComplete = true
+      }),
     )
     this.#snapshotter = child
     // It may copy the whole journal twice: for its sync, and for the snapshot.
     const timeout = setTimeout(() => this.abortSnapshot(), 2 * SYNC_MS_MAX)
-    return ended.finally(() => clearTimeout(timeout))
+    return ended.then(() => isComplete).finally(() => clearTimeout(timeout))
   }
 
   abortSnapshot(): void {
     this.#snapshotter?.kill('SIGKILL')
   }
 
-  #spawn(flags: readonly string[], onReady?: () => void): Running {
+  #spawn(flags: readonly string[], awaitedMessage: string, onMessage: () => void): Running {
     // Detached, so that Ctrl-C does not end it before the last commit.
     const child = spawn(this.#program, ['replicate', ...flags], { detached: true, env: environment() })
     const onError = ({ message }: Error): void => {
@@ -209,7 +214,7 @@ export class Litestream {
     for (const input of [child.stdout, child.stderr])
       createInterface({ input }).on('line', line => {
         running.lastLine = line
-        if (line.includes('msg="initialized db"')) onReady?.()
+        if (line.includes(`msg="${awaitedMessage}"`)) onMessage()
         if (!/level=(WARN|ERROR)|^panic|^Error/.test(line)) return
         running.errors++
         this.#deps.onError(line)

@@ -277,7 +277,7 @@ export class Replication {
   async #snapshot(): Promise<void> {
     const [litestream, { limits, onError }] = [this.#litestream, this.#deps]
     const before = litestream.newestSnapshot
-    let ended: Promise<unknown> | undefined
+    let ended: Promise<boolean> | undefined
     const open = (): void => {
       ended = litestream.snapshot(limits.replicaOpenMsMax)
     }
@@ -288,7 +288,8 @@ export class Replication {
     await (this.#isEnded ? briefly(listed) : listed)
     const newest = litestream.newestSnapshot
     if (newest === 0 && !this.#isEnded) throw new Error(NO_SNAPSHOT)
-    if (newest !== before)
+    // The snapshot of an unchanged journal replaces the last one under the same name.
+    if (newest !== before || (await ended))
       await this.#schedule.noteMade(newest).catch(({ message }: Error) => onError(message))
     else {
       onError(NO_SNAPSHOT)

@@ -575,6 +575,21 @@ test('a start makes a snapshot only if this directory did not schedule the newes
   assert.deepEqual(fixture.errors, [])
 })
 
+test('an idle runtime completes its snapshots, and restores after the older ones expire', async t => {
+  const { fixture, options, restore, beforeSnapshot } = await setUp(t)
+  const begun = fixture.path('begun')
+  writeFileSync(begun, '')
+  beforeSnapshot(`echo >> '${begun}'`)
+  const litestream = { ...options.litestream, config: { snapshot: { interval: '200ms', retention: '1ms' } } }
+  const runtime = await fixture.start('data', { ...options, litestream })
+  await until(() => readFileSync(begun).length > 4 || undefined)
+  assert.doesNotMatch(fixture.errors.join(), /a snapshot was not completed/)
+  await note(runtime, 'ann', 'last')
+  await fixture.stopAll()
+  await restore(fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'last')
+})
+
 for (const [trouble, command] of Object.entries({ fails: 'exit 1', hangs: 'exec sleep 1000' }))
   test(`a snapshot that ${trouble} is reported, and a stop still uploads all`, async t => {
     const { fixture, options, restore, beforeSnapshot } = await setUp(t)
