@@ -29,11 +29,7 @@ export function createClient<Actors extends WebDefinitions = readonly AnyDefinit
       "createClient: expected as 'url' a path such as '/perdure', or an http or https URL, without a query or credentials",
     )
   const connection = new Connection(options)
-  const shared = {
-    connection,
-    watches: new Watches(connection, options.pauseWhenHidden),
-    sequencer: new Sequencer(),
-  }
+  const shared = { connection, watches: new Watches(connection), sequencer: new Sequencer() }
   return {
     actor: (type, key) => new FetchHandle(type, key, shared) as never,
     reconnect() {

@@ -7,7 +7,7 @@ import type { WireError } from '../../../actors/errors/wire-error.js'
 import type { Duration } from '../../../actors/options/duration.js'
 import { onAbort } from '../../../actors/util/listeners.js'
 import { ESCAPED_PARAMETER, OCTET_STREAM, TAGGED_JSON } from '../../api/http/paths.js'
-import { type Deadline, onNetwork, pause, unlessAborted, within } from './deadline.js'
+import { type Deadline, listen, type Page, pause, unlessAborted, within } from './deadline.js'
 import type { WebClientOptions } from './types.js'
 import { type BlobJson, causeOf, type Fields, revived } from './values.js'
 
@@ -21,6 +21,8 @@ export interface WebRequest {
   readonly query?: Fields
   /** Tagged JSON for a POST, or bytes for a PUT. */
   readonly body?: string | ArrayBuffer | undefined
+  /** A stream ends when this page is hidden. */
+  readonly page?: Page | undefined
 }
 
 export function isRetryable(error: unknown): error is PerdureError {
@@ -61,12 +63,15 @@ export function hexOf(bytes: Uint8Array): string {
 
 export class Connection {
   readonly timeoutMs: Duration
+  /** The document, if streams pause while it is hidden. */
+  readonly page: Page | undefined
   readonly #options: WebClientOptions
   #streams = new AbortController()
 
   constructor(options: WebClientOptions) {
     this.#options = options
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS
+    this.page = options.pauseWhenHidden ? (globalThis as { document?: Page }).document : undefined
   }
 
   /** Fails the open streams with a retryable error. */
@@ -147,7 +152,7 @@ export class Connection {
 
   /** The body of a successful response of that media type. */
   async *#chunks(
-    { path, query = {}, body }: WebRequest,
+    { path, query = {}, body, page }: WebRequest,
     expected: string,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array> {
@@ -169,8 +174,10 @@ export class Connection {
       }
     }
     signal?.throwIfAborted()
+    if (page?.hidden) return
     const stops = [
-      onNetwork('offline', abort('the network is lost')),
+      listen('offline', abort('the network is lost')),
+      page && listen('visibilitychange', abort('aborted'), page),
       signal && onAbort(signal, abort('aborted')),
       expected === EVENT_STREAM ? onAbort(this.#streams.signal, abort('aborted')) : undefined,
     ]

@@ -11,6 +11,7 @@ const PAUSE_MS_MAX = 5_000
 
 export interface Deadline {
   readonly signal: AbortSignal
+  readonly ms: number
   /** Why the latest attempt has failed. */
   problem?: string | undefined
 }
@@ -26,7 +27,7 @@ export async function within<Result>(
     throw new InvalidEventError(actorId, `${A_DURATION} as 'timeoutMs'`, String(timeoutMs))
   signal?.throwIfAborted()
   const ending = new AbortController()
-  const deadline: Deadline = { signal: ending.signal }
+  const deadline: Deadline = { signal: ending.signal, ms }
   let timer: ReturnType<typeof setTimeout> | undefined
   const expire = () => ending.abort(new TimeoutError(actorId, 'the request', ms, id, deadline.problem))
   const expireIn = (left: number) => {
@@ -56,18 +57,23 @@ export function unlessAborted<Result>(
   })
 }
 
-/** Listens where a browser reports the state of its network. Returns a function that stops it. */
-export function onNetwork(event: 'online' | 'offline', listener: () => void): () => void {
-  const scope = globalThis as Partial<EventTarget>
+export type Page = EventTarget & { readonly hidden: boolean }
+
+/** Listens to an event of the browser, if this is one. Returns a function that stops it. */
+export function listen(
+  event: 'online' | 'offline' | 'visibilitychange',
+  listener: () => void,
+  scope = globalThis as Partial<EventTarget>,
+): () => void {
   scope.addEventListener?.(event, listener)
   return () => scope.removeEventListener?.(event, listener)
 }
 
-/** Grows with the failures, and differs between clients, so that they do not all return at once. Ends early when the network is back. */
+/** Grows with the failures, and differs between clients, so that they do not all return at once. Ends early when the network or `page` is back. */
 export function pause(
   failures: number,
   signal: AbortSignal | undefined,
-  msMax = PAUSE_MS_MAX,
+  { msMax = PAUSE_MS_MAX, page }: { readonly msMax?: number; readonly page?: Page | undefined } = {},
 ): Promise<void> {
   return new Promise(resolve => {
     if (signal?.aborted) return resolve()
@@ -77,6 +83,10 @@ export function pause(
       resolve()
     }
     const timer = setTimeout(end, Math.min(FIRST_PAUSE_MS * 2 ** failures, msMax) * (1 - Math.random() / 2))
-    const stops = [onNetwork('online', end), signal && onAbort(signal, end)]
+    const stops = [
+      listen('online', end),
+      page && listen('visibilitychange', end, page),
+      signal && onAbort(signal, end),
+    ]
   })
 }

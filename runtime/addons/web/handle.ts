@@ -198,7 +198,7 @@ export class FetchHandle {
         })
         return connection.reviveReply(await submit(call), call)
       }
-      const { ok: _ok, granted: _granted, snapshot, ...receipt } = connection.revive(applied)
+      const { ok: _ok, granted: _granted, seq: _seq, snapshot, ...receipt } = connection.revive(applied)
       if (verb === 'send') return receipt
       const view = snapshot as ActorView
       return { ...receipt, snapshot: new Snapshot(test ? await this.#first(view, test, deadline) : view) }
@@ -287,10 +287,12 @@ export class FetchHandle {
   async #first(
     from: ActorView | undefined,
     test: (view: ActorView) => boolean,
-    { signal }: Deadline,
+    { signal, ms }: Deadline,
   ): Promise<ActorView> {
     if (from !== undefined && test(from)) return from
-    for await (const view of this.#follow('changes', from, signal, item => item as ActorView))
+    // A paused wait could time out although its state was reached.
+    const mayPause = ms === Number.POSITIVE_INFINITY
+    for await (const view of this.#follow('changes', from, signal, item => item as ActorView, mayPause))
       if (test(view)) return view
     throw signal.reason
   }
@@ -304,18 +306,21 @@ export class FetchHandle {
     start: unknown,
     signal: AbortSignal | undefined,
     convert: (item: Fields, id: string) => Item,
+    mayPause = true,
   ): AsyncGenerator<Item> {
     const { connection } = this.shared
+    const page = mayPause ? connection.page : undefined
     const from = await Promise.resolve(start).catch(error => signal?.aborted || Promise.reject(error))
     const view = (atSeq?: number) => this.#within({ signal }, deadline => this.#view(deadline, atSeq))
     let seen: SeenState | undefined | null = typeof from === 'object' ? (from as SeenState) : null
     let after = seen?.seq ?? from ?? 0
-    for (let failures = 0; !signal?.aborted; await pause(failures++, signal)) {
+    for (let failures = 0; !signal?.aborted; await pause(failures++, signal, { page })) {
+      if (page?.hidden) continue
       try {
         if (seen && failures > 0) await assertSameActor(this.id, seen, view)
         if (!seen && Number(after) !== 0) seen = await ifReadable(view())
         for await (const { id, json } of connection.events(
-          { path: `${this.#path}/${route}`, query: { after } },
+          { path: `${this.#path}/${route}`, query: { after }, page },
           signal,
         )) {
           if (id === undefined) continue

@@ -25,7 +25,7 @@ export interface WebClientOptions {
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>
   /** How long a request is repeated and awaited, unless it has its own `timeoutMs`. Default: 30 s. */
   readonly timeoutMs?: Duration
-  /** Watches give up their connection while the tab is hidden, and catch up when it is shown. Default: off. */
+  /** Watches, streams and waits without a timeout give up their connections while the tab is hidden, and catch up when it is shown. Default: off. */
   readonly pauseWhenHidden?: boolean
 }
 

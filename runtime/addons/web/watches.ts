@@ -29,21 +29,16 @@ interface Watch {
   text?: string | undefined
 }
 
-type Page = EventTarget & { readonly hidden: boolean }
-
 export class Watches {
   readonly #connection: Connection
-  /** The document, if the watches pause while it is hidden. */
-  readonly #page: Page | undefined
   /** By their JSON in the request. */
   readonly #watches = new Map<string, Watch>()
   #body: string | undefined
   #stream: AbortController | undefined
   #isGathering = false
 
-  constructor(connection: Connection, pauseWhenHidden = false) {
+  constructor(connection: Connection) {
     this.#connection = connection
-    this.#page = pauseWhenHidden ? (globalThis as { document?: Page }).document : undefined
   }
 
   /** Drops all values, which may be those of another user, and reads them again. */
@@ -93,11 +88,9 @@ export class Watches {
     const body = `{"watches":[${[...this.#watches.keys()].slice(0, WATCHES_MAX)}]}`
     for (const watch of watches.splice(WATCHES_MAX))
       fail(watch, new OverloadedError("the client's list of watches", WATCHES_MAX))
-    this.#page?.[watches.length > 0 ? 'addEventListener' : 'removeEventListener'](
-      'visibilitychange',
-      this.#gather,
-    )
-    if (this.#page?.hidden) {
+    const { page } = this.#connection
+    page?.[watches.length > 0 ? 'addEventListener' : 'removeEventListener']('visibilitychange', this.#gather)
+    if (page?.hidden) {
       for (const watch of watches) update(watch, { ...watch.live, isLive: false })
       return this.#close()
     }
@@ -120,7 +113,7 @@ export class Watches {
   ): Promise<void> {
     const refused = new Set<Watch>()
     const openLater = async () => {
-      await pause(refusals + 2, signal, REFUSED_PAUSE_MS_MAX)
+      await pause(refusals + 2, signal, { msMax: REFUSED_PAUSE_MS_MAX })
       if (!signal.aborted) this.#open(body, watches, refusals + 1)
     }
     for (let failures = 0; !signal.aborted; failures++) {

@@ -226,3 +226,44 @@ test('reconnect drops the values, and authorizes watches and streams again', asy
   client.reconnect()
   await reaches(({ data, isLive }) => data === 0n && isLive)
 })
+
+test('a hidden page closes its streams and catches up later, but a wait with a timeout goes on', async t => {
+  const page = Object.assign(new EventTarget(), { hidden: false })
+  const setHidden = (hidden: boolean) =>
+    Object.assign(page, { hidden }).dispatchEvent(new Event('visibilitychange'))
+  const { server, clientWith } = await webFixture(t)
+  let open = 0
+  server.on('request', ({ url }, response) => {
+    if (!url?.includes('/changes')) return
+    open++
+    response.on('close', () => open--)
+  })
+  Reflect.set(globalThis, 'document', page)
+  const handle = clientWith({ pauseWhenHidden: true }).actor('account', 'a')
+  Reflect.deleteProperty(globalThis, 'document')
+  await handle.start([])
+  const { signal } = t
+  const changes = handle.changes({ signal })[Symbol.asyncIterator]()
+  const first = changes.next()
+  const [limited, unlimited] = [undefined, Number.POSITIVE_INFINITY].map(timeoutMs =>
+    handle.waitFor(({ context }) => context.total === 1, { timeoutMs, signal }),
+  )
+  await until(() => open === 3 || undefined)
+  setHidden(true)
+  await until(() => open === 1 || undefined)
+  for (const n of [1, 2]) await handle.send({ type: 'ADD', n })
+  await limited
+  await until(() => open === 0 || undefined)
+  setHidden(false)
+  const states = [await unlimited, (await first).value, (await changes.next()).value]
+  assert.deepEqual(
+    states.map(({ context }) => context.total),
+    [1, 1, 3],
+  )
+})
+
+test('a receipt has only its documented fields', async t => {
+  const { client } = await webFixture(t)
+  const receipt = await client.actor('account', 'a').send({ type: 'NOTE' })
+  assert.deepEqual(Object.keys(receipt).sort(), ['duplicate', 'durability', 'handled', 'id', 'position'])
+})
