@@ -249,7 +249,9 @@ suite('writing', () => {
     const { pool } = postgres
     const migrated = { table: 'app.order', createTable: false }
     await assert.rejects(postgresOutbox(pool, migrated), /outboxSchema/)
-    await pool.query(`CREATE SCHEMA app; ${outboxSchema(migrated.table)}`)
+    // Some libraries run only one statement at a time.
+    for (const statement of ['CREATE SCHEMA app', ...outboxSchema(migrated.table).split(';')])
+      await pool.query(statement)
     for (const outbox of await Promise.all([migrated, {}, {}, {}, {}].map(one => postgresOutbox(pool, one))))
       assert.deepEqual(await outbox.status(), { pending: 0, oldestMs: 0 })
   })
@@ -517,6 +519,17 @@ suite('two stores on one table', () => {
     const fetched = async (owner: string) =>
       (await store.fetch({ relay: owner, owner, shards: [0], shardCount: 1 })).rows.length
     assert.deepEqual([await fetched('first'), await fetched('second')], [0, 1])
+  })
+
+  test('a store keeps the table when one of its processes stops and another polls', async t => {
+    const store = (await fixture(t)).outbox[outboxStore]
+    const clock = new SystemClock()
+    const [leaving, second] = [new OutboxLease(store, clock), new OutboxLease(store, clock)]
+    await leaving.renew('first', 'host-1')
+    await leaving.release('first')
+    await store.fetch({ relay: 'staying', owner: 'first', shards: [0], shardCount: 1 })
+    await second.renew('second', 'host-2')
+    assert.equal(second.standing, 'foreign')
   })
 
   test('an older table is delivered with a warning, and is migrated under a running runtime', async t => {
