@@ -1,7 +1,7 @@
 /** Plans for rows that need a data directory and a certain actor, which the seeds of a test run rarely bring together. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RECORD_BYTES_MAX } from './actors/parts.js'
+import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.js'
 import type { Kind, Node } from './actors/programs.js'
 import { drawPlan, type Move, type Plan } from './plan.js'
 import { play } from './play.js'
@@ -99,5 +99,13 @@ test('and for a saga that gets the new names while it waits', async () => {
   assert.match(
     await played({ type: 'order', key: 'a', program }, ['start', 'newNames', 'send', 'cancel']),
     /the new names: accepted/,
+  )
+})
+
+test('and for a machine that is edited under its version, and rolled back', async () => {
+  const rows = ['send', 'editedMachine', 'send', 'crash', 'editedMachine', 'repeatAll', 'send'] as const
+  assert.match(
+    await played({ type: 'account', key: ACCOUNT, program: [] }, rows, 1, { hasNewNames: true }),
+    /an edited machine: accepted.*before its edit: accepted/s,
   )
 })

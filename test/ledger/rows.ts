@@ -424,6 +424,15 @@ const deploys = {
       return deploy(scene, `exportEvents: ${!isUnexported}`, { isUnexported })
     },
   },
+  editedMachine: {
+    weight: 8,
+    hosts: REAL,
+    needsNewNames: true,
+    run(scene) {
+      const isEdited = !scene.host.code.isEdited
+      return deploy(scene, isEdited ? 'an edited machine' : 'the machine before its edit', { isEdited })
+    },
+  },
   takeoverWithGrace: {
     weight: 8,
     hosts: ['directory'],

@@ -11,7 +11,7 @@ import {
 } from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
-import { accountMachine, shipmentMachine, voucherMachine } from './machines.js'
+import { accountMachine, editedAccountMachine, shipmentMachine, voucherMachine } from './machines.js'
 import {
   activities,
   type Code,
@@ -103,7 +103,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         ...after('account'),
         ...migrate,
         ...(kept && { keep: { entries: 3 } }),
-        machine: accountMachine,
+        machine: code.isEdited ? editedAccountMachine : accountMachine,
         schemas,
         create: () => undefined,
         selectors: { count: ({ context }) => context.booked.length },

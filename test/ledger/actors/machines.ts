@@ -1,6 +1,6 @@
 /** The machines. A shipment follows the program in its input, and an account only books events. */
 import type { AnyDefinition, starts } from 'perdure'
-import { type AnyEventObject, assign, emit, enqueueActions, sendTo, setup } from 'xstate'
+import { type AnyEventObject, assign, createMachine, emit, enqueueActions, sendTo, setup } from 'xstate'
 import type { Outside } from '../outside.js'
 import {
   account,
@@ -141,3 +141,10 @@ export const voucherMachine = setup({ types: { context: {} as { blocks: number }
     redeemed: { type: 'final' },
   },
 })
+
+export const editedAccountMachine = createMachine({
+  ...accountMachine.config,
+  context: { ...emptyBooks(), currency: 'EUR' },
+  tags: 'open',
+  on: { ...accountMachine.config.on, AUDIT: {} },
+} as never) as unknown as typeof accountMachine

@@ -14,6 +14,8 @@ export interface Code {
   version: 1 | 2
   /** Whether all types have `exportEvents: false`. */
   isUnexported?: boolean
+  /** Whether the account's machine has another field, transition and tag, under the same version. */
+  isEdited?: boolean
   /** Whether the deprecated names were replaced by the new ones. */
   isRenamed?: boolean
   /** Changes under the same version, by the name of a `payout` node. `first` names an order's first node, and `bug` any node or a wallet. */
