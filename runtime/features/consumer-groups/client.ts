@@ -60,9 +60,7 @@ export class ConsumerGroups {
       throw new InvalidEventError(address, `a name of at most ${NAME_CHARS_MAX} characters`, `${name.length}`)
     const source = sourceOf(address, type, options)
     let state = await this.#create(address, source, options.from ?? 'now')
-    // After a rollback the group has the new types already, but their second deploy needs its time too.
-    const mayAdd = edition === 2 && (state.addedUntil !== undefined || !isSameSource(state.source, source))
-    if (mayAdd && covers(source, state.source)) {
+    if (edition === 2 && !isSameSource(state.source, source) && covers(source, state.source)) {
       const change = {
         source,
         offset: state.offset,

@@ -13,7 +13,7 @@ import { inEmptyContext } from '../../core/util/async-context.js'
 import { reconnectDelayMs } from '../../core/util/backoff.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
-import { available, isWanted, leasesOf, serves } from './group-actor.js'
+import { available, isSameSource, isWanted, leasesOf, serves } from './group-actor.js'
 import { PENDING_MAX } from './group-offsets.js'
 import type { EventResult, GroupState, PendingEvent, Sync } from './group-state.js'
 import { hasOlderConsumer, lacksCut } from './legacy.js'
@@ -240,10 +240,18 @@ export class GroupConsumer implements Consumer {
     const waitsMs = this.#leases.size > 0 ? [this.#renewAt - elapsed] : []
     if (this.#leases.size < concurrency)
       waitsMs.push(...(reports ? [0] : dueInMs), ...state.leases.map(({ expiresAt }) => expiresAt - now))
+    const deployMs = this.#deployMs(state)
+    if (deployMs !== undefined) waitsMs.push(state.addedUntil! - deployMs / 2 - now)
     const waitMs = this.#results.length > 0 || this.#lostUntil !== undefined ? 0 : Math.min(...waitsMs)
     if (waitMs > 0) await this.#idle(session, waitMs)
     else await this.#report(session, concurrency, reports ? buffer.report() : {})
     return true
+  }
+
+  /** Set if this consumer lists all types of a group that has gained one: how long the others leave those events to it after its `SYNC`. */
+  #deployMs({ addedUntil, source }: GroupState): number | undefined {
+    if (addedUntil === undefined || !isSameSource(source, this.#deps.source)) return undefined
+    return Math.max(this.#deps.service.limits.deployWaitMsMax, this.#deps.leaseMs)
   }
 
   /** Opening a session does not end an outage: it may fail at once, or wait for a shard in vain. */
@@ -277,11 +285,14 @@ export class GroupConsumer implements Consumer {
   }
 
   async #report(session: Session, concurrency: number, report: Partial<Sync>): Promise<void> {
-    const { restore, addedUntil, source } = groupStateIn(session.newest, this.#deps)
+    const state = groupStateIn(session.newest, this.#deps)
+    const { restore, addedUntil, source } = state
+    const deployMs = this.#deployMs(state)
     const committed = await this.#sync(concurrency, {
       ...report,
       ...(restore && { restore }),
       ...(addedUntil !== undefined && { reads: source }),
+      ...(deployMs !== undefined && { deployMs }),
     })
     if (groupStateIn(committed, this.#deps).restore !== restore) throw wentBack()
     this.#receive(session, committed)
@@ -350,8 +361,7 @@ export class GroupConsumer implements Consumer {
       const logged = copy ?? (await session.buffer.get(event.offset, signal))
       if (logged !== undefined && !isWanted(this.#deps.source, logged.event.type)) {
         const { addedUntil = 0, syncedAt = 0 } = groupStateIn(session.newest, this.#deps)
-        // A consumer that lacks the type after the time of a deploy comes from a rollback, and skips the event.
-        return { outcome: syncedAt < addedUntil ? 'passed' : 'handled' }
+        if (syncedAt < addedUntil) return { outcome: 'passed' }
       }
       if (this.#phase === 'running' && !signal.aborted)
         return await deliver(event, logged, signal, this.#deps)

@@ -11,7 +11,7 @@ import { backoffMs, failureOf } from '../../core/engine/index.js'
 import type { ActorService, CommittedState } from '../../core/handle/service.js'
 import { inEmptyContext } from '../../core/util/async-context.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
-import type { GroupEvent } from './group-actor.js'
+import { type GroupEvent, isWanted } from './group-actor.js'
 import type { EventResult, GroupSource, PendingEvent } from './group-state.js'
 import type { EventDelivery } from './types.js'
 
@@ -59,6 +59,8 @@ export async function deliver(
       deps,
     )
   const what = `'${logged.event.type}' of ${logged.address}`
+  if (!isWanted(deps.source, logged.event.type))
+    return giveUp(pending, logged, `${what} has no consumer: list its type under 'events' again`, deps)
   if (failures >= policy.attempts || losses >= deps.lossesMax)
     return giveUp(pending, logged, `${what} lost its consumer in ${losses} of ${failures} attempts`, deps)
   const attempt = failures + 1

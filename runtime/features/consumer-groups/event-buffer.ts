@@ -15,7 +15,7 @@ import {
 } from '../../../actors/ports/event-log.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
 import type { ActorService } from '../../core/handle/service.js'
-import { actorHashOf, isWanted, restoredKeyOf } from './group-actor.js'
+import { actorHashOf, isSameSource, isWanted, restoredKeyOf } from './group-actor.js'
 import { offsetBeside, offsetsOf, PENDING_MAX, readyToCatchUp } from './group-offsets.js'
 import type { EventReference, GroupSource, GroupState, LogRange, Sync } from './group-state.js'
 import { isAfterCut } from './legacy.js'
@@ -98,9 +98,11 @@ export class EventBuffer {
   /** Whether the group reads other logs now, or this may hold events of an actor that was erased since it read them. */
   isOutdatedBy(state: GroupState): boolean {
     return (
-      (['erasures', 'isDraining', 'incarnation', 'restore', 'addedUntil'] as const).some(
+      (['erasures', 'isDraining', 'incarnation', 'restore'] as const).some(
         key => state[key] !== this.#state[key],
-      ) || state.shards?.length !== this.#state.shards?.length
+      ) ||
+      !isSameSource(state.source, this.#state.source!) ||
+      state.shards?.length !== this.#state.shards?.length
     )
   }
 

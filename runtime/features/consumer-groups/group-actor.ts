@@ -252,6 +252,8 @@ export function applySync(state: GroupState, sync: Sync, now: number): GroupStat
   const results = sync.results.filter(({ lease }) => state.restore === undefined || own.has(lease))
   next = withLoss(withRenewal(withResults(next, results, sync.consumer, now), sync, now), sync)
   const lacksTypes = state.addedUntil !== undefined && !isSameSource(sync.reads, state.source)
+  if (sync.deployMs !== undefined && state.addedUntil !== undefined && !lacksTypes)
+    next = { ...next, addedUntil: now + sync.deployMs }
   const isOutdated = lacksTypes || (sync.ranges !== undefined && sync.restore !== state.restore)
   return { ...(isOutdated ? next : withNewLeases(withRanges(next, sync, now), sync, now)), syncedAt: now }
 }

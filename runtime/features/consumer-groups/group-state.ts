@@ -12,7 +12,7 @@ export interface GroupSource {
 export interface GroupState {
   /** Absent once the group is removed. */
   readonly source?: GroupSource
-  /** Set once the group has gained an event type. Until that time, a consumer that does not list a type leaves its events to the others. */
+  /** Set once the group has gained an event type. Until that time, a consumer that does not list a type leaves its events to the others. Consumers with all types keep it ahead. */
   readonly addedUntil?: number
   /** Grows when a group is created under this name. */
   readonly generation: number
@@ -106,6 +106,8 @@ export interface Sync {
   readonly ranges?: readonly LogRange[]
   /** The source by which the consumer has read, once the group has gained an event type. */
   readonly reads?: GroupSource | undefined
+  /** Renews `addedUntil`. Only from a consumer that lists all types. */
+  readonly deployMs?: number
   /** As in the state by which the consumer has read. */
   readonly restore?: string | undefined
   /** Where the journals take over from the stream, if the group's offset is still `after`. */

@@ -12,8 +12,8 @@ const order = defineWorkflow({
   },
 })
 
-test('a group gains an event type beside an older consumer, which skips that type only after a rollback', async () => {
-  await using runtime = await createTestRuntime({ actors: [order] })
+test('a group gains an event type beside an older consumer, and loses none in a long deploy or a rollback', async () => {
+  await using runtime = await createTestRuntime({ actors: [order], logger: { warn() {}, error() {} } })
   const open = (...events: string[]) => runtime.consumerGroup('mailer', order, { events })
   const got: string[] = []
   const started = async (key: string) => {
@@ -32,9 +32,13 @@ test('a group gains an event type beside an older consumer, which skips that typ
   await runtime.advance('1s')
   assert.deepEqual(got.splice(0), ['refunded', 'paid'])
 
+  await runtime.advance('2h')
+  for (const key of ['x', 'y', 'z']) assert.deepEqual(await started(key), ['refunded', 'paid'])
+
   await consumer.stop()
   await open('paid')
   assert.deepEqual(await started('c'), [])
   await runtime.advance('15m')
   assert.deepEqual(got, ['paid'])
+  assert.equal((await old.status()).deadLettered, 1)
 })
