@@ -181,6 +181,26 @@ describe('perdure dev', () => {
     assert.equal((JSON.parse(stdout) as { mode: string }).mode, 'offline', 'nothing runs on')
   })
 
+  it('replays each workflow, and names a value that is not replayed', async () => {
+    const module = userPackage('dev-replay', { type: 'module' })
+    writeFileSync(
+      module,
+      `import { defineWorkflow, step } from 'perdure'
+      let drawn = 0
+      const paying = (type: string, draw: () => number) =>
+        defineWorkflow({ type, version: '1', *run() { yield* step('pay', async () => {}, { input: draw() }) } })
+      export const steady = paying('steady', () => Math.random())
+      export const fickle = paying('fickle', () => drawn++)`,
+    )
+    const data = join(directory, 'data-dev-replay')
+    const dev = new Running(data, ['dev', module])
+    runs.push(dev)
+    await dev.printed(/pid \d+/)
+    assert.equal((await perdure(data, 'create', 'steady/a')).code, 0)
+    assert.match((await perdure(data, 'create', 'fickle/a')).stderr, /not replayed/)
+    await dev.stop('SIGINT')
+  })
+
   it('restarts after a kill, gives a changed machine a new version, and leaves no child behind', async () => {
     const module = userPackage('dev-killed', { type: 'module' })
     const data = join(directory, 'data-dev-killed')

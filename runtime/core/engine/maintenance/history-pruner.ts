@@ -174,7 +174,7 @@ export class HistoryPruner {
       if (difference !== undefined) return this.#warn(difference)
       yield
     }
-    if (refold.record?.seq === upTo)
+    if (refold.record?.seq === upTo && !refold.hasOtherDelays)
       this.bases.push({ base: refold.record, incarnation: present.incarnation })
   }
 

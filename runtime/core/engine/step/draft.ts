@@ -280,12 +280,14 @@ class SteppedActor implements ActorInstance {
 }
 
 /** The time of a step. Even if the clock was set back, an actor's time never decreases and a timer never fires before its due time. */
-export function timeOf(record: ActorRecord, command: Command, { now }: StepDeps): number {
+export function timeOf(record: ActorRecord, command: Command, { now, isReplay }: StepDeps): number {
   const requestedAt = command.at ?? now
   const timer =
     command.kind === 'timer' ? record.timers.find(timer => timer.number === command.timer) : undefined
   // A timer whose step failed is parked with an infinite due time.
-  const dueAt = timer !== undefined && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
+  // A replay keeps the entry's time, since a deploy may have made the delay longer.
+  const dueAt =
+    timer !== undefined && !isReplay && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
   return Math.max(record.at, requestedAt, dueAt)
 }
 

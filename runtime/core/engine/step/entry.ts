@@ -278,6 +278,13 @@ export function effectsDiffer(was: JournalEntry, is: JournalEntry): boolean {
   return !hasLegacyDigest(was) && effectsIn(was) !== effectsIn(is)
 }
 
+/** Whether another delay can explain the other digest of a replay: the state and the kind of its outside effects are the same. */
+export function mayDifferInDelay(was: JournalEntry, is: JournalEntry): boolean {
+  if (hasLegacyDigest(was)) return true
+  const [before, now] = [was, is].map(entry => entry.digest?.split(SEPARATOR)[1])
+  return before === now && effectsIn(was) !== '' && outsideEffectsOf(was) === outsideEffectsOf(is)
+}
+
 function effectsIn({ digest = '' }: JournalEntry): string {
   return digest.split(SEPARATOR)[0]!
 }

@@ -10,7 +10,7 @@ import type { Journal } from '../../../../actors/ports/journal.js'
 import type { Binding } from '../step/actor-instance.js'
 import { replayable } from './waiting-run.js'
 
-/** `delay`: only the digest differs, in a step that sets a timer. Edition 1 allows no other kind. */
+/** `delay`: only the effects differ, in a step that sets a timer. Edition 1 allows no other kind. */
 export type DifferenceKind = 'delay' | 'other'
 
 /** Stores the position from which the journal's entries come from the definition's present source. */
@@ -44,7 +44,8 @@ export function isAllowedChange(
   if (edition === 1 && kind !== 'delay') return false
   const state = replayable(joined(present.state))
   const { position, sources = behavior.sources } = lastDeploy(behavior, journal)
-  if (state === undefined) return edition === 2 && (since <= position || sources !== behavior.sources)
+  if (state === undefined)
+    return edition === 2 && (kind === 'delay' || since <= position || sources !== behavior.sources)
   // Code may drop what only ended runs have needed, such as the old branch of a `patched`.
   if (edition === 2 && present.status !== 'active') return true
   const problem = logic.replayProblem?.(logic.decode(state), present.address, true)

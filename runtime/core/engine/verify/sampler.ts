@@ -37,6 +37,7 @@ export class Sampler implements Extension {
   readonly #reported = new Set<Address>()
   /** The candidate among the actors committed since the last sample. */
   #picked: Address | undefined
+  readonly #startPosition: number
   #commits = 0
   #cancel: (() => void) | undefined
   #pauseMs: number
@@ -45,6 +46,7 @@ export class Sampler implements Extension {
   constructor(deps: SamplerDeps, host: Pick<Host, 'submit'>) {
     this.#deps = deps
     this.#host = host
+    this.#startPosition = deps.journal.position
     this.#pauseMs = deps.limits.verifyEveryMs * this.#hosts
   }
 
@@ -142,7 +144,12 @@ export class Sampler implements Extension {
     if (base !== undefined && !bindings.hasCode(base)) return undefined
     // Without a snapshot, the replay starts at the first retained entry.
     const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
-    return new VerifyingReplay(address, instance, { journal, bindings, limits })
+    return new VerifyingReplay(address, instance, {
+      journal,
+      bindings,
+      limits,
+      sameCodeAfter: this.#startPosition,
+    })
   }
 
   /** Reports the result. Returns false to end the replay. */

@@ -15,7 +15,7 @@ import { inputHash } from '../../../../machines/index.js'
 import type { Difference } from '../ports/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
-import { coversEffects, coversState, digestDifference } from '../step/entry.js'
+import { coversEffects, coversState, digestDifference, mayDifferInDelay } from '../step/entry.js'
 import { snapshotIn } from '../step/entry-snapshots.js'
 import { entriesOf, isStartEntry, lastEntryLost, replay, versionBegunBy } from '../step/history.js'
 import type { Applied } from '../step/step-result.js'
@@ -46,6 +46,8 @@ export interface VerifyDeps {
   readonly journal: Journal
   readonly bindings: Bindings
   readonly limits: Limits
+  /** This process has written the entries after that position, so no deploy explains a difference in them. */
+  readonly sameCodeAfter?: number
 }
 
 /** Replays every actor of a journal. */
@@ -155,6 +157,8 @@ export class VerifyingReplay {
   /** How many entries had effects, and how many of those had a hash to compare. */
   effects = 0
   effectsCompared = 0
+  /** Whether a deploy has changed a delay, so that the timers of `record` may have other times than were committed. */
+  hasOtherDelays = false
   readonly #address: Address
   readonly #deps: VerifyDeps
   #instance: ActorInstance | undefined
@@ -207,16 +211,16 @@ export class VerifyingReplay {
       const stepResult = replay(this.#instance, entry, bindings, limits, journal)
       if (stepResult.kind !== 'applied')
         return this.#unlessAllowed(
-          'other',
           entry.seq,
           `the command is ${stepResult.kind} now, and was ${entry.outcome}`,
         )
       const what = difference(entry, stepResult.entry)
-      if (what !== undefined) return this.#unlessAllowed('other', entry.seq, what)
+      if (what !== undefined) return this.#unlessAllowed(entry.seq, what)
       const inDigest = digestDifference(entry, stepResult.entry)
-      const setsTimer = stepResult.instance.record.timer > (this.#instance?.record.timer ?? 0)
-      if (inDigest !== undefined)
-        return this.#unlessAllowed(setsTimer ? 'delay' : 'other', entry.seq, inDigest)
+      if (inDigest !== undefined) {
+        if (!this.#isChangedDelay(entry, stepResult)) return this.#unlessAllowed(entry.seq, inDigest)
+        this.hasOtherDelays = true
+      }
       const hadEffects = hasEffects(stepResult, this.#instance)
       if (hadEffects) this.effects++
       if (hadEffects && coversEffects(entry)) this.effectsCompared++
@@ -260,8 +264,14 @@ export class VerifyingReplay {
   /** After the last entry: compares the record itself. */
   end(stored?: StoredRecord): Difference | undefined {
     if (this.#skippedTo !== undefined) return undefined
-    const what = recordDifference(this.#address, this.#deps.journal, this.#instance, stored)
-    if (what === RECORD_DIFFERS && this.#hasOtherState()) return this.#unlessAllowed('other', this.seq, what)
+    const what = recordDifference(
+      this.#address,
+      this.#deps.journal,
+      this.#instance,
+      stored,
+      this.hasOtherDelays,
+    )
+    if (what === RECORD_DIFFERS && this.#hasOtherState()) return this.#unlessAllowed(this.seq, what)
     return what === undefined ? undefined : this.#differs(this.seq, what)
   }
 
@@ -277,18 +287,30 @@ export class VerifyingReplay {
     )
   }
 
-  /** After a change that a deploy allows, the replay continues at the next snapshot. */
-  #unlessAllowed(kind: DifferenceKind, seq: number, what: string): Difference | undefined {
-    const { journal, bindings } = this.#deps
+  #isChangedDelay(was: JournalEntry, { entry, instance: { record } }: Applied): boolean {
+    const before = this.#instance?.record
+    if (record.timer <= (before?.timer ?? 0) || !mayDifferInDelay(was, entry)) return false
+    const timesOf = (of: ActorRecord | undefined) =>
+      [...(of?.timers ?? [])].map(({ id, dueAt }) => `${id} ${dueAt}`)
+    const present = readableRecord(this.#address, this.#deps.journal)?.record
+    const committed = new Set([...timesOf(before), ...timesOf(present)])
+    if (timesOf(record).every(time => committed.has(time))) return false
+    return this.#isAllowed('delay', was.position)
+  }
+
+  #isAllowed(kind: DifferenceKind, since = Number.POSITIVE_INFINITY): boolean {
+    const { journal, bindings, sameCodeAfter = Number.POSITIVE_INFINITY } = this.#deps
+    if (since > sameCodeAfter) return false
+    // The check replays the whole workflow, and a loop may have set thousands of timers.
+    if (kind === 'delay' && this.hasOtherDelays) return true
     const stored = readableRecord(this.#address, journal)
-    const present = stored?.stale === undefined ? stored?.record : undefined
-    const since = this.#uncomparedFrom ?? Number.POSITIVE_INFINITY
-    if (
-      !present ||
-      !bindings.hasCode(present) ||
-      !isAllowedChange(kind, since, present, bindings.of(present), journal)
-    )
-      return this.#differs(seq, what)
+    if (stored === undefined || stored.stale !== undefined || !bindings.hasCode(stored.record)) return false
+    return isAllowedChange(kind, since, stored.record, bindings.of(stored.record), journal)
+  }
+
+  /** After a change that a deploy allows, the replay continues at the next snapshot. */
+  #unlessAllowed(seq: number, what: string): Difference | undefined {
+    if (!this.#isAllowed('other', this.#uncomparedFrom)) return this.#differs(seq, what)
     this.#instance = undefined
     this.#uncomparedFrom = undefined
     this.#skippedTo = seq
@@ -306,6 +328,7 @@ function recordDifference(
   journal: Journal,
   instance: ActorInstance | undefined,
   known: StoredRecord | undefined,
+  hasOtherDelays: boolean,
 ): string | undefined {
   try {
     const stored = known ?? journal.read(address)
@@ -319,7 +342,12 @@ function recordDifference(
     const committed = revive(stored.record, instance.binding)
     // Compare only as many recent command ids as both have, since that limit may have changed.
     const idsMax = Math.min(instance.record.recent.length, stored.record.recent.length)
-    if (recordDigest(instance, idsMax) === recordDigest(committed, idsMax)) return undefined
+    const { timers } = (hasOtherDelays ? committed : instance).record
+    if (
+      recordDigest({ ...instance, record: { ...instance.record, timers } }, idsMax) ===
+      recordDigest(committed, idsMax)
+    )
+      return undefined
     return RECORD_DIFFERS
   } catch (error) {
     return toErrorValue(error).message

@@ -146,3 +146,18 @@ test('an actor that has failed before an edit, or just after it, is retried unde
   assert.equal(keys.size, 2)
   assert.deepEqual(site.differences(), [])
 })
+
+test('a state may gain child states or regions under its actors', async t => {
+  const site = new Deploys(t)
+  const inner = { initial: 'a', states: { a: { on: { X: 'b' } }, b: {} } }
+  await site.deploy(orderWith())
+  await site.send('o')
+  await site.deploy(orderWith({ open: { type: 'parallel', states: { first: inner } } }))
+  await site.send('o', 'X')
+  await site.deploy(orderWith({ open: { type: 'parallel', states: { first: inner, second: inner } } }))
+  await site.send('o', 'Y')
+  assert.deepEqual((await site.state('o')).value, { open: { first: 'b', second: 'a' } })
+  await site.runtime.advance('10h')
+  assert.equal((await site.state('o')).value, 'expired')
+  assert.deepEqual(site.differences(), [])
+})

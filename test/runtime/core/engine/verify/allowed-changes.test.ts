@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createRuntime, defineWorkflow, workflow } from '../../../../../runtime/index.js'
+import { Deploys } from '../../../../support/edited-code.js'
+import { until } from '../../../../support/until.js'
+
+function orderWith({ timeoutMs = 1_000, note = 'a', first = 'opened', last = 'closed' }) {
+  return workflow({
+    type: 'order',
+    version: '1',
+    context: { note: '' },
+    types: { events: {} as { type: 'PAY' }, emitted: {} as { type: string } },
+    *run({ receive, emit, context }) {
+      context.note = note
+      emit({ type: first })
+      yield* receive('PAY', { timeoutMs })
+      emit({ type: last })
+    },
+  })
+}
+
+test('a changed timeout is no difference, and hides none', async t => {
+  const site = new Deploys(t)
+  await site.deploy(orderWith({}))
+  await site.send('expired')
+  await site.runtime.advance('1h')
+  await site.send('paid', 'PAY')
+  await site.send('waiting')
+  const differing = (edit: Parameters<typeof orderWith>[0]) =>
+    site
+      .differences(orderWith(edit))
+      .map(line => line.split(/[/:]/)[1])
+      .sort()
+  for (const timeoutMs of [500, 5_000]) assert.deepEqual(differing({ timeoutMs }), [])
+  assert.deepEqual(differing({ note: 'b' }), ['expired', 'paid', 'waiting'])
+  assert.deepEqual(differing({ timeoutMs: 5_000, last: 'other' }), ['expired', 'paid'])
+  assert.ok(differing({ first: 'other' }).includes('waiting'))
+})
+
+test('the sampler finds a value that is not replayed, also in a run that has ended', async t => {
+  let drawn = 0
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    *run({ sleep }) {
+      yield* sleep(0)
+      return drawn++
+    },
+  })
+  const logged: string[] = []
+  await using runtime = await createRuntime({
+    actors: [order],
+    path: new Deploys(t).path,
+    limits: { verifyEveryMs: 5, verifyPercentMax: 100 },
+    logger: { warn() {}, error: (_, message) => void logged.push(message) },
+  })
+  let count = 0
+  await until(async () => {
+    await runtime.actor(order, `o${count++}`).start(undefined, { until: 'done' })
+    return logged[0]
+  })
+  assert.match(logged[0]!, /differs from what was committed/)
+})
