@@ -82,7 +82,7 @@ export class Deploys {
       { actors: [definition], now, logger: { warn: note, error: note }, limits: { digestEvery: 1 } },
       {
         activity: source => source,
-        journal: () => openJournal({ path: this.path, holder: thisProcess() }),
+        journal: () => openJournal({ path: this.path, holder: { ...thisProcess(), since: 0 } }),
         isBusy: () => false,
         stalledMs: () => undefined,
       },
