@@ -286,8 +286,7 @@ export function timeOf(record: ActorRecord, command: Command, { now, isReplay }:
     command.kind === 'timer' ? record.timers.find(timer => timer.number === command.timer) : undefined
   // A timer whose step failed is parked with an infinite due time.
   // A replay keeps the entry's time, since a deploy may have made the delay longer.
-  const dueAt =
-    timer !== undefined && !isReplay && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
+  const dueAt = timer !== undefined && !isReplay && Number.isFinite(timer.dueAt) ? timer.dueAt : requestedAt
   return Math.max(record.at, requestedAt, dueAt)
 }
 
