@@ -10,7 +10,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { accessSync, constants, readFileSync, realpathSync, statfsSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
-import { join, relative, resolve } from 'node:path'
+import { isAbsolute, join, relative, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { runFiles } from './runner/pool.mjs'
 import { inSources } from './runner/source-places.mjs'
@@ -24,6 +24,10 @@ const SILENCE_MS_MAX = 6 * 60_000
 const LONG = ['test/runtime/', 'test/contracts/', 'test/ledger/', 'test/scenarios/', 'test/simulation/']
 /** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
+/** How `node --test` reports a file in which no test has run, in the formats `spec` and `tap`. */
+const EMPTY_FILE = /(✔|^ok \d+ -) \S+\.test\.js( |$)/
+/** npm runs scripts in the project's root, and passes on where it was called. */
+const CALLED_IN = process.env.INIT_CWD ?? process.cwd()
 
 process.chdir(join(import.meta.dirname, '..'))
 try {
@@ -48,9 +52,10 @@ async function main({ suite, prefixes, repeat, flags, isBuilt }) {
 
   if (flags.length > 0) {
     for (const [source, why] of skipped) console.log(`skipped: ${source} (${why})`)
-    let hasPassed = stages.length > 0
-    for (const stage of repeated(stages, repeat)) if (!(await runInNode(stage, flags))) hasPassed = false
-    return hasPassed
+    const runs = []
+    for (const stage of repeated(stages, repeat)) runs.push(await runInNode(stage, flags))
+    if (runs.every(run => run.isEmpty)) throw new Error(`no test has run with ${flags.join(' ')}`)
+    return runs.every(run => run.hasPassed)
   }
 
   const timesPath = `dist/test-times-${name}.json`
@@ -83,14 +88,20 @@ function readArguments(words) {
       read.repeat = Number(times)
     } else if (word.startsWith('-')) {
       // The word after a flag is its value, unless it is another flag or a path of tests.
-      const hasValue = !word.includes('=') && words.length > 0 && !/^(-|test\/)/.test(prefixOf(words[0]))
+      const hasValue =
+        !word.includes('=') && words.length > 0 && !/^(-|test\/)|\.test\.ts$/.test(fromRoot(words[0]))
       read.flags.push(word, ...(hasValue ? [words.shift()] : []))
     } else read.prefixes.push(prefixOf(word))
   }
   return read
 }
 
+/** A path that begins with `test` is relative to the project's root, and any other to the caller's folder. */
 function prefixOf(path) {
+  return fromRoot(isAbsolute(path) || /^test([/\\]|$)/.test(path) ? path : join(CALLED_IN, path))
+}
+
+function fromRoot(path) {
   return relative('.', path).replaceAll('\\', '/') + (path.endsWith('/') ? '/' : '')
 }
 
@@ -145,9 +156,13 @@ async function runInNode(stage, flags) {
     env: environmentOf(stage),
     stdio: ['inherit', 'pipe', 'inherit'],
   })
-  createInterface({ input: child.stdout }).on('line', line => console.log(inSources(line)))
+  let emptyFiles = 0
+  createInterface({ input: child.stdout }).on('line', line => {
+    if (EMPTY_FILE.test(line)) emptyFiles++
+    console.log(inSources(line))
+  })
   const [code] = await once(child, 'close')
-  return code === 0
+  return { hasPassed: code === 0, isEmpty: emptyFiles === stage.sources.length }
 }
 
 /** Sorts by the times of the last run, so that no long file is left for the end. A file without a time counts as long. */

@@ -92,6 +92,18 @@ test('a named file of any suite runs with the flags of node --test', () => {
   assert.match(stdout, /takes precedence.* pass 1\b/s)
 })
 
+test('a file can be named from its folder, and a pattern that matches none of its tests fails the run', () => {
+  const { NODE_TEST_CONTEXT, ...env } = process.env
+  const args = ['test/run.mjs', '--no-build', '--test-name-pattern', 'misspelled', 'sequencer.test.ts']
+  const { status, stderr } = spawnSync(process.execPath, args, {
+    cwd: root,
+    env: { ...env, INIT_CWD: join(root, 'test/actors/util') },
+    encoding: 'utf8',
+  })
+  assert.match(stderr, /no test has run with --test-name-pattern misspelled/)
+  assert.equal(status, 1)
+})
+
 test('a test file that is in no suite fails the run', t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-suites-'))
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
