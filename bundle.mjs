@@ -104,7 +104,8 @@ function writeScope() {
 function isFresh() {
   if (!existsSync(MARK)) return false
   const { mtimeMs } = statSync(MARK)
-  return SOURCES.flatMap(path => [path, ...under(path)]).every(path => statSync(path).mtimeMs < mtimeMs)
+  // A file that is restored from a copy may keep its old `mtime`, but not its `ctime`.
+  return SOURCES.flatMap(path => [path, ...under(path)]).every(path => statSync(path).ctimeMs < mtimeMs)
 }
 
 function under(path) {

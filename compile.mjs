@@ -27,12 +27,18 @@ export function compile() {
   const times = Object.fromEntries([CONFIG, ...sources].map(path => [path, statSync(path).mtimeMs]))
   const before = existsSync(TIMES) ? JSON.parse(readFileSync(TIMES, 'utf8')) : {}
   const isChanged = path => times[path] !== before[path]
-  const changed = isChanged(CONFIG) ? sources : sources.filter(isChanged)
+  const changed = isChanged(CONFIG)
+    ? sources
+    : sources.filter(path => isChanged(path) || !existsSync(outputOf(path)))
   const deleted = Object.keys(before).filter(path => !(path in times))
   if (changed.length + deleted.length === 0) return
-  for (const path of deleted) rmSync(`dist/${path.replace(/ts$/, 'js')}`, { force: true })
+  for (const path of deleted) rmSync(outputOf(path), { force: true })
   if (changed.length > 0) emit(changed)
   writeFileSync(TIMES, JSON.stringify(times))
+}
+
+function outputOf(source) {
+  return `dist/${source.replace(/ts$/, 'js')}`
 }
 
 function listSources() {
