@@ -53,7 +53,7 @@ import { type HostLogger, quietLogger } from './core/util/default-logger.js'
 import { hasRuntime, noteStarted, RELOAD_WARNING, reload } from './core/util/hot-reload.js'
 import { packageVersion } from './core/util/package-version.js'
 import { assertSupportedPlatform } from './core/util/platform.js'
-import { SystemClock } from './core/util/system-clock.js'
+import { engineClock, SystemClock } from './core/util/system-clock.js'
 import { redactingLogger } from './core/views/redacting-logger.js'
 import { builtInDefinitions } from './features/built-in.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './hosts/embedded/embedded-runtime.js'
@@ -575,10 +575,10 @@ async function beginInspection(
 }
 
 /** What an embedded runtime and a member have in common. */
-async function engineOptions(options: RuntimeOptions) {
+async function engineOptions(options: RuntimeOptions & { readonly [engineClock]?: SystemClock }) {
   const { actors, queues, verify = true } = options
   const logger = options.logger ?? quietLogger()
-  const clock = new SystemClock()
+  const clock = options[engineClock] ?? new SystemClock()
   return {
     actors,
     queues,

@@ -56,6 +56,9 @@ class Alarm {
   }
 }
 
+/** The key of an internal option of `createRuntime`, by which a test gives the engine another clock. */
+export const engineClock: unique symbol = Symbol('engineClock')
+
 export class SystemClock implements Clock {
   /** The last accepted wall clock reading, and the monotonic time of that reading. */
   #wall = Date.now()

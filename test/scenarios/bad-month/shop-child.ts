@@ -6,7 +6,7 @@
  */
 import { createInterface } from 'node:readline'
 import { createRuntime, type RuntimeOptions } from 'perdure'
-import { SystemClock } from '../../../runtime/core/util/system-clock.js'
+import { engineClock, SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { type Build, checkoutOf, visitor } from './checkout.js'
 
 export interface Setting {
@@ -20,9 +20,11 @@ export type ToChild = { aheadMs: number } | ({ id: number } & Response)
 
 const setting: Setting = JSON.parse(process.argv[2]!)
 let { aheadMs } = setting
-const { now } = SystemClock.prototype
-SystemClock.prototype.now = function () {
-  return now.call(this) + aheadMs
+
+class ShiftedClock extends SystemClock {
+  override now(): number {
+    return super.now() + aheadMs
+  }
 }
 
 const print = (message: object) => process.stdout.write(`${JSON.stringify(message)}\n`)
@@ -45,6 +47,7 @@ const checkout = checkoutOf(setting.build, async call => {
 })
 
 const logger = { warn() {}, error() {} }
-const runtime = await createRuntime({ ...setting.options, actors: [checkout, visitor], logger })
+const options = { ...setting.options, [engineClock]: new ShiftedClock() }
+const runtime = await createRuntime({ ...options, actors: [checkout, visitor], logger })
 process.on('SIGTERM', () => void runtime.stop().then(() => process.exit()))
 print({ aheadMs })
