@@ -75,7 +75,7 @@ function isTransient(thrown: unknown, call: APICallError | undefined): boolean {
   // Outside of production the SDK replaces the gateway's 401 by a plain error.
   if (thrown instanceof Error && thrown.name === 'GatewayAuthenticationError') return false
   if (thrown instanceof UnserialisableError) return false
-  return !AISDKError.isInstance(thrown) || RESPONSE_ERRORS.some(error => error.isInstance(thrown))
+  return !AISDKError.isInstance(thrown) || RESPONSE_ERRORS.some(errorClass => errorClass.isInstance(thrown))
 }
 
 /** `retry-after` is in seconds or a date, `retry-after-ms` in milliseconds. */

@@ -70,8 +70,8 @@ function sourceName(invoke: { readonly id: string; readonly src: unknown }): str
 function transitionsOf(node: AnyStateNode): readonly GraphTransition[] {
   return [
     ...alwaysOf(node).map(transition => transitionOf('', '', transition)),
-    ...transitionsOn(node).flatMap(([type, ones]) =>
-      ones.map(transition => transitionOf(type, triggerOf(type, node), transition)),
+    ...transitionsOn(node).flatMap(([type, transitions]) =>
+      transitions.map(transition => transitionOf(type, triggerOf(type, node), transition)),
     ),
   ]
 }

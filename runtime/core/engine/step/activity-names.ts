@@ -110,8 +110,8 @@ function warnOfUnusedQueues(
  * misspelling of an activity that the worker does not serve. A name that differs only in digits counts as
  * another version, not as a misspelling.
  *
- * @param queues the activities of each of the runtime's types, by queue @throws SetupError
- * `InvalidDefinition`
+ * @param queues the activities of each of the runtime's types, by queue
+ * @throws SetupError `InvalidDefinition`
  */
 export function checkServedNames(
   queue: string,

@@ -193,7 +193,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   const tasks: readonly Task[] =
     source?.kind === 'each'
       ? inputsOf(draft, id, stored).map((input, index) => ({
-          input: input,
+          input,
           attempt: 1,
           state: index < startable ? startState(of, draft) : 'queued',
         }))

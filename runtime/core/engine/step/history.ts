@@ -71,8 +71,8 @@ export function replay(
  */
 function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
   const { record } = before
-  if (sender !== undefined || !record.recent.some(recent => recent.commandId === commandId)) return before
-  const recent = record.recent.filter(recent => recent.commandId !== commandId)
+  if (sender !== undefined || !record.recent.some(known => known.commandId === commandId)) return before
+  const recent = record.recent.filter(known => known.commandId !== commandId)
   return { ...before, record: { ...record, recent } }
 }
 

@@ -46,7 +46,7 @@ export function remember(draft: Draft, command: Command, error: ErrorValue | und
   // A redriven command, a repeated call or a further result of an attempt replaces its earlier outcome. Any other id is new.
   const isAgain = command.redriven !== undefined || command.kind === 'result' || isAppliedCall
   const others = isAgain
-    ? draft.record.recent.filter(recent => recent.commandId !== command.commandId)
+    ? draft.record.recent.filter(known => known.commandId !== command.commandId)
     : draft.record.recent
   const since = draft.record.at - recordAgeMsOf(draft)
   let expired = Math.max(0, others.length + 1 - recordIdsMax(draft.deps.limits))
@@ -132,7 +132,7 @@ export function findId(
   commandId: string,
   olderId?: OlderIds,
 ): RecentCommand | undefined {
-  const recent = record.recent.find(recent => recent.commandId === commandId)
+  const recent = record.recent.find(known => known.commandId === commandId)
   if (recent !== undefined || record.hasOlderIds !== true || originOf(commandId) === 'local') return recent
   return olderId?.(record.address, commandId)
 }

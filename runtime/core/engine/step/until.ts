@@ -74,7 +74,8 @@ export function versionedChild({ record, binding }: ActorInstance): Versioned {
 /**
  * Returns the error that ends a wait if no later state can match, given that the present one does not.
  *
- * @param until the condition, or undefined for a predicate @param of the actor's definition, if available
+ * @param until the condition, or undefined for a predicate
+ * @param of the actor's definition, if available
  * @param commandId the command that came with the wait, which has been applied
  */
 export function unreachableError(

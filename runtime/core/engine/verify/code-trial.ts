@@ -79,8 +79,8 @@ function needingPrevious({ bindings, superseded = [] }: TrialDeps): readonly str
 /**
  * Refuses code that breaks waiting runs. It is called before a takeover or a join, while the old owners still
  * serve. A run counts as broken by the new code only if it replays with its owner's code. A version that
- * repairs at least as many runs as it breaks is accepted, so that a deploy can be rolled back. @throws
- * SetupError `InvalidDefinition`, unless `acceptBrokenRuns`
+ * repairs at least as many runs as it breaks is accepted, so that a deploy can be rolled back.
+ * @throws SetupError `InvalidDefinition`, unless `acceptBrokenRuns`
  */
 export async function assertRunsReplay(
   owners: readonly RunOwner[],

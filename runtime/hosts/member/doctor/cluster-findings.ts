@@ -267,7 +267,7 @@ function memberFindings(
 ): Finding[] {
   const unowned = shards.filter(shard => shard.owner === undefined).map(shard => shard.shard)
   const alone = shards.filter(shard => shard.standby === undefined).length
-  const silent = memberCopies.filter(copy => copy.requestError !== undefined)
+  const silent = memberCopies.filter(member => member.requestError !== undefined)
   const outdated = members.filter(member => member.isOutdated)
   return [
     members.length === 0
@@ -355,7 +355,7 @@ async function journalFindings(
     }),
   )
   if (findings.length > 0) return findings
-  const copies = memberCopies.reduce((sum, copy) => sum + copy.copies.length, 0)
+  const copies = memberCopies.reduce((sum, member) => sum + member.copies.length, 0)
   return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none ahead of the log` }]
 }
 

@@ -179,7 +179,7 @@ function isOverdue({ checkpoints }: CheckpointRow, position: number): boolean {
 }
 
 function positionOf(shard: number, memberCopies: readonly MemberCopies[]): number {
-  const copies = memberCopies.flatMap(copy => copy.copies).filter(member => member.shard === shard)
+  const copies = memberCopies.flatMap(member => member.copies).filter(copy => copy.shard === shard)
   return Math.max(0, ...copies.map(copy => copy.position))
 }
 

@@ -29,7 +29,7 @@ export async function historiesOf(
   memberCopies: readonly MemberCopies[],
 ): Promise<ShardHistory[]> {
   const accepted = await new ClusterNotes(connection, layout.names).get<Accepted>(ACCEPTED_KEY)
-  const all = memberCopies.flatMap(copy => copy.copies).filter(member => member.role !== 'broken')
+  const all = memberCopies.flatMap(member => member.copies).filter(copy => copy.role !== 'broken')
   return rows.flatMap(({ shard, floor }) => {
     const copies = all.filter(copy => copy.shard === shard)
     if (floor === undefined && copies.every(copy => copy.historyFrom === undefined)) return []
@@ -51,7 +51,7 @@ export async function acceptHistoryLoss(
   memberCopies: readonly MemberCopies[],
 ): Promise<{ readonly shard: number; readonly from: number }[]> {
   const refusal = (why: string) => new UnavailableError(`no loss was accepted, since ${why}: try again later`)
-  const silent = memberCopies.find(copy => copy.requestError !== undefined)
+  const silent = memberCopies.find(member => member.requestError !== undefined)
   if (silent !== undefined) throw refusal(`member ${silent.member} does not say which histories it has`)
   const lost = (await historiesOf(cluster, rows, memberCopies))
     .filter(({ whole }) => whole === 0)

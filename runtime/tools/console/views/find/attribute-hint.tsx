@@ -19,7 +19,7 @@ export function AttributeHint({ type }: { type: string | undefined }) {
   const load = (signal: AbortSignal) =>
     Promise.all(
       types.flatMap(type =>
-        prefixes.map(prefix => call('suggest', { type: type, prefix, limit: NAMES_MAX }, signal)),
+        prefixes.map(prefix => call('suggest', { type, prefix, limit: NAMES_MAX }, signal)),
       ),
     )
   const found = useLoaded(['attributes', types, prefixes], load, {

@@ -26,7 +26,7 @@ export function TypeView({ type }: { type: string }) {
   const scope = { type, version }
   // A deploy changes the definition.
   const definition = useQuery('definition', { ...scope, ofChild }, { everyMs: 15_000 })
-  const counts = useQuery('stats', {}).data?.actors.filter(actor => actor.type === type)
+  const counts = useQuery('stats', {}).data?.actors.filter(count => count.type === type)
   const versions = [
     ...new Set([...(definition.data?.versions ?? []), ...(counts ?? []).map(count => count.version)]),
   ]
