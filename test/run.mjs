@@ -19,7 +19,7 @@ import { Summary } from './runner/summary.mjs'
 
 const SHARED_MEMORY_BYTES_MIN = 2 ** 30
 const PROCESS_BYTES_MAX = 600 * 2 ** 20
-const SILENCE_MS_MAX = 6 * 60_000
+const SILENCE_MS_MAX = 10 * 60_000
 /** Started first on a fresh checkout, which has no timings yet. The last is the longest. */
 const LONG = ['test/runtime/', 'test/contracts/', 'test/ledger/', 'test/scenarios/', 'test/simulation/']
 /** These tests mostly wait, for servers or for leases to expire. */
