@@ -1,6 +1,7 @@
 /** The application's database, for runs with an outbox. */
 import { type PostgresOutbox, postgresOutbox } from 'perdure/postgres'
 import type pg from 'pg'
+import { until } from '../support/until.js'
 
 export interface Database {
   readonly pool: pg.Pool
@@ -10,6 +11,13 @@ export interface Database {
 export async function emptyDatabase(pool: pg.Pool): Promise<Database> {
   await pool.query('DROP TABLE IF EXISTS perdure_outbox')
   return { pool, outbox: await postgresOutbox(pool, { pollMs: 5 }) }
+}
+
+/** Opens the same table for another store, once it has an owner. */
+export async function secondOutbox({ pool }: Database): Promise<PostgresOutbox> {
+  const owner = `SELECT FROM perdure_outbox_owner WHERE outbox = 'perdure_outbox'::regclass::bigint AND renewed_at IS NOT NULL`
+  await until(async () => (await pool.query(owner)).rows[0])
+  return postgresOutbox(pool, { pollMs: 5, takeoverMs: '1d' })
 }
 
 export async function textOfOutbox({ pool }: Database): Promise<string> {

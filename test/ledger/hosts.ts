@@ -13,9 +13,10 @@ import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions,
 import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime } from 'perdure/testing'
 import { between, type Link } from '../support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
+import { until } from '../support/until.js'
 import { type Definitions, definitions } from './actors/definitions.js'
 import { type Code, RECORD_BYTES_MAX as recordBytesMax, type Settings } from './actors/parts.js'
-import type { Database } from './database.js'
+import { type Database, secondOutbox } from './database.js'
 import type { Outside } from './outside.js'
 import { type Stream, sourceOf } from './stream.js'
 
@@ -45,6 +46,7 @@ export abstract class Host {
   protected readonly outside: Outside
   #scratch: string | undefined
   #paths = 0
+  #secondStore: Runtime | undefined
 
   constructor(setup: Setup, outside: Outside) {
     this.setup = setup
@@ -105,8 +107,23 @@ export abstract class Host {
     return join(this.#scratch, `${++this.#paths}`)
   }
 
+  /** Starts another data directory on the outbox, for the rest of the run. Any row that it delivers is lost to the actors. */
+  async startSecondStore(): Promise<string | undefined> {
+    if (this.database === undefined || this.#secondStore !== undefined) return undefined
+    const warnings: string[] = []
+    this.#secondStore = await createRuntime({
+      ...this.optionsFor(this.code).options,
+      path: this.newPath(),
+      outbox: await secondOutbox(this.database),
+      logger: { ...logger, warn: (_: object, message: string) => void warnings.push(message) },
+    })
+    await until(() => warnings.find(message => message.includes('delivers the outbox')))
+    return 'a second data directory starts on the outbox'
+  }
+
   async stop(): Promise<void> {
     try {
+      await this.#secondStore?.stop()
       await this.end()
     } finally {
       if (this.#scratch) rmSync(this.#scratch, { recursive: true, force: true, maxRetries: 20 })

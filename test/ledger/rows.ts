@@ -261,13 +261,14 @@ const clients = {
   start: client(2, 'start', ['order', 'shipment', 'wallet']),
   send: client(12, 'send'),
   ask: client(4, 'ask'),
-  // It needs a server, so it is never drawn: test/integration/outbox adds it to its plans.
+  // These two need a server, so they are never drawn: test/integration/outbox adds them to its plans.
   transaction: {
     weight: 0,
     hosts: [],
     run: (scene, { actor, pick }) =>
       transact(scene, actor, pick([true, true, false]) ? 'COMMIT' : 'ROLLBACK'),
   },
+  secondStore: { weight: 0, hosts: [], run: ({ host }) => host.startSecondStore() },
   // Likewise, for test/integration/source.
   source: { weight: 0, hosts: [], run: (scene, { actor }) => publish(scene, actor) },
   webAsk: {

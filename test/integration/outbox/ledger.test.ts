@@ -20,6 +20,7 @@ for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
     const moves = drawn.moves.flatMap((move, index): Move[] =>
       index % 2 === 0 ? [move] : [{ ...move, row: 'transaction' }, move],
     )
+    if (seed % 2 === 1) moves.unshift({ ...moves[0]!, row: 'secondStore' })
     const plan = { ...drawn, moves }
     const result = await play(plan, { pool: postgres.pool })
     if (result.findings.length > 0) assert.fail(report(plan, result))
