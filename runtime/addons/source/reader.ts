@@ -37,14 +37,19 @@ const RETRY_MS = [100, 200, 500, 1_000, 2_000, 5_000]
 /** Fewer failures in a row are no problem, since each move of a shard may cause some. */
 const FAILURES_REPORTED = 4
 
+/** A position in a stream that could not be read yet. Only its time is known. */
+export function positionAtTime(ms: number): StreamPosition {
+  return { created: '', sequence: 0, time: String(BigInt(Math.floor(ms)) * 1_000_000n) }
+}
+
 export interface ReaderDeps {
   readonly options: StreamSourceOptions
   readonly shards: Shards
   readonly home: Shard
   readonly service: ShardService
   readonly logger: HostLogger
-  /** What `from: 'now'` means: the end of the stream when the runtime started, or that time in ms if the stream could not be read. */
-  readonly startedAt: StreamPosition | number
+  /** What `from: 'now'` means: the end of the stream when the runtime started. */
+  readonly startedAt: StreamPosition
   /** In an embedded runtime: a note that the source has run in this data directory. No backup or replica has it. */
   readonly note: { exists(): boolean; write(): void } | undefined
   stream(): Promise<SourceStream>
@@ -150,13 +155,11 @@ export class SourceReader implements AttachedReader {
 
   /** Reads until something fails. During a pause it only measures the lag. */
   async #attempt(resumption: Resumption | undefined): Promise<void> {
-    const { home, options } = this.#deps
-    const stream = await this.#deps.stream()
-    const bounds = await stream.bounds()
+    const { home, options, startedAt } = this.#deps
     home.host.sourceIntake.assertOpen()
     if (this.#state === undefined) {
       await this.#begin({
-        ...(await this.#firstPosition(stream, bounds)),
+        ...(options.from === 'now' ? startedAt : positionAtTime(0)),
         stream: options.stream,
         generation: 1,
         throws: 0,
@@ -164,6 +167,9 @@ export class SourceReader implements AttachedReader {
         formerMarks: [],
       })
     }
+    const stream = await this.#deps.stream()
+    const bounds = await stream.bounds()
+    if (this.#state!.created === '') await this.#findFirstPosition(stream, bounds)
     const { reason, next } = await this.#examine(stream, bounds)
     const isWaiting = reason !== undefined || (next.throws >= THROWS_MAX && this.#lag !== 0)
     if (resumption !== undefined && isWaiting) {
@@ -183,12 +189,12 @@ export class SourceReader implements AttachedReader {
     await this.#read(stream, this.#cursor, state)
   }
 
-  async #firstPosition(stream: SourceStream, { start }: StreamBounds): Promise<StreamPosition> {
-    const { options, startedAt } = this.#deps
-    if (options.from !== 'now') return start
-    if (typeof startedAt !== 'number') return startedAt
-    const time = `${Math.floor(startedAt)}000000`
-    return { ...start, time, sequence: (await stream.after({ time })).sequence }
+  async #findFirstPosition(stream: SourceStream, { start }: StreamBounds): Promise<void> {
+    const { options, home } = this.#deps
+    const state = this.#state!
+    const { sequence } = state.time === '0' ? start : await stream.after({ time: state.time })
+    this.#save({ ...state, stream: options.stream, created: start.created, sequence })
+    await home.host.sourceIntake.whenSaved(options.name)
   }
 
   /** The state must be durable before a shard gets a command of its generation. */

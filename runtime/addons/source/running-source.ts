@@ -21,7 +21,7 @@ import type { HostLogger } from '../../core/util/default-logger.js'
 import type { Endpoint } from '../../hosts/embedded/embedded-runtime.js'
 import { type StreamSource, type StreamSourceOptions, sourceOptions } from './definition.js'
 import type { Shards } from './delivery.js'
-import { type ReaderDeps, SourceReader } from './reader.js'
+import { positionAtTime, type ReaderDeps, SourceReader } from './reader.js'
 
 const OWNERSHIP_CHECK_MS = 200
 
@@ -51,7 +51,7 @@ export class RunningSource implements Endpoint {
   /** An outage does not fail the start, since the reader reports it. @throws SetupError for refused credentials, or an unfit server or stream */
   async start(): Promise<void> {
     const { clock, metrics } = this.#deps
-    const now = clock.now()
+    const now = positionAtTime(clock.now())
     const startedAt = await this.#stream()
       .then(async stream => (await stream.bounds()).end)
       .catch((error: unknown) => (error instanceof SetupError ? Promise.reject(error) : now))

@@ -244,6 +244,19 @@ test("'now' is the start of the runtime, also if NATS is away then, and slow aft
   assert.deepEqual(await itemsOf(runtime, 'a'), [1])
 })
 
+test("'now' stays the first start, also if the stream is made only after that runtime has stopped", async t => {
+  const { start, publish, streams, create } = await fixture(t)
+  await streams.delete('ORDERS')
+  const first = await start({ from: 'now' })
+  await sourceIs(first, { state: 'failing' })
+  await first.stop()
+  await create()
+  const sequence = await publish(['1', '2'])
+  const second = await start({ from: 'now' })
+  await sourceIs(second, { sequence })
+  assert.deepEqual(await itemsOf(second, 'a'), [1, 2])
+})
+
 test('a send after route has returned throws, instead of being lost', async t => {
   const { start, publish } = await fixture(t)
   const later: (() => void)[] = []
