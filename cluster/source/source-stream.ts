@@ -7,7 +7,7 @@ import {
   jetstreamManager,
   type MsgRequest,
 } from '@nats-io/jetstream'
-import type { Msg } from '@nats-io/transport-node'
+import { type Msg, millis } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { StreamPosition } from '../../actors/model/commit.js'
 import { within } from '../../actors/ports/timers.js'
@@ -15,6 +15,7 @@ import { Wakeup } from '../../actors/util/listeners.js'
 import { domainOf, whileConnected } from '../connection/connection.js'
 import { unlessGone } from '../streams/check-streams.js'
 import { readerConfig, type SessionDeps, StreamSession, storedAtOf } from '../streams/stream-session.js'
+import { matchOf, storedSubjects } from './subjects.js'
 
 /** One request. At most two are in memory before they are routed. */
 const FETCH_MESSAGES = 1_024
@@ -34,14 +35,17 @@ export interface StreamBounds {
   /** The position before the first message. */
   readonly start: StreamPosition
   readonly end: StreamPosition
+  readonly subjects: readonly string[]
 }
 
-interface StreamDeps extends Pick<SessionDeps, 'connection' | 'clock' | 'limits' | 'stream'> {
+interface StreamDeps extends Pick<SessionDeps, 'connection' | 'clock' | 'limits' | 'stream' | 'idleMsMax'> {
   readonly filter: readonly string[]
 }
 
 export class SourceStream {
   readonly #deps: StreamDeps
+  /** As of the last call of `bounds`. */
+  #idleMsMax = Number.POSITIVE_INFINITY
 
   constructor(deps: StreamDeps) {
     this.#deps = deps
@@ -61,10 +65,28 @@ export class SourceStream {
         `the stream ${stream} has '${config.retention}' retention, and a source needs 'limits', since it reads messages again after a crash. ` +
           `Read a copy of it: nats stream add ${stream}_COPY --source ${stream} --retention limits`,
       )
+    this.#idleMsMax = millis(config.consumer_limits?.inactive_threshold || Number.POSITIVE_INFINITY)
     return {
+      subjects: storedSubjects(config),
       start: { created, sequence: Math.max(0, state.first_seq - 1), time: '0' },
       end: { created, sequence: state.last_seq, time: String(nanosOf(state.last_ts)) },
     }
+  }
+
+  /** Reading with a misspelled filter would pass the messages that were meant. @throws UnavailableError */
+  async assertFiltersMatch({ subjects }: StreamBounds): Promise<void> {
+    for (const filter of this.#deps.filter) {
+      if (subjects.some(subject => matchOf(filter, subject) !== 'none')) continue
+      // The stream may still have messages of a subject that it no longer takes.
+      if ((await this.#timeOf({ seq: 1, next_by_subj: filter })) !== undefined) continue
+      throw new UnavailableError(
+        `'${filter}' in 'subjects' matches no subject of the stream ${this.#deps.stream} (${subjects.join(', ')})`,
+      )
+    }
+  }
+
+  readsAll({ subjects }: StreamBounds): boolean {
+    return subjects.every(subject => this.#deps.filter.some(filter => matchOf(filter, subject) === 'all'))
   }
 
   /** Whether this is still the stream that was read up to the position. A snapshot of NATS keeps only the times of its messages. */
@@ -88,11 +110,12 @@ export class SourceStream {
   /** Counts the messages after a sequence or a time, and gives the sequence after which they begin. */
   async after(place: { sequence: number } | { time: string }): Promise<{ count: number; sequence: number }> {
     const { connection, stream, filter } = this.#deps
+    const idleMs = Math.min(COUNTER_IDLE_MS, this.#idleMsMax)
     const config: Partial<ConsumerConfig> =
       'sequence' in place
-        ? readerConfig(filter, place.sequence + 1, COUNTER_IDLE_MS)
+        ? readerConfig(filter, place.sequence + 1, idleMs)
         : {
-            ...readerConfig(filter, undefined, COUNTER_IDLE_MS),
+            ...readerConfig(filter, undefined, idleMs),
             deliver_policy: DeliverPolicy.StartTime,
             opt_start_time: timestampOf(BigInt(place.time) + 1n),
           }
@@ -106,7 +129,7 @@ export class SourceStream {
   }
 
   async read(after: number): Promise<SourceCursor> {
-    const cursor = new SourceCursor(this.#deps)
+    const cursor = new SourceCursor({ ...this.#deps, idleMsMax: this.#idleMsMax })
     await cursor.open(after)
     return cursor
   }

@@ -28,6 +28,8 @@ export interface SessionDeps {
   readonly stalls?: Stalls
   readonly stream: string
   readonly filter: string | readonly string[]
+  /** The stream's limit on how long a consumer is kept without requests. */
+  readonly idleMsMax?: number
   /** `waiting`: how many more messages the stream has for the shard. */
   readonly onMessage: (message: Msg, sequence: number, waiting: number) => void
   /** The last request is complete or has expired: another may be made. */
@@ -87,8 +89,9 @@ export class StreamSession {
     first: number | undefined,
     jsm: JetStreamManager = deps.connection.jsm,
   ): Promise<StreamSession> {
-    const { limits, stream, filter } = deps
-    const config = readerConfig(filter, first, CONSUMER_INTERVALS * limits.clusterInboxHeartbeatMs)
+    const { limits, stream, filter, idleMsMax = Number.POSITIVE_INFINITY } = deps
+    const idleMs = Math.min(CONSUMER_INTERVALS * limits.clusterInboxHeartbeatMs, idleMsMax)
+    const config = readerConfig(filter, first, idleMs)
     const info = await jsm.consumers.add(stream, config)
     return new StreamSession(deps, info)
   }

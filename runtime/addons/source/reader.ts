@@ -169,6 +169,7 @@ export class SourceReader implements AttachedReader {
     }
     const stream = await this.#deps.stream()
     const bounds = await stream.bounds()
+    await stream.assertFiltersMatch(bounds)
     if (this.#state!.created === '') await this.#findFirstPosition(stream, bounds)
     const { reason, next } = await this.#examine(stream, bounds)
     const isWaiting = reason !== undefined || (next.throws >= THROWS_MAX && this.#lag !== 0)
@@ -308,7 +309,8 @@ export class SourceReader implements AttachedReader {
     let last: Omit<StreamPosition, 'created'> | undefined = messages.at(-1)
     let missed = 0
     if (last?.sequence !== state.sequence + messages.length) {
-      const { start, end } = await stream.bounds()
+      const bounds = await stream.bounds()
+      const { start, end } = bounds
       if (end.created !== state.created || end.sequence < state.sequence)
         throw new UnavailableError('the stream has just changed')
       // A message that is on its way here may have expired too, so the cursor must have nothing left.
@@ -321,7 +323,7 @@ export class SourceReader implements AttachedReader {
         return state
       last ??= end
       // With a filter, a gap among the messages that the stream still has is one of other subjects.
-      const goneUpTo = this.#deps.options.subjects ? Math.min(start.sequence, last.sequence) : last.sequence
+      const goneUpTo = stream.readsAll(bounds) ? last.sequence : Math.min(start.sequence, last.sequence)
       missed = goneUpTo - state.sequence - messages.filter(({ sequence }) => sequence <= goneUpTo).length
     }
     const { sequence, time } = last

@@ -257,6 +257,38 @@ test("'now' stays the first start, also if the stream is made only after that ru
   assert.deepEqual(await itemsOf(second, 'a'), [1, 2])
 })
 
+test('a filter that cannot match is a problem, and its correction loses nothing', async t => {
+  const { start, publish } = await fixture(t, { subjects: ['orders.*'] })
+  const sequence = await publish(['1', '2'])
+  for (const filter of ['odrers.>', 'orders.raw.>']) {
+    const wrong = await start({ subjects: ['orders.late', filter] })
+    const { problem } = await sourceIs(wrong, { state: 'failing' })
+    assert.ok(problem?.includes(`'${filter}' in 'subjects' matches no subject`), problem)
+    await wrong.stop()
+  }
+  const corrected = await start({ subjects: ['*.raw'] })
+  await sourceIs(corrected, { sequence })
+  assert.deepEqual(await itemsOf(corrected, 'a'), [1, 2])
+})
+
+test('a filter that covers the stream counts what was purged from its middle', async t => {
+  const { start, publish, streams } = await fixture(t)
+  await publish(['1'])
+  await publish(['2', '3'], 'orders.late')
+  const sequence = await publish(['4'])
+  await streams.purge('ORDERS', { filter: 'orders.late' })
+  assert.equal((await sourceIs(await start({ subjects: ['orders.>'] }), { sequence })).missed, 2)
+})
+
+test('a stream that limits its consumers is read', async t => {
+  const { start, publish } = await fixture(t, {
+    consumer_limits: { inactive_threshold: 4e9, max_ack_pending: 1 },
+  })
+  const runtime = await start()
+  await sourceIs(runtime, { sequence: await publish(['1', '2']) })
+  assert.deepEqual(await itemsOf(runtime, 'a'), [1, 2])
+})
+
 test('a send after route has returned throws, instead of being lost', async t => {
   const { start, publish } = await fixture(t)
   const later: (() => void)[] = []
