@@ -873,10 +873,13 @@ export const contract = {
     role: 'operate',
     input: object(
       { name: string },
-      { skip: described(boolean, 'Leave out the messages that are in its stream now.') },
+      {
+        skip: described(boolean, 'Leave out the messages that are in its stream now.'),
+        from: described(integer, 'The sequence of the first message to run. It overrides `skip`.'),
+      },
     ),
     response: object({ wasWaiting: boolean }),
-    http: post('/sources/resume', body('resumeSourceBody', ['name', 'skip'])),
+    http: post('/sources/resume', body('resumeSourceBody', ['name', 'skip', 'from'])),
     servedBy: 'shards',
   },
   compact: {

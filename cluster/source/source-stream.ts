@@ -96,6 +96,12 @@ export class SourceStream {
     return time === undefined ? end.created === position.created : time <= BigInt(position.time)
   }
 
+  /** The position before a sequence. It has no time if the message there is gone. */
+  async before(next: number): Promise<{ sequence: number; time?: string }> {
+    const time = next === 1 ? undefined : await this.#timeOf({ seq: next - 1 })
+    return { sequence: next - 1, ...(time !== undefined && { time: String(time) }) }
+  }
+
   async hasMessageAfter(sequence: number): Promise<boolean> {
     for (const subject of this.#deps.filter)
       if ((await this.#timeOf({ seq: sequence + 1, next_by_subj: subject })) !== undefined) return true

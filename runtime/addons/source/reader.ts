@@ -7,10 +7,10 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { SourceView } from '../../../actors/contract/system.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
+import { InvalidEventError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { SourceState, StreamPosition } from '../../../actors/model/commit.js'
-import { isAfter, sourcesIn } from '../../../actors/model/source.js'
+import { isAfter, sourceAddress, sourcesIn } from '../../../actors/model/source.js'
 import { within } from '../../../actors/ports/timers.js'
 import { defined } from '../../../actors/util/defined.js'
 import { Wakeup } from '../../../actors/util/listeners.js'
@@ -56,7 +56,7 @@ export interface ReaderDeps {
 }
 
 interface Resumption {
-  readonly skips: boolean
+  readonly from: number | 'end' | undefined
   resolve(wasWaiting: boolean): void
   reject(error: unknown): void
 }
@@ -94,10 +94,10 @@ export class SourceReader implements AttachedReader {
     return { name, stream, state, sequence, missed, ...known }
   }
 
-  async resume(skips: boolean): Promise<boolean> {
+  async resume(from: Resumption['from']): Promise<boolean> {
     if (this.#isOver) throw new UnavailableError('the source has stopped here')
     return new Promise((resolve, reject) => {
-      this.#resumptions.push({ skips, resolve, reject })
+      this.#resumptions.push({ from, resolve, reject })
       this.wake()
     })
   }
@@ -174,12 +174,19 @@ export class SourceReader implements AttachedReader {
     const { reason, next } = await this.#examine(stream, bounds)
     const isWaiting = reason !== undefined || (next.throws >= THROWS_MAX && this.#lag !== 0)
     if (resumption !== undefined && isWaiting) {
-      await this.#begin({ ...next, ...(resumption.skips && bounds.end), throws: 0 })
-      this.#deps.logger.warn(
-        { source: options.name, messages: this.#lag, skipped: resumption.skips },
-        'a source was resumed',
-      )
-      if (resumption.skips) this.#lag = 0
+      const { from } = resumption
+      // Within one generation, shards drop the messages that they have taken.
+      const first = next.generation === this.#state!.generation ? next.sequence + 1 : 1
+      if (typeof from === 'number' && (from < first || from > bounds.end.sequence + 1)) {
+        const expected = `a sequence from ${first} to ${bounds.end.sequence + 1}`
+        return resumption.reject(new InvalidEventError(sourceAddress(options.name), expected, `${from}`))
+      }
+      const position = from === 'end' ? bounds.end : from !== undefined && (await stream.before(from))
+      const resumed = { ...next, ...position, throws: 0 }
+      const { count } = await stream.after({ sequence: resumed.sequence })
+      await this.#begin(resumed)
+      this.#deps.logger.warn({ source: options.name, messages: this.#lag, from }, 'a source was resumed')
+      this.#lag = count
     } else if (reason !== undefined) throw new Wait(reason)
     resumption?.resolve(isWaiting)
     if (home.host.isPaused) return this.#worked()
@@ -235,7 +242,7 @@ export class SourceReader implements AttachedReader {
     const what =
       created === state.created ? 'has lost messages that were read' : 'is not the one that was read'
     return {
-      reason: `the stream ${options.stream} ${what}`,
+      reason: `the stream ${options.stream} ${what}. Former messages after ${state.sequence} may be lost, and copies of those that were read would run again`,
       next: {
         ...state,
         stream: options.stream,

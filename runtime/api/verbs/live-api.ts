@@ -97,8 +97,8 @@ export function liveApi(deps: LiveDeps): Api {
     waitingRun: async request => waitingRunOf(request, service),
     deadLetters: async ({ after, limit } = {}) =>
       (await service.deadLetters(after, rowsOf(service, limit))).map(letterView),
-    resumeSource: async ({ name, skip = false }) => ({
-      wasWaiting: await deps.shard().host.sourceIntake.reader(name).resume(skip),
+    resumeSource: async ({ name, skip, from }) => ({
+      wasWaiting: await deps.shard().host.sourceIntake.reader(name).resume(from ?? (skip ? 'end' : undefined)),
     }),
     compact: async () => service.journal.compact(),
   }

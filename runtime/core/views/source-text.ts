@@ -12,7 +12,7 @@ export function sourceText({ name, stream, state, sequence, lag, problem }: Sour
 
 export function sourceAdvice({ name, state }: SourceView): string | undefined {
   if (state === 'waiting')
-    return `'perdure resume --source ${name}' runs them; with --skip it leaves them out`
+    return `'perdure resume --source ${name}' runs them; --skip leaves them out, and --from SEQUENCE begins at that message`
   if (state === 'failing') return 'it continues by itself once that is repaired'
   return state === 'stopped' ? "if it should run, give every process the option 'sources'" : undefined
 }

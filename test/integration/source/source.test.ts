@@ -289,6 +289,23 @@ test('a stream that limits its consumers is read', async t => {
   assert.deepEqual(await itemsOf(runtime, 'a'), [1, 2])
 })
 
+test('on a copy of its stream it warns of loss and repeats, and resumes at a sequence', async t => {
+  const { start, publish, streams, at } = await fixture(t)
+  const first = await start()
+  await sourceIs(first, { sequence: await publish(['1', '2']) })
+  await first.stop()
+  const sequence = await publish(['3'])
+  await streams.add({ name: 'COPY', sources: [{ name: 'ORDERS' }] })
+  await until(async () => (await streams.info('COPY')).state.last_seq === sequence || undefined)
+  const second = await start({ stream: 'COPY' })
+  const { problem } = await sourceIs(second, { state: 'waiting' })
+  assert.match(`${problem}`, /after 2 may be lost.*would run again/)
+  await assert.rejects(apiOf(second).resumeSource({ name: 'orders', from: 5 }), /from 1 to 4, found 5/)
+  assert.equal((await perdure(at('data'), 'resume', '--source', 'orders', '--from', '3')).stdout, 'resumed\n')
+  await sourceIs(second, { sequence, missed: 0 })
+  assert.deepEqual(await itemsOf(second, 'a'), [1, 2, 3])
+})
+
 test('a send after route has returned throws, instead of being lost', async t => {
   const { start, publish } = await fixture(t)
   const later: (() => void)[] = []

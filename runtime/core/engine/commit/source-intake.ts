@@ -37,7 +37,7 @@ import { refusedBy } from './unapplied.js'
 export interface AttachedReader {
   view(): SourceView
   /** Ends a wait for an operator. Resolves with whether there was one. */
-  resume(skips: boolean): Promise<boolean>
+  resume(from: number | 'end' | undefined): Promise<boolean>
   /** Routes the message of a dead letter again, and delivers its commands. */
   reroute(unroutable: Command): Promise<void>
   /** Called when a pause or the shard has ended. */

@@ -1,6 +1,6 @@
 /** `perdure pause` and `perdure resume`: stop and continue all that a runtime or a cluster does by itself. */
 import { Command } from 'commander'
-import { duration } from '../input/arguments.js'
+import { duration, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printJson, printLine } from '../output/output.js'
@@ -33,6 +33,7 @@ export function resumeCommand(): Command {
     .description('End the pause of a runtime or a cluster. What has become due meanwhile runs at once.')
     .option('--source <name>', 'instead, let a source go on that waits for an operator')
     .option('--skip', 'with --source: leave out the messages that are in its stream now')
+    .option('--from <sequence>', 'with --source: begin at this message of its stream', parsePositiveInteger)
     .action(resume)
   return withHelp(withSourceOptions(command), ['resume', 'resume --nats nats://nats-1:4222'])
 }
@@ -51,15 +52,16 @@ async function pause(flags: Flags): Promise<void> {
 }
 
 async function resume(
-  flags: SourceFlags & { source?: string; skip?: boolean },
+  flags: SourceFlags & { source?: string; skip?: boolean; from?: number },
   command: Command,
 ): Promise<void> {
-  const { source: name, skip } = flags
+  const { source: name, skip, from } = flags
+  if (skip && from) command.error("error: option '--skip' cannot be used with --from")
   if (name !== undefined) {
-    const { wasWaiting } = await withApi(flags, api => api.resumeSource({ name, skip }))
+    const { wasWaiting } = await withApi(flags, api => api.resumeSource({ name, skip, from }))
     return flags.json ? printJson({ wasWaiting }) : printLine(wasWaiting ? 'resumed' : 'it was not waiting')
   }
-  if (skip) command.error("error: option '--skip' needs --source")
+  if (skip || from) command.error(`error: option '${skip ? '--skip' : '--from'}' needs --source`)
   const { wasPaused } = await withApi(flags, api => api.resume())
   if (flags.json) printJson({ wasPaused })
   else printLine(wasPaused ? 'resumed' : 'it was not paused')
