@@ -215,8 +215,9 @@ export interface SourceState extends StreamPosition {
   readonly stream: string
   /** Grows when an operator accepts a stream whose sequences are used again. */
   readonly generation: number
-  /** How many messages in a row could not be routed. */
+  /** How many messages in a row could not be routed, and the time of the first. */
   readonly throws: number
+  readonly throwsSince?: string
   /** How many messages were removed unread, at most, and when that was last noticed. */
   readonly missed: number
   readonly missedAt?: number

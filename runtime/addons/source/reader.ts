@@ -27,7 +27,7 @@ import type { Shard, ShardService } from '../../core/shard/shard-service.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import type { StreamSourceOptions } from './definition.js'
 import { deliver, type Shards } from './delivery.js'
-import { msOf, type RoutedCommand, Router } from './router.js'
+import { messageIn, msOf, type RoutedCommand, Router } from './router.js'
 
 /** After this many unroutable messages in a row, the fault is probably in `route`. */
 const THROWS_MAX = 100
@@ -75,6 +75,7 @@ export class SourceReader implements AttachedReader {
   #oldestAt: number | undefined
   #problem: Error | undefined
   #failures = 0
+  #hasRetriedLetters = false
   #isStopped = false
 
   constructor(deps: ReaderDeps) {
@@ -172,7 +173,8 @@ export class SourceReader implements AttachedReader {
     await stream.assertFiltersMatch(bounds)
     if (this.#state!.created === '') await this.#findFirstPosition(stream, bounds)
     const { reason, next } = await this.#examine(stream, bounds)
-    const isWaiting = reason !== undefined || (next.throws >= THROWS_MAX && this.#lag !== 0)
+    if (reason === undefined && !home.host.isPaused) await this.#retryLetters(next)
+    const isWaiting = reason !== undefined || (this.#state!.throws >= THROWS_MAX && this.#lag !== 0)
     if (resumption !== undefined && isWaiting) {
       const { from } = resumption
       // Within one generation, shards drop the messages that they have taken.
@@ -203,6 +205,24 @@ export class SourceReader implements AttachedReader {
     const { sequence } = state.time === '0' ? start : await stream.after({ time: state.time })
     this.#save({ ...state, stream: options.stream, created: start.created, sequence })
     await home.host.sourceIntake.whenSaved(options.name)
+  }
+
+  /** A new reader may have a corrected `route`. The dead letters that made the source wait then come before all later messages. */
+  async #retryLetters(state: SourceState): Promise<void> {
+    const { home, options, service } = this.#deps
+    if (state.throws < THROWS_MAX || this.#hasRetriedLetters) return
+    const letters = home.journal.deadLetters(undefined, THROWS_MAX, { address: sourceAddress(options.name) })
+    let { throws } = state
+    for (const { id, command } of letters.toReversed()) {
+      const message = messageIn(command)
+      if (message === undefined || BigInt(message.time) < BigInt(state.throwsSince ?? 0)) continue
+      if ((await this.#router.route(message))[0]?.refusal !== undefined) continue
+      if (home.host.isPaused) throw new UnavailableError('the runtime is paused')
+      await service.resolveDeadLetter({ type: 'redrive', letter: id })
+      throws = 0
+    }
+    this.#save({ ...state, throws })
+    this.#hasRetriedLetters = true
   }
 
   /** The state must be durable before a shard gets a command of its generation. */
@@ -265,6 +285,7 @@ export class SourceReader implements AttachedReader {
         const { commands, throws, count, wait } = await this.#route(messages, state)
         const routed = messages.slice(0, count)
         const next = { ...(await this.#advanced(state, routed, stream)), throws }
+        if (throws > 0 && throws <= count) next.throwsSince = routed[count - throws]!.time
         await delivering
         if (this.#deps.home.host.isPaused) throw new UnavailableError('the runtime is paused')
         if (messages[0] !== undefined) this.#lag = pending + messages.length

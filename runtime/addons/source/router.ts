@@ -57,9 +57,10 @@ export class Router {
 
   /** Routes the message that a dead letter keeps. @throws InvalidEventError */
   async routeAgain(letter: Command): Promise<RoutedCommand[]> {
-    if (letter.kind !== 'message' || letter.event.type !== UNROUTABLE)
+    const message = messageIn(letter)
+    if (message === undefined)
       throw new InvalidEventError(letter.target, 'a message of the stream', 'a command of a client')
-    const commands = await this.route(letter.event as unknown as RawMessage)
+    const commands = await this.route(message)
     if (commands[0]?.refusal !== undefined) throw commands[0].refusal
     return commands
   }
@@ -126,6 +127,11 @@ export class Router {
     )
     return [{ command, bytes: message.data.length, sequence: message.sequence, index: LETTER_INDEX, refusal }]
   }
+}
+
+export function messageIn(letter: Command): RawMessage | undefined {
+  if (letter.kind !== 'message' || letter.event.type !== UNROUTABLE) return undefined
+  return letter.event as unknown as RawMessage
 }
 
 export function msOf({ time }: RawMessage): number {

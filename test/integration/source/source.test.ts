@@ -143,7 +143,7 @@ test('after 100 throws in a row it waits, until an operator or a deploy lets it 
     route: (message, to) => (message.string() === 'x' ? undefined : toA(message, to)),
   })
   await sourceIs(fixed, { state: 'reading', sequence })
-  assert.deepEqual([await itemsOf(fixed, 'a'), (await lettersOf(fixed)).length], [[1], 200])
+  assert.deepEqual([await itemsOf(fixed, 'a'), (await lettersOf(fixed)).length], [[1], 100])
   assert.deepEqual(await apiOf(fixed).resumeSource({ name: 'orders', skip: true }), { wasWaiting: false })
   await assert.rejects(apiOf(fixed).resumeSource({ name: 'other' }), /no source named 'other'/)
 })
@@ -304,6 +304,23 @@ test('on a copy of its stream it warns of loss and repeats, and resumes at a seq
   assert.equal((await perdure(at('data'), 'resume', '--source', 'orders', '--from', '3')).stdout, 'resumed\n')
   await sourceIs(second, { sequence, missed: 0 })
   assert.deepEqual(await itemsOf(second, 'a'), [1, 2, 3])
+})
+
+test('a corrected route first gets the dead letters that made the source wait, and no older ones', async t => {
+  const { start, publish } = await fixture(t)
+  const items = Array.from({ length: 105 }, (_, index) => index + 1)
+  const sequence = await publish(items.map(item => (item === 50 ? 'x' : `${item}`)))
+  const broken = await start({
+    route: (message, to) => (message.sequence === 2 ? toA(message, to) : assert.fail('a bug')),
+  })
+  await sourceIs(broken, { state: 'waiting', sequence: 102 })
+  const [, third] = await apiOf(broken).deadLetters({})
+  await apiOf(broken).dropDeadLetter({ id: third!.id })
+  await broken.stop()
+  const fixed = await start()
+  await sourceIs(fixed, { sequence })
+  const expected = items.filter(item => ![1, 3, 50].includes(item))
+  assert.deepEqual([await itemsOf(fixed, 'a'), (await lettersOf(fixed)).length], [expected, 2])
 })
 
 test('a send after route has returned throws, instead of being lost', async t => {
