@@ -98,7 +98,10 @@ export function liveApi(deps: LiveDeps): Api {
     deadLetters: async ({ after, limit } = {}) =>
       (await service.deadLetters(after, rowsOf(service, limit))).map(letterView),
     resumeSource: async ({ name, skip, from }) => ({
-      wasWaiting: await deps.shard().host.sourceIntake.reader(name).resume(from ?? (skip ? 'end' : undefined)),
+      wasWaiting: await deps
+        .shard()
+        .host.sourceIntake.reader(name)
+        .resume(from ?? (skip ? 'end' : undefined)),
     }),
     compact: async () => service.journal.compact(),
   }

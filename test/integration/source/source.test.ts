@@ -323,6 +323,20 @@ test('a corrected route first gets the dead letters that made the source wait, a
   assert.deepEqual([await itemsOf(fixed, 'a'), (await lettersOf(fixed)).length], [expected, 2])
 })
 
+test('the doctor of a cluster lists healthy sources, gives each hint once, and says what it has not checked', async t => {
+  const { start, servers, streams } = await fixture(t)
+  const sources = ['ORDERS', 'X', 'Y'].map(name => streamSource({ name, stream: name, route: toA }))
+  const member = await start({}, { sources, cluster: { servers, shards: 1 } })
+  await until(async () => /^good.*\nbad.*\nbad/.exec(await findingsOf(member))?.[0])
+  const doctor = async () => (await perdure(undefined, 'doctor', '--nats', servers)).stdout
+  const report = await doctor()
+  assert.match(report, /^good +sources +'ORDERS' reads/m)
+  assert.equal(report.match(/^sources: /gm)?.length, 1)
+  await member.stop()
+  await streams.delete('PERDURE_EVENTS')
+  assert.match(await doctor(), /^bad +stream PERDURE_EVENTS.*\nnote .*sources are not checked/m)
+})
+
 test('a send after route has returned throws, instead of being lost', async t => {
   const { start, publish } = await fixture(t)
   const later: (() => void)[] = []

@@ -85,7 +85,10 @@ export class ApiReference {
 function shapeOf({ source, node }: Declaration): string {
   const alias = child(node, 'typeAnnotation')
   const parts = partsOf(node)
-  const members = parts.filter(part => MEMBER.test(part.type))
+  // A property under a symbol of the package is internal.
+  const members = parts.filter(
+    part => MEMBER.test(part.type) && !(isComputed(part) && child(part, 'key')?.type === 'Identifier'),
+  )
   if (alias?.type === 'TSUnionType')
     return `One of:\n\n${children(alias, 'types')
       .map(one => item(code(textOf(source, one))))
@@ -98,6 +101,10 @@ function shapeOf({ source, node }: Declaration): string {
   )
 }
 
+function isComputed(node: SyntaxNode): boolean {
+  return Reflect.get(node, 'computed') === true
+}
+
 function partsOf(node: SyntaxNode): SyntaxNode[] {
   if (node.type === 'MethodDefinition' || node.type === 'VariableDeclarator') return []
   if (!/Declaration$|Body$|^TS(IntersectionType|TypeLiteral)$/.test(node.type)) return [node]
@@ -107,7 +114,8 @@ function partsOf(node: SyntaxNode): SyntaxNode[] {
 /** Without type parameters, which are inferred and would make up most of the text. */
 function signatureOf(source: Source, node: SyntaxNode): string {
   const name = child(node, 'id') ?? child(node, 'key')!
-  return textOf(source, name) + textOf(source, node, (child(node, 'typeParameters') ?? name).end)
+  const opening = isComputed(node) ? '[' : ''
+  return opening + textOf(source, name) + textOf(source, node, (child(node, 'typeParameters') ?? name).end)
 }
 
 /** On one line, and without long lists of type arguments. */

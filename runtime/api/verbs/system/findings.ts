@@ -223,12 +223,13 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
     const ofGroups = groups.flatMap(({ name, type, pending, retrying, lag, syncedAt = at }): Finding[] => {
       const count = pending + (lag?.unread ?? 0)
       if (count === 0 && lag?.isPartial !== true) return []
+      const amount = count === 0 ? 'an unknown number of' : `${lag?.isPartial ? 'at least ' : ''}${count}`
       const since = Math.min(lag?.oldestAt ?? syncedAt, pending > 0 ? syncedAt : at)
       return [
         {
           about,
           verdict: pending >= PENDING_MAX || at - since > GROUP_LAG_MS_MAX ? STORED_NAME.warning : 'note',
-          found: `'${name}' holds back the retention of '${type}': ${lag?.isPartial ? 'at least ' : ''}${count} unhandled events since ${new Date(since).toISOString()}`,
+          found: `'${name}' holds back the retention of '${type}': ${amount} unhandled events since ${new Date(since).toISOString()}`,
           advice:
             retrying > 0
               ? `its handler has failed on ${retrying} of them: see the log of its consumers`

@@ -75,12 +75,14 @@ export async function clusterFindings(
 
 /** When a stream of the cluster is missing, no further checks are possible. */
 export function lostStreamFindings(lost: readonly LostStream[]): Finding[] {
-  return lost.map(({ stream, advice }) => ({
+  const findings: Finding[] = lost.map(({ stream, advice }) => ({
     about: `stream ${stream}`,
     verdict: 'bad',
     found: 'the stream does not exist',
     advice,
   }))
+  const found = 'servers, members, actors and sources are not checked while a stream is missing'
+  return [...findings, { about: 'cluster', verdict: 'note', found, advice: 'check again after the repair' }]
 }
 
 async function backupFindings({ connection, layout }: CheckedCluster): Promise<Finding[]> {

@@ -62,6 +62,7 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
     '../../../hosts/member/doctor/cluster-findings.js'
   )
   const { findingsOf: ofActors, VERSIONS } = await import('../../../api/verbs/system/findings.js')
+  const { SOURCES } = await import('../../../api/verbs/system/sources.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)
@@ -72,7 +73,7 @@ async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
     return [
       ...findings,
       ...(await ofActors(cluster.api)).filter(
-        ({ about, verdict }) => about !== VERSIONS && verdict !== 'good',
+        ({ about, verdict }) => about === SOURCES || (about !== VERSIONS && verdict !== 'good'),
       ),
     ]
   }).catch((error: unknown) => {
@@ -131,5 +132,5 @@ async function doctor(flags: Flags, command: Command): Promise<void> {
   const advised = findings.filter(finding => finding.advice !== undefined && finding.verdict !== 'good')
   if (advised.length === 0) return
   printLine('')
-  for (const { about, advice } of advised) printLine(`${about}: ${advice}`)
+  for (const line of new Set(advised.map(({ about, advice }) => `${about}: ${advice}`))) printLine(line)
 }

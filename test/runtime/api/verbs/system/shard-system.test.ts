@@ -4,6 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { limits } from '../../../../../actors/limits/limits.js'
 import { openJournal } from '../../../../../journal/index.js'
 import { offlineApi } from '../../../../../runtime/api/verbs/offline-api.js'
+import { groupFindingsOf } from '../../../../../runtime/api/verbs/system/findings.js'
 import { LoadHistory, mergeLoads } from '../../../../../runtime/core/engine/maintenance/load-history.js'
 import { activity, defineActor, workflow } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
@@ -155,4 +156,13 @@ test('a long lag is counted in parts, by successive requests', async t => {
   assert.ok(first.isPartial && first.unread < 2_400, JSON.stringify(first))
   await lag()
   assert.deepEqual(await lag(), { unread: 2_400, isPartial: false, oldestAt: START })
+})
+
+test('the doctor gives no number for a lag of which nothing is counted', async t => {
+  const { runtime, api } = start(t)
+  await runtime.consumerGroup('all', letter)
+  const system = await api.system()
+  const groups = system.groups.map(group => ({ ...group, lag: { unread: 0, isPartial: true } }))
+  const [finding] = await groupFindingsOf({ system: async () => ({ ...system, groups }) })
+  assert.match(finding!.found, /an unknown number of unhandled events/)
 })
