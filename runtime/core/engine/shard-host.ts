@@ -19,6 +19,7 @@ import { byMember, type Extension, type Host } from './commit/extension.js'
 import { HeldForCode } from './commit/held-for-code.js'
 import { SourceIntake } from './commit/source-intake.js'
 import { ActivityRunner, type RunnerOptions, type Successor } from './dispatch/activity-runner.js'
+import { CommandsFirst } from './dispatch/commands-first.js'
 import { Dispatcher } from './dispatch/dispatcher.js'
 import type { Followers } from './dispatch/followers.js'
 import { USERS_GO_ON } from './dispatch/grace.js'
@@ -95,7 +96,8 @@ export class ShardHost implements Host {
     const backfill = new AttributeBackfill(options)
     this.deadLetterLimiter = new DeadLetterLimiter(options, this)
     this.queues = options.features.createQueues(options, this)
-    this.runner = new ActivityRunner(withLock, this, lostAttempts)
+    const unstepped = () => (poisonDetector?.isUnfinished ? this.#loop.pending : undefined)
+    this.runner = new ActivityRunner(withLock, this, lostAttempts, new CommandsFirst(unstepped))
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
     this.sourceIntake = new SourceIntake(options, this)
     const listed: readonly (Extension | undefined)[] = [

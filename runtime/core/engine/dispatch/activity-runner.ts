@@ -54,6 +54,7 @@ import { sourceOf, taskSource } from '../step/policies.js'
 import type { InvokedPromise } from '../step/step-result.js'
 import { suspendCommand } from '../step/suspension.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
+import type { CommandsFirst } from './commands-first.js'
 import type { Followers } from './followers.js'
 import { NO_GRACE } from './grace.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
@@ -130,6 +131,7 @@ class Request implements AttemptRequest {
 
 export class ActivityRunner {
   readonly timersFirst: TimersFirst
+  readonly #commandsFirst: CommandsFirst
   readonly #options: RunnerOptions
   readonly #host: RunnerHost
   readonly #lostAttempts: LostAttempts
@@ -166,11 +168,12 @@ export class ActivityRunner {
   readonly #interrupted = new Set<Address>()
   #idleListener: (() => void) | undefined
 
-  constructor(options: RunnerOptions, host: RunnerHost, lostAttempts: LostAttempts) {
+  constructor(options: RunnerOptions, host: RunnerHost, lostAttempts: LostAttempts, commandsFirst: CommandsFirst) {
     const { clock, limits, logger, hooks, followers, journal } = options
     this.#options = options
     this.#host = host
     this.#lostAttempts = lostAttempts
+    this.#commandsFirst = commandsFirst
     this.timersFirst = new TimersFirst(options, host)
     this.#pools = new SlotPools(limits)
     this.#suspects = new Suspects({
@@ -276,6 +279,14 @@ export class ActivityRunner {
     else this.#runChanged(committed, changes, now)
     if (isOrdinary) this.#reconciled.add(committed.record)
     this.#host.queues.note(committed, changes)
+  }
+
+  /** Call after each commit. The command that an attempt has waited for may have changed no actor. */
+  runDelayed(now: number): void {
+    for (const address of this.#commandsFirst.takeReady()) {
+      const actor = this.#host.read(address)
+      if (actor !== undefined) this.run(this.#lostAttempts.counted(actor), now)
+    }
   }
 
   /** Call before `reconcile`. A promise that its own commit has stopped begins here, and its signal is aborted at once. */
@@ -401,7 +412,7 @@ export class ActivityRunner {
         !(
           state === 'ready' &&
           !this.#newPromises.delete(invocation) &&
-          this.timersFirst.delays(instance, since)
+          (this.#commandsFirst.delays(instance) || this.timersFirst.delays(instance, since))
         )
       )
         this.#begin(instance, invocation, task, source, tokenOf(record, invocation, index, task), now)

@@ -66,6 +66,7 @@ export class Dispatcher {
     this.#poolWarning.check()
     for (const instance of durable.instances.values())
       this.#runner.reconcile(instance, now, durable.predecessors.get(instance.record.address))
+    this.#runner.runDelayed(now)
     onCommitted?.(durable.instances.values())
   }
 

@@ -91,6 +91,11 @@ export class PoisonDetector implements Extension, Chooser {
     return left > 0 || suspects > 0 || isMarked
   }
 
+  /** Unlike `isActive`, it also holds while the detector's last commit is being written. */
+  get isUnfinished(): boolean {
+    return this.isActive || this.#before !== undefined
+  }
+
   /** Whether another shard holds the poison lock. If so, `wake` is called when it is released. */
   isBlocked(wake: () => void): boolean {
     return this.isActive && !this.#lock.mayProceed(this, wake)

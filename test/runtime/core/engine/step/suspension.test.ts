@@ -13,6 +13,8 @@ import {
   defineMachine,
   defineWorkflow,
   ref,
+  step,
+  undo,
 } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, deadLetters, gate, listeningLogger } from '../../../../support/engine-fixture.js'
@@ -385,4 +387,36 @@ test('a full mailbox refuses an event, and suspends nothing', async t => {
   await assert.rejects(run.send(PAID), { code: 'StepFailed', message: /mailbox is full/ })
   await rt.advance('1h')
   await run.output()
+})
+
+test('after a kill, no attempt begins before all released commands are stepped', async t => {
+  let digits = -1
+  const effects: Record<string, string[]> = { canceled: [], late: [], paid: [] }
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    types: { events: PAID },
+    *run({ key, race, sleep }) {
+      const effect = (name: string) => step(name, () => effects[key]!.push(name))
+      function* fulfill() {
+        const cents = yield* effect('charge')
+        cents.toFixed(digits)
+        yield* effect('ship')
+      }
+      yield* undo(() => effect('refund'))
+      yield* race({ shipped: fulfill(), late: sleep(key === 'late' ? '1h' : '1d') })
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [order], logger: listeningLogger() })
+  t.after(() => rt.stop())
+  for (const key of Object.keys(effects)) await rt.actor(order, key).start()
+  await rt.advance('2h')
+  await rt.actor(order, 'canceled').cancel('no need')
+  await rt.actor(order, 'paid').send(PAID)
+  digits = 0
+  t.mock.getter(Object.getPrototypeOf(rt.engine.shard.journal), 'wasKilled', () => true)
+  await rt.crash()
+  await rt.advance(0)
+  assert.deepEqual(effects, { canceled: ['charge', 'refund'], late: ['charge'], paid: ['charge', 'ship'] })
+  assertRefolds(rt)
 })

@@ -1,0 +1,44 @@
+/**
+ * Delays attempts while the poison detector has commands left for the actor, its root or another child of that root. The detector gives
+ * each command its own commit. So a released result would begin the next step before the cancellation that was held with it is stepped.
+ * Only edition 2 does this.
+ */
+
+import { type Address, rootOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { ActorWork } from '../step/lost-attempts.js'
+
+const NONE: readonly never[] = []
+
+export class CommandsFirst {
+  readonly #unstepped: () => readonly Command[] | undefined
+  readonly #roots = new WeakMap<readonly Command[], ReadonlySet<Address>>()
+  readonly #waiting = new Set<Address>()
+
+  /** @param unstepped returns the durable pending commands, or undefined without poison detection */
+  constructor(unstepped: () => readonly Command[] | undefined) {
+    this.#unstepped = unstepped
+  }
+
+  /** Whether the actor's attempts must wait. If so, `takeReady` returns the actor later. */
+  delays({ binding, record: { address } }: ActorWork): boolean {
+    if (binding.edition !== 2 || !this.#hasCommands(address)) return false
+    this.#waiting.add(address)
+    return true
+  }
+
+  takeReady(): readonly Address[] {
+    if (this.#waiting.size === 0) return NONE
+    const ready = [...this.#waiting].filter(address => !this.#hasCommands(address))
+    for (const address of ready) this.#waiting.delete(address)
+    return ready
+  }
+
+  #hasCommands(address: Address): boolean {
+    const commands = this.#unstepped()
+    if (commands === undefined) return false
+    const roots = this.#roots.get(commands) ?? new Set(commands.map(({ target }) => rootOf(target)))
+    this.#roots.set(commands, roots)
+    return roots.has(rootOf(address))
+  }
+}
