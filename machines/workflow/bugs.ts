@@ -19,15 +19,28 @@ export class BugCheck {
   /** Errors that have left a branch in edition 1. They stay failures, since the recorded steps depend on them. */
   readonly #failures = new WeakSet<Error>()
 
-  /** For an error that leaves a branch. @throws WorkflowMistake if it is a bug */
-  check(error: unknown, edition: Edition): void {
-    if (!types.isNativeError(error) || !hasBugClass(error) || isFromStorage(error)) return
+  /** For an error that leaves a branch. @throws WorkflowMistake if it or one of its causes is a bug */
+  check(thrown: unknown, edition: Edition): void {
+    const error = bugIn(thrown)
+    if (error === undefined) return
     if (edition === 1) this.#failures.add(error)
     if (this.#failures.has(error)) return
     const mistake = new WorkflowMistake(`${error.name}: ${error.message}`, { cause: error })
     mistake.stack = `${mistake.name}: ${error.stack}`
     throw mistake
   }
+}
+
+/** Follows the chain of causes, up to an error that came from outside of the workflow. */
+function bugIn(thrown: unknown): Error | undefined {
+  const seen = new Set<Error>()
+  for (let error = thrown; types.isNativeError(error) && !isFromStorage(error) && !seen.has(error); ) {
+    if (hasBugClass(error)) return error
+    seen.add(error)
+    // A getter could throw.
+    error = Object.getOwnPropertyDescriptor(error, 'cause')?.value
+  }
+  return undefined
 }
 
 /** Compares names, since under Jest the errors of Node.js come from another realm. */

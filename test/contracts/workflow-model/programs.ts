@@ -32,7 +32,7 @@ export type Statement =
   | { kind: 'stop'; name: string; isAwaited: boolean }
   | { kind: 'throw' | 'return'; label: string }
   | { kind: 'try'; label: string; block: Block; catch: Block | undefined; finally: Block | undefined }
-  /** Throws a `TypeError`. */
+  /** Throws a `TypeError`. If its label is odd, that is the cause of another error. */
   | { kind: 'bug'; label: string }
   | { kind: 'undo'; block: Block }
   | { kind: 'twice'; block: Block }
@@ -333,7 +333,9 @@ function printStatement(statement: Statement): string {
     case 'throw':
       return `throw new Error('${statement.label}')`
     case 'bug':
-      return `throw new TypeError('${statement.label}')`
+      return /[13579]$/.test(statement.label)
+        ? `throw new Error('${statement.label}', { cause: new TypeError('${statement.label}') })`
+        : `throw new TypeError('${statement.label}')`
     case 'undo':
       return `yield* undo(function* () {\n${printBlock(statement.block)}\n})`
     case 'return':

@@ -91,3 +91,30 @@ test('an error from an activity or a child is no bug, whatever its class', async
     assert.equal((await run.getSnapshot())?.status, 'error', name)
   }
 })
+
+test("a wrapped bug is a bug, unlike an activity's wrapped error or a cycle of causes", () => {
+  const wrapping = (code: () => unknown) =>
+    new SteppedWorkflow(
+      defineWorkflow({
+        ...common,
+        *run({ work }) {
+          try {
+            yield* work()
+            code()
+          } catch (cause) {
+            throw new Error('order failed', { cause: new Error('shipping failed', { cause }) })
+          }
+        },
+      }),
+    )
+  assert.throws(() => wrapping(broken).finish('work'), { message: /^TypeError: / })
+  const failed = wrapping(nothing)
+  const error = { name: 'TypeError', message: 'fetch failed' }
+  failed.step({ type: 'error', id: 'work', error: { ...error, cause: error } })
+  const cyclic = wrapping(() => {
+    const loop = new Error('loop')
+    throw Object.assign(loop, { cause: loop })
+  })
+  cyclic.finish('work')
+  assert.deepEqual([failed.snapshot.status, cyclic.snapshot.status], ['error', 'error'])
+})
