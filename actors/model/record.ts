@@ -83,7 +83,7 @@ export interface ActorRecord {
   /** What its idempotency keys derive from, in place of positions (runtime/core/engine/step/key-seeds.ts). */
   readonly keys?: {
     readonly seed: string
-    readonly counts: readonly (readonly [src: string, calls: number])[]
+    readonly counts: readonly (readonly [src: string, calls: number, latestInputHashes: string])[]
   }
 }
 

@@ -57,6 +57,7 @@ import { Attempt, type AttemptDeps } from './attempt.js'
 import type { CommandsFirst } from './commands-first.js'
 import type { Followers } from './followers.js'
 import { NO_GRACE } from './grace.js'
+import { withKeyWarning } from './key-warning.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
 import { TimersFirst } from './timers-first.js'
@@ -584,7 +585,9 @@ export class ActivityRunner {
       if (step === undefined) return this.#suspects.ended(request.token)
       // The present code sets the timeouts of an attempt, so that a deploy can raise them.
       const policy = { ...policyFor(step.policy, request.edition), once: request.source.policy.once }
-      request.source = { ...step, policy }
+      const { logic } = required(this.#host.read(request.token.actor), 'a step has an actor').binding
+      const run = withKeyWarning(step.run, request, logic, this.#options.logger)
+      request.source = { ...step, policy, run }
     }
     const { actor } = request.token
     const attempt = new Attempt(request, this.#attemptDeps, this.#options.observer?.attempt(request))

@@ -226,9 +226,9 @@ export function addInvocation(
   const keyHashes = source.kind === 'activity' ? draft.decisions.keyHashes(given) : undefined
   if (keyHashes !== undefined) draft.addSize(keyHashes)
   let invocation = keyHashes === undefined ? given : { keyHashes, ...given }
-  const keyPrefix = keyHashes && nextKeyPrefix(draft, given.src, given.epoch, received)
+  const keyPrefix = keyHashes && nextKeyPrefix(draft, invocation, received)
   if (keyPrefix !== undefined) invocation = { keyPrefix, ...invocation }
-  const keySeed = source.kind === 'start' ? nextKeySeed(draft, given.src) : undefined
+  const keySeed = source.kind === 'start' ? nextKeySeed(draft, given.src, given.tasks) : undefined
   if (keySeed !== undefined) invocation = { keySeed, ...invocation }
   draft.record.invocations = withItem(draft.record.invocations, invocation)
   return invocation

@@ -1,27 +1,36 @@
 /**
  * Idempotency keys that survive a restore. Work that is sent again gets other positions in the journal. So an actor whose caller has
- * named its start has a seed, and its keys derive from that seed and from the number of its calls of each name. Its children and the
+ * named its start has a seed, and its keys derive from that seed and from the number of its calls with one name and input. Its children and the
  * actors that it starts get seeds from those calls. The store's identity and the call's input are in the key hash (key-hashes.ts).
+ * Any other workflow gets a seed from its position, so that its keys do not depend on the order of its branches.
  *
- * Invariant: under one seed a count only grows, also across `continueAsNew`, upgrades and retries. A reset removes the seed.
+ * Invariant: under one seed, the count of a name and input only grows, also across `continueAsNew`, upgrades and retries.
+ * A reset removes the seed.
  */
 
 import { sha256Of } from '../../../../actors/codec/digest.js'
 import type { StartCommand } from '../../../../actors/model/command.js'
 import { originOf } from '../../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { Invocation } from '../../../../actors/model/record.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import type { Draft } from './draft.js'
-import { numberOfHash, shortHash } from './key-hashes.js'
+import { HASH_CHARS, numberOfHash, shortHash } from './key-hashes.js'
 
 const SEED_CHARS = 16
 /** Inline steps can have any number of names. After that many, the counts begin again under a new seed. */
 const NAMES_MAX = 64
+/** The calls of one name are counted in blocks of this size. The record has only the input hashes of the latest block. */
+const BLOCK_CALLS = 256
 
 export function seedRoot(draft: Draft, { commandId, sender, keySeed, input }: StartCommand): void {
-  const isNamed = sender === undefined && originOf(commandId) === 'caller'
-  if ((!isNamed && keySeed === undefined) || draft.decisions.edition() !== 2) return
+  const isNamed = keySeed !== undefined || (sender === undefined && originOf(commandId) === 'caller')
+  const isWorkflow = draft.binding.logic.cancel !== undefined
+  if ((!isNamed && !isWorkflow) || draft.decisions.edition() !== 2) return
   // The number of the entry is 1, unless the start reopens an actor.
-  seedActor(draft, [keySeed ?? commandId, draft.record.seq], input)
+  const { seq, incarnation } = draft.record
+  if (isNamed) seedActor(draft, [keySeed ?? commandId, seq], input)
+  else seedActor(draft, [incarnation, seq], undefined)
 }
 
 export function seedActor(draft: Draft, origin: unknown, input: unknown): void {
@@ -30,9 +39,11 @@ export function seedActor(draft: Draft, origin: unknown, input: unknown): void {
 }
 
 /** Counts a call that starts actors, and returns what their seeds derive from. Undefined if the caller has no seed. */
-export function nextKeySeed(draft: Draft, src: string): string | undefined {
-  const call = countCall(draft, src)
-  return call && seedOf([call.seed, src, call.count])
+export function nextKeySeed(draft: Draft, src: string, tasks: Invocation['tasks'] = []): string | undefined {
+  if (draft.record.keys === undefined) return undefined
+  const hash = tasks.length === 1 ? draft.decisions.prefixHash(shortHash([itemsOf(tasks)[0]?.input])) : undefined
+  const call = countCall(draft, src, hash)
+  return call && seedOf([call.seed, src, call.count, hash])
 }
 
 /**
@@ -42,27 +53,36 @@ export function nextKeySeed(draft: Draft, src: string): string | undefined {
  */
 export function nextKeyPrefix(
   draft: Draft,
-  src: string,
-  epoch: number,
+  { src, epoch, tasks, keyHashes }: Invocation,
   received: number | undefined,
 ): string | undefined {
-  const call = countCall(draft, src)
+  const call = countCall(draft, src, tasks.length === 1 ? keyHashes : undefined)
   if (call === undefined && received === undefined) return undefined
   const { seed, count } = call ?? { seed: draft.record.incarnation, count: epoch }
   return `${count}.${numberOfHash(draft.decisions.prefixHash(shortHash([seed, src, received])))}`
 }
 
+/**
+ * The count of a call leaves out the calls in its block that have another input.
+ * @param hash of its input. A call without a hash, such as an `each` of several items, is a block of its own.
+ */
 function countCall(
   { record }: Draft,
   src: string,
+  hash: string | undefined,
 ): { readonly seed: string; readonly count: number } | undefined {
   if (record.keys === undefined) return undefined
   const { seed, counts } = record.keys
   const index = counts.findIndex(([name]) => name === src)
-  const count = (counts[index]?.[1] ?? 0) + 1
-  if (index !== -1) record.keys = { seed, counts: counts.with(index, [src, count]) }
-  else if (counts.length < NAMES_MAX) record.keys = { seed, counts: [...counts, [src, count]] }
-  else record.keys = { seed: seedOf([seed]), counts: [[src, count]] }
+  const [, calls = 0, block = ''] = counts[index] ?? []
+  let count = calls + 1
+  if (hash !== undefined)
+    for (let at = 0; at < block.length; at += HASH_CHARS) if (!block.startsWith(hash, at)) count--
+  const endsBlock = hash === undefined || (calls + 1) % BLOCK_CALLS === 0
+  const counted = [src, calls + 1, endsBlock ? '' : block + hash] as const
+  if (index !== -1) record.keys = { seed, counts: counts.with(index, counted) }
+  else if (counts.length < NAMES_MAX) record.keys = { seed, counts: [...counts, counted] }
+  else record.keys = { seed: seedOf([seed]), counts: [counted] }
   return { seed: record.keys.seed, count }
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { activity, defineWorkflow, each, starts, step } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '../../../../support/engine-fixture.js'
+import { assertRefolds, listeningLogger } from '../../../../support/engine-fixture.js'
 
 let keys: string[] = []
 let results = 0
@@ -80,4 +80,77 @@ test('another start id changes every key, and another event those of inline step
 
 test('keys stay distinct with more names than are counted', async () => {
   assert.equal(new Set(await keysOf('a', 70)).size, 2 * 84)
+})
+
+for (const id of ['webhook', undefined])
+  test(`branches keep their keys in any order, ${id ? 'with' : 'without'} a start id`, async t => {
+    async function keysIfFirst(first: string): Promise<string[]> {
+      const payout = defineWorkflow({
+        type: 'payout',
+        version: '1',
+        actors: { charge: activity(note), start: starts(parcel) },
+        *run({ all, sleep, charge, start }) {
+          function* pay(input: string) {
+            yield* sleep(input === first ? '1s' : '2s')
+            yield* step('pay', note, { input })
+            yield* step('pay', note, { input })
+            yield* charge(input)
+            yield* start({ key: input })
+          }
+          yield* all(['ann', 'bob'].map(pay))
+        },
+      })
+      const rt = new VirtualTimeRuntime({ actors: [payout, parcel] })
+      t.after(() => rt.stop())
+      keys = []
+      await rt.actor(payout, 'p').start(undefined, { id })
+      await rt.advance('2s')
+      assertRefolds(rt)
+      return keys
+    }
+    const before = await keysIfFirst('ann')
+    assert.equal(new Set(before).size, 8)
+    assert.deepEqual(await keysIfFirst('bob'), [...before.slice(4), ...before.slice(0, 4)])
+  })
+
+test('equal inputs get distinct keys across blocks, and in lists that overlap', async t => {
+  const lists = [...Array.from({ length: 300 }, (_, index) => [index % 7]), [1, 2], [1], [1, 3], [2], [1]]
+  const payout = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    actors: { items: each(activity(note)) },
+    *run({ items }) {
+      for (const list of lists) yield* items(list)
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [payout] })
+  t.after(() => rt.stop())
+  keys = []
+  await rt.actor(payout, 'p').start()
+  await rt.actor(payout, 'p').output()
+  assert.equal(new Set(keys).size, lists.flat().length)
+})
+
+test('a step that is repeated without input and reads its key gets one warning', async t => {
+  const payout = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    *run() {
+      yield* step('single', note)
+      for (const input of [1, 2, 3]) {
+        yield* step('with input', note, { input })
+        yield* step('without key', () => input)
+        yield* step('pay', note)
+      }
+    },
+  })
+  const warnings: object[] = []
+  const logger = { ...listeningLogger(), warn: (fields: object) => void warnings.push(fields) }
+  const rt = new VirtualTimeRuntime({ actors: [payout], logger })
+  t.after(() => rt.stop())
+  for (const key of 'ab') {
+    await rt.actor(payout, key).start()
+    await rt.actor(payout, key).output()
+  }
+  assert.deepEqual(warnings, [{ actor: 'payout/a', step: 'pay' }])
 })

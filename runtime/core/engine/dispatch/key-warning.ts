@@ -1,0 +1,42 @@
+/**
+ * Warns of an inline step that is repeated without `input` and reads its idempotency key. Only a count tells such calls apart, so after
+ * a restore an item of a loop can get the key of another.
+ */
+
+import type { ActivitySource } from '../../../../actors/model/logic.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { AttemptRequest } from '../step/attempt-commands.js'
+
+/** Names can be computed, so the warnings for one definition are limited. */
+const NAMES_MAX = 64
+
+const warnedNames = new WeakMap<object, Set<string>>()
+
+/** The step's function, which warns once for each definition and name. */
+export function withKeyWarning(
+  run: ActivitySource['run'],
+  { token, task, src }: AttemptRequest,
+  definition: object,
+  logger: HostLogger,
+): ActivitySource['run'] {
+  if (task.input !== undefined || !token.id.startsWith(`${src}.`)) return run
+  const names = warnedNames.get(definition) ?? new Set()
+  warnedNames.set(definition, names)
+  const mayWarn = (): boolean => !names.has(src) && names.size < NAMES_MAX
+  if (!mayWarn()) return run
+  return call => {
+    const { idempotencyKey } = call
+    const get = (): string => {
+      if (mayWarn()) {
+        names.add(src)
+        logger.warn(
+          { actor: token.actor, step: src },
+          "a step is repeated without 'input', so after a restore it can get the idempotency key of another item: pass the item as { input }",
+        )
+      }
+      return idempotencyKey
+    }
+    Reflect.defineProperty(call, 'idempotencyKey', { get })
+    return run(call)
+  }
+}
