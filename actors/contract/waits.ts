@@ -136,7 +136,7 @@ const Wait = object(
     /** The actor whose end or reply it waits for. */
     target: string,
     isAsk: boolean,
-    /** The error with which it has ended. */
+    /** The error with which it has ended, or that of its latest attempt or try. */
     failure: object({ name: string, message: string }),
     queue: string,
     computedQueue: computedFromUserData(string),

@@ -63,6 +63,7 @@ export class ShardHost implements Host {
   readonly deadLetterLimiter: DeadLetterLimiter
   readonly loadHistory: LoadHistory
   readonly sourceIntake: SourceIntake
+  readonly suspended: SuspendedActors
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
   readonly #workScan: PendingWorkScan
@@ -100,6 +101,7 @@ export class ShardHost implements Host {
     this.runner = new ActivityRunner(withLock, this, lostAttempts, new CommandsFirst(unstepped))
     this.#workScan = new PendingWorkScan({ ...options, host: this, runner: this.runner, lostAttempts })
     this.sourceIntake = new SourceIntake(options, this)
+    this.suspended = new SuspendedActors(options, this, poisonDetector)
     const listed: readonly (Extension | undefined)[] = [
       // Retention comes first, since the next three read the entries and removals that it adds to a commit.
       this.retention,
@@ -111,7 +113,7 @@ export class ShardHost implements Host {
       poisonLetters,
       conditions,
       redrives,
-      new SuspendedActors(options, this, poisonDetector),
+      this.suspended,
       auditLog,
       this.runner.timersFirst,
       options.features.childEventWarning(options),

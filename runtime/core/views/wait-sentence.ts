@@ -26,6 +26,7 @@ function predicateOf(wait: Wait): string {
   const {
     kind,
     names = [],
+    failure,
     failures = 0,
     forMs = 0,
     target = 'another actor',
@@ -38,7 +39,7 @@ function predicateOf(wait: Wait): string {
     case 'noCode':
       return `waits for the code of ${names[0]}`
     case 'suspended':
-      return `is suspended by a bug (${names[0]}) until ${names[1]}`
+      return failure === undefined ? `is suspended by a bug (${names[0]}) until ${names[1]}` : `is suspended until its code is fixed or it is reset, and now fails${withError(failure)}`
     case 'quarantine':
       return 'is quarantined until it is released'
     case 'deadLetter':
@@ -50,7 +51,7 @@ function predicateOf(wait: Wait): string {
     case 'noWorker':
       return `waits${inQueue}, which has had no worker for ${duration(forMs)}`
     case 'retry':
-      return `has failed ${failures === 1 ? 'once' : counted(failures, 'time')}${time(', and is tried again at')}`
+      return `has failed ${failures === 1 ? 'once' : counted(failures, 'time')}${withError(failure)}${time(', and is tried again at')}`
     case 'cycle':
       return `waits for ${target}, so they wait for each other`
     case 'approval':
@@ -74,13 +75,14 @@ function predicateOf(wait: Wait): string {
     case 'idle':
       return 'waits for an event'
     case 'ended':
-      return wait.failure === undefined ? 'has ended' : failureText(wait.failure, names[0])
+      return failure === undefined ? 'has ended' : `has failed${names[0] === undefined ? '' : ` in ${names[0]}`}${withError(failure)}`
   }
 }
 
-function failureText({ name, message }: NonNullable<Wait['failure']>, step: string | undefined): string {
-  const line = message.slice(0, MESSAGE_CHARS_MAX).split('\n', 1)[0]
-  return `has failed${step === undefined ? '' : ` in ${step}`} with ${name}: ${line}`
+function withError(failure: Wait['failure']): string {
+  if (failure === undefined) return ''
+  const line = failure.message.slice(0, MESSAGE_CHARS_MAX).split('\n', 1)[0]
+  return ` with ${failure.name}: ${line}`
 }
 
 function behind({ ahead, key }: Wait): string {

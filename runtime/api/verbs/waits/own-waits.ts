@@ -27,7 +27,7 @@ export interface WaitDeps {
   readonly bindings: Bindings | undefined
   readonly isPaused: boolean
   /** Absent without a runtime. */
-  readonly host?: Pick<ShardHost, 'queues' | 'runner'>
+  readonly host?: Pick<ShardHost, 'queues' | 'runner' | 'suspended'>
 }
 
 export type Found = Omit<Wait, 'actor' | 'path'> & { readonly step?: string }
@@ -56,7 +56,8 @@ export function ownWaits(record: ActorRecord, deps: WaitDeps, linksMax: number):
       error.cause?.name ?? error.name,
       needsOperator ? 'an operator retries it' : 'its code is fixed',
     ]
-    return { waits: [{ kind: 'suspended', names }], otherwise: IDLE }
+    const failure = deps.host?.suspended.newErrorOf(record)
+    return { waits: [{ kind: 'suspended', names, ...defined({ failure }) }], otherwise: IDLE }
   }
   if (quarantine !== undefined) return { waits: [{ kind: 'quarantine' }], otherwise: IDLE }
   const logic = deps.bindings?.of(record).logic
@@ -181,7 +182,7 @@ function sampleOfTasks(record: ActorRecord, linksMax: number): TaskOf[] {
 function taskWait({ record, invocation, index, task }: TaskOf, { bindings, host }: WaitDeps): Found {
   const { state, attempt, error, dueAt, lease, input } = task
   const binding = bindings?.of(record)
-  const retry = error !== undefined && attempt > 1 && { kind: 'retry' as const, failures: attempt - 1 }
+  const retry = error !== undefined && attempt > 1 && { kind: 'retry' as const, failures: attempt - 1, failure: { name: error.name, message: error.message } }
   const until = Number.isFinite(dueAt) ? { until: dueAt } : {}
   switch (state) {
     case 'parked':

@@ -12,6 +12,7 @@ import type { Command } from '../../../../actors/model/command.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import { unstoredKeyIn } from '../../../../actors/model/unstored-result.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
 import type { Chooser, Extension, Host, Steps } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'
@@ -22,11 +23,15 @@ import { repeatableCall } from '../step/repeated-call.js'
 
 /** Actors that are tried in one turn. Each try may replay a workflow. */
 const TRIES_PER_TURN = 8
+const NEW_ERRORS_MAX = 10_000
 
 export class SuspendedActors implements Extension {
   readonly #journal: ShardOptions['journal']
   readonly #bindings: ShardOptions['bindings']
+  readonly #logger: ShardOptions['logger']
   readonly #host: Host
+  /** By the position of a suspension: the error of its latest try, if that is not the stored one. */
+  readonly #newErrors = new BoundedMap<number, ErrorValue | undefined>(NEW_ERRORS_MAX)
   readonly #poisonDetector: Chooser | undefined
   /** An actor that was suspended after this position has failed under the present code. */
   readonly #ownedFrom: number
@@ -39,12 +44,13 @@ export class SuspendedActors implements Extension {
   #isStopped = false
 
   constructor(
-    { journal, bindings }: Pick<ShardOptions, 'journal' | 'bindings'>,
+    { journal, bindings, logger }: Pick<ShardOptions, 'journal' | 'bindings' | 'logger'>,
     host: Host,
     poisonDetector: Chooser | undefined,
   ) {
     this.#journal = journal
     this.#bindings = bindings
+    this.#logger = logger
     this.#host = host
     this.#poisonDetector = poisonDetector
     this.#ownedFrom = journal.position
@@ -86,7 +92,7 @@ export class SuspendedActors implements Extension {
     const actor = open.tryActor(target)
     if (actor === undefined || !this.#isToBeTried(actor.record)) return undefined
     const command = tryCommand(actor.record)
-    if (!this.#deferTry(actor.record) && remainingBug(actor, command, open) === undefined) return command
+    if (!this.#deferTry(actor.record) && this.#try(actor, command, open) === undefined) return command
     this.#tried.add(target)
     return undefined
   }
@@ -99,7 +105,7 @@ export class SuspendedActors implements Extension {
     // The actor may have changed since the scan has read it.
     if (command.sender === command.target && (suspension === undefined || suspension.needsOperator))
       return true
-    const bug = suspension && remainingBug(actor, command, open)
+    const bug = suspension && this.#try(actor, command, open)
     // A try cannot find an error that the function of a step has thrown, which has left no command.
     const repeat = repeatCommand(
       actor,
@@ -121,6 +127,28 @@ export class SuspendedActors implements Extension {
 
   stop(): void {
     this.#isStopped = true
+  }
+
+  /** The error of the actor's latest try, unless it is the one that has suspended the actor. */
+  newErrorOf({ quarantine }: ActorRecord): ErrorValue | undefined {
+    return quarantine?.suspension && this.#newErrors.get(quarantine.suspension.position)
+  }
+
+  /** Like `remainingBug`, and reports a new error, since the stored one may be fixed already. */
+  #try(actor: ActorInstance, command: Command, open: OpenCommit): ErrorValue | undefined {
+    const error = remainingBug(actor, command, open)
+    const { address, quarantine } = actor.record
+    const suspension = quarantine?.suspension
+    if (error === undefined || suspension === undefined) return error
+    const { name, message } = error
+    const isNew = message !== suspension.error.message
+    if (isNew && message !== this.newErrorOf(actor.record)?.message)
+      this.#logger.warn(
+        { actor: address, error },
+        'an actor stays suspended, now by another error: deploy code that fits its history, including any steps of catch and finally blocks, or reset it',
+      )
+    this.#newErrors.keep(suspension.position, isNew ? { name, message } : undefined)
+    return error
   }
 
   /** If held events have asynchronous schemas, submits the try after them, since a step cannot wait. Returns whether it does. */

@@ -420,3 +420,39 @@ test('after a kill, no attempt begins before all released commands are stepped',
   assert.deepEqual(effects, { canceled: ['charge', 'refund'], late: ['charge'], paid: ['charge', 'ship'] })
   assertRefolds(rt)
 })
+
+test('if a bug has run a finally block, why and the log say that the fix does not fit, and a patch resumes the run', async t => {
+  let code: 'broken' | 'fixed' | 'patched' = 'broken'
+  const effects: string[] = []
+  const effect = (name: string) => step(name, () => effects.push(name))
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    *run({ patched }) {
+      yield* effect('lock')
+      try {
+        if (code === 'broken') throw new TypeError('no zip')
+        if (code === 'patched' && !patched('zip')) for (const name of ['unlock', 'lock']) yield* effect(name)
+        yield* effect('ship')
+      } finally {
+        yield* effect('unlock')
+      }
+    },
+  })
+  const logger = listeningLogger()
+  const rt = new VirtualTimeRuntime({ actors: [order], logger })
+  t.after(() => rt.stop())
+  async function deploy(next: typeof code): Promise<string> {
+    code = next
+    await rt.crash()
+    await rt.advance(0)
+    return (await rt.engine.service.api.why({ address: 'order/o' }))!.sentence
+  }
+  await rt.actor(order, 'o').start()
+  await rt.advance(0)
+  assert.match(await deploy('broken'), /by a bug \(TypeError\)/)
+  assert.match(await deploy('fixed'), /reset.*history has 'unlock' next.*patched/)
+  assert.equal(logger.logged.filter(line => line.includes('stays suspended')).length, 1)
+  assert.equal(await deploy('patched'), 'has ended')
+  assert.deepEqual(effects, ['lock', 'unlock', 'lock', 'ship', 'unlock'])
+})
