@@ -376,6 +376,10 @@ export function stepIn(tool: string, work: unknown): Step<unknown> {
   if (typeof step?.next === 'function' && Symbol.iterator in step) return step
   // Its rejection must not end the process.
   if (types.isPromise(step)) step.catch(() => {})
+  if (tool === 'undo' && step === undefined)
+    throw new WorkflowMistake(
+      'undo: its function has returned no step: write undo(() => step(…)) without braces, or undo(function* () { yield* step(…) })',
+    )
   const found = typeof work === 'function' ? inspect(work) : inspect(work, { depth: 0 })
   throw new WorkflowMistake(
     `${tool}: expected a generator function or a step, found ${found}: write yield* ${tool}(function* () { … })`,

@@ -144,3 +144,11 @@ test('explore finds no crash, failure or cancellation after which an unshipped o
   }))
   assert.deepEqual(statuses, new Set(['done', 'error', 'stopped']))
 })
+
+test('a compensation that does not return its step is told so', () => {
+  const run = start(function* ({ refund, charge }) {
+    yield* undo((() => void refund()) as never)
+    yield* charge()
+  })
+  assert.throws(() => fail(run, 'charge'), /undo: its function has returned no step.*without braces/)
+})
