@@ -191,7 +191,7 @@ for (const open of [embedded, cluster])
     }
     const cli = async (...args: string[]) =>
       timeless((await perdure(undefined, ...args, ...host.flags)).stdout)
-    const FAILS = 'notify has failed once, and is tried again at TIME'
+    const FAILS = 'notify has failed once with Error: busy, and is tried again at TIME'
 
     await t.test('an event, a timer, an approval', async () => {
       await Promise.all([start('review/r'), start('door/d'), start('nap/n')])
@@ -330,7 +330,8 @@ for (const open of [embedded, cluster])
     await t.test('missing code, and keys and queues that may come from redacted fields', async () => {
       await start('routed/r', { tenant: 'acme' })
       await says('routed/r', "pack waits in the queue 'acme', which has had no worker for a while")
-      runtime = await host.start([...actors, clerk, nap('2')], { ...options, redact: ['tenant', 'by'] })
+      runtime = await host.start([...actors, clerk, nap('2')], { ...options, redact: ['tenant', 'by', 'message'] })
+      await says('order/o', `parcel › ${FAILS.replace('busy', '[redacted]')}`)
       await says('nap/n', 'waits for the code of nap@1')
       await says('routed/r', "pack waits in the queue '[redacted]', which has had no worker for a while")
       await says('sync/s5', "push waits under a limit (1 at once), behind 3 others of the key '[redacted]'")
