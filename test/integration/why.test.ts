@@ -330,7 +330,10 @@ for (const open of [embedded, cluster])
     await t.test('missing code, and keys and queues that may come from redacted fields', async () => {
       await start('routed/r', { tenant: 'acme' })
       await says('routed/r', "pack waits in the queue 'acme', which has had no worker for a while")
-      runtime = await host.start([...actors, clerk, nap('2')], { ...options, redact: ['tenant', 'by', 'message'] })
+      runtime = await host.start([...actors, clerk, nap('2')], {
+        ...options,
+        redact: ['tenant', 'by', 'message'],
+      })
       await says('order/o', `parcel › ${FAILS.replace('busy', '[redacted]')}`)
       await says('nap/n', 'waits for the code of nap@1')
       await says('routed/r', "pack waits in the queue '[redacted]', which has had no worker for a while")

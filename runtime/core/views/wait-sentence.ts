@@ -39,7 +39,9 @@ function predicateOf(wait: Wait): string {
     case 'noCode':
       return `waits for the code of ${names[0]}`
     case 'suspended':
-      return failure === undefined ? `is suspended by a bug (${names[0]}) until ${names[1]}` : `is suspended until its code is fixed or it is reset, and now fails${withError(failure)}`
+      return failure === undefined
+        ? `is suspended by a bug (${names[0]}) until ${names[1]}`
+        : `is suspended until its code is fixed or it is reset, and now fails${withError(failure)}`
     case 'quarantine':
       return 'is quarantined until it is released'
     case 'deadLetter':
@@ -75,7 +77,9 @@ function predicateOf(wait: Wait): string {
     case 'idle':
       return 'waits for an event'
     case 'ended':
-      return failure === undefined ? 'has ended' : `has failed${names[0] === undefined ? '' : ` in ${names[0]}`}${withError(failure)}`
+      return failure === undefined
+        ? 'has ended'
+        : `has failed${names[0] === undefined ? '' : ` in ${names[0]}`}${withError(failure)}`
   }
 }
 

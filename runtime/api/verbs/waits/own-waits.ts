@@ -182,7 +182,12 @@ function sampleOfTasks(record: ActorRecord, linksMax: number): TaskOf[] {
 function taskWait({ record, invocation, index, task }: TaskOf, { bindings, host }: WaitDeps): Found {
   const { state, attempt, error, dueAt, lease, input } = task
   const binding = bindings?.of(record)
-  const retry = error !== undefined && attempt > 1 && { kind: 'retry' as const, failures: attempt - 1, failure: { name: error.name, message: error.message } }
+  const retry = error !== undefined &&
+    attempt > 1 && {
+      kind: 'retry' as const,
+      failures: attempt - 1,
+      failure: { name: error.name, message: error.message },
+    }
   const until = Number.isFinite(dueAt) ? { until: dueAt } : {}
   switch (state) {
     case 'parked':

@@ -169,7 +169,12 @@ export class ActivityRunner {
   readonly #interrupted = new Set<Address>()
   #idleListener: (() => void) | undefined
 
-  constructor(options: RunnerOptions, host: RunnerHost, lostAttempts: LostAttempts, commandsFirst: CommandsFirst) {
+  constructor(
+    options: RunnerOptions,
+    host: RunnerHost,
+    lostAttempts: LostAttempts,
+    commandsFirst: CommandsFirst,
+  ) {
     const { clock, limits, logger, hooks, followers, journal } = options
     this.#options = options
     this.#host = host

@@ -41,7 +41,8 @@ export function seedActor(draft: Draft, origin: unknown, input: unknown): void {
 /** Counts a call that starts actors, and returns what their seeds derive from. Undefined if the caller has no seed. */
 export function nextKeySeed(draft: Draft, src: string, tasks: Invocation['tasks'] = []): string | undefined {
   if (draft.record.keys === undefined) return undefined
-  const hash = tasks.length === 1 ? draft.decisions.prefixHash(shortHash([itemsOf(tasks)[0]?.input])) : undefined
+  const hash =
+    tasks.length === 1 ? draft.decisions.prefixHash(shortHash([itemsOf(tasks)[0]?.input])) : undefined
   const call = countCall(draft, src, hash)
   return call && seedOf([call.seed, src, call.count, hash])
 }
