@@ -89,7 +89,8 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
 
 function touch(files: JournalFiles, text: string): void {
   const isReplaced = unlessFails(() => holderText(files) !== text)
-  if (isReplaced !== true) unlessFails(() => utimesSync(files.holder, new Date(), new Date()))
+  const seconds = Date.now() / 1000
+  if (isReplaced !== true) unlessFails(() => utimesSync(files.holder, seconds, seconds))
 }
 
 /** The last holder file that did not change while it was watched, with its time. It is not watched again. */
