@@ -20,10 +20,12 @@ export function editedRecord<Parts extends EditedParts>(
   logic: ActorLogic,
   was: OutlinedCode | undefined,
   is: OutlinedCode | undefined,
+  isRollback: boolean,
 ): Parts {
   if (was && is && was.kind !== is.kind) throw new Error(`it was a ${was.kind}, and is a ${is.kind} now`)
   for (const { src } of [...record.invocations.filter(({ inline }) => !inline), ...record.children]) {
-    if (logic.source(src) === undefined) throw new Error(`'${src}' is in progress, but was removed`)
+    if (logic.source(src) === undefined)
+      throw new Error(`'${src}' is in progress, but was removed or renamed`)
     const [before, now] = [was, is].map(code => kindOf(code?.source(src), false))
     if (before !== undefined && now !== undefined && before !== now)
       throw new Error(`'${src}' is in progress, but its kind, 'once' or 'queue' has changed`)
@@ -31,7 +33,7 @@ export function editedRecord<Parts extends EditedParts>(
   const machine = machineOf(logic)
   if (machine !== undefined && drawnAs(machine).kind === 'machine') {
     const context = withNewFields(readStored(record.state).context, machine.config.context, was?.context)
-    const edited = inEditedMachine(record, context, was?.machine ?? machine, machine)
+    const edited = inEditedMachine(record, context, was?.machine ?? machine, machine, isRollback)
     return { ...record, ...edited, state: logic.encode(logic.decode(edited.state)) }
   }
   if (is?.kind !== 'store' || typeof is.context !== 'object') return record

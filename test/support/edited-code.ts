@@ -22,6 +22,8 @@ type Order = ActorDefinition<AnyStateMachine>
 export const HOUR_MS = 3_600_000
 
 export interface OrderEdit {
+  readonly id?: string
+  readonly actions?: object
   readonly context?: object
   readonly on?: object
   readonly open?: object
@@ -40,9 +42,9 @@ export function flakyCharge(policy: ActivityOptions = {}) {
 }
 
 /** It is open for ten hours, and `PAY` charges it. */
-export function orderWith({ context, on, open, states, policy, actors, options }: OrderEdit = {}): Order {
+export function orderWith({ id = 'order', actions, context, on, open, states, policy, actors, options }: OrderEdit = {}): Order {
   const config = {
-    id: 'order',
+    id,
     context: { total: 5, address: { city: 'Oslo' }, ...context },
     initial: 'open',
     states: {
@@ -55,8 +57,9 @@ export function orderWith({ context, on, open, states, policy, actors, options }
   }
   const machine: AnyStateMachine = createMachine(config as never, {
     actors: { charge: flakyCharge(policy), ...actors },
+    actions: { ...actions },
   })
-  return defineMachine({ machine, version: '1', ...options })
+  return defineMachine({ machine, type: 'order', version: '1', ...options })
 }
 
 export class Deploys {

@@ -71,10 +71,17 @@ function invokeConfig(invoke: Outline): object {
 
 function transitionConfigs(given: Outline): object[] {
   return itemsOf(given).map(item => {
-    const { target, guard } = typeof item === 'string' ? { target: item, guard: undefined } : item
-    const name = textOf(typeof guard === 'object' ? guard.type : guard)
-    return defined({ target: target && itemsOf(target).map(textOf), guard: guard && (name ?? 'inline') })
+    const { target, guard, actions }: Branch = typeof item === 'string' ? { target: item } : item
+    return defined({
+      target: target && itemsOf(target).map(textOf),
+      guard: guard && (nameOf(guard) ?? 'inline'),
+      actions: actions && itemsOf(actions).flatMap(action => nameOf(action) ?? []),
+    })
   })
+}
+
+function nameOf(guardOrAction: Outline): string | undefined {
+  return textOf(typeof guardOrAction === 'object' ? guardOrAction.type : guardOrAction)
 }
 
 /** An outline holds strings as JSON, and other values as they are printed. */

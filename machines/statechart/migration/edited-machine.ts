@@ -6,10 +6,10 @@
 
 import { encode } from '../../../actors/codec/codec.js'
 import type { PlainRecord, Timer } from '../../../actors/model/record.js'
-import { readStored, storedNodes } from '../interpreter/stored-state.js'
-import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
-import { type Delay, delaysOf, movedTimer, pair, SAME_DELAY } from './pairing.js'
-import { finishedState, isAfterTimer, knownHistory } from './resume-machine.js'
+import { type Rest, readStored, storedNodes } from '../interpreter/stored-state.js'
+import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
+import { type Delay, delaysOf, matchDelays, movedTimer, pair, pathOf } from './pairing.js'
+import { finishedState, isAfterTimer } from './resume-machine.js'
 
 type Parts = Pick<PlainRecord, 'state' | 'timers' | 'invocations' | 'children'>
 type Nodes = readonly AnyStateNode[]
@@ -20,29 +20,70 @@ export function inEditedMachine(
   context: unknown,
   from: AnyStateMachine,
   to: AnyStateMachine,
+  isRollback: boolean,
 ): Parts {
   const { value, rest } = readStored(record.state)
   const [was, is] = [storedNodes(from, value), storedNodes(to, value)]
   if (finishedState(is) !== undefined && finishedState(was) === undefined)
     throw new Error(`its state ${JSON.stringify(value)} is final now`)
   const ids = invokeIds(record, was, is)
+  const olds = delaysOf(was, from.implementations.delays)
+  const delays = matchDelays(olds, delaysOf(is, to.implementations.delays))
+  assertEntered(delays.added, 'after', was)
   const children = rest.children?.map(([id, ...more]) => [ids.get(id) ?? id, ...more])
   return {
-    state: encode([value, context, { ...rest, children, history: knownHistory(to, rest.history) }]),
-    timers: keptTimers(
-      record.timers,
-      delaysOf(was, from.implementations.delays),
-      delaysOf(is, to.implementations.delays),
-    ),
+    state: encode([value, context, { ...rest, children, history: keptHistory(rest.history, from, to) }]),
+    timers: keptTimers(record.timers, olds, delays, isRollback),
     invocations: record.invocations.map(running => ({ ...running, id: ids.get(running.id) ?? running.id })),
     children: record.children,
   }
 }
 
+/** A new region or substate becomes active without being entered, so it would wait forever for its own work. */
+function assertEntered(added: readonly { readonly state: string }[], kind: string, was: Nodes): void {
+  const idle = added.find(({ state }) => !was.some(node => pathOf(node) === state))
+  if (idle !== undefined)
+    throw new Error(`the new state ${idle.state} would be active, but its '${kind}' would not begin`)
+}
+
+/** What history states remember, under the ids of the machine `to`. */
+function keptHistory(history: Rest['history'], from: AnyStateMachine, to: AnyStateMachine): Rest['history'] {
+  const successor = (id: string) => counterpart(statesById(from).get(id), to)
+  const isNewHistory = (node: AnyStateNode) =>
+    node.type === 'history' && counterpart(node, from)?.type !== 'history'
+  const entries = Object.entries(history ?? {}).flatMap(([id, remembered]) => {
+    const node = successor(id)
+    if (node?.type !== 'history') {
+      if (![...statesById(to).values()].some(isNewHistory)) return []
+      throw new Error(`its history state '${id}' was renamed or replaced`)
+    }
+    const lost = remembered.find(state => successor(state) === undefined)
+    if (lost !== undefined)
+      throw new Error(`its history state '${id}' remembers '${lost}', which was removed or renamed`)
+    return [[node.id, remembered.map(state => successor(state)!.id)]]
+  })
+  return Object.fromEntries(entries)
+}
+
+/** The state of `machine` with the same path, or else with the same id. */
+function counterpart(node: AnyStateNode | undefined, machine: AnyStateMachine): AnyStateNode | undefined {
+  if (node === undefined) return undefined
+  const atPath = node.path.reduce<AnyStateNode | undefined>(
+    (parent, key) => parent?.states[key],
+    machine.root,
+  )
+  return atPath ?? statesById(machine).get(node.id)
+}
+
 /** The new id of each invocation in progress, by its old id. */
 function invokeIds({ invocations, children }: Parts, was: Nodes, is: Nodes): ReadonlyMap<string, string> {
   const olds = invokesOf(was)
-  const { successors } = pair(olds, invokesOf(is), [({ id, name }) => `${id} ${name}`, ({ name }) => name])
+  const { successors, added } = pair(olds, invokesOf(is), [
+    ({ id, name }) => `${id} ${name}`,
+    ({ state, name }) => `${state} ${name}`,
+    ({ name }) => name,
+  ])
+  assertEntered(added, 'invoke', was)
   const ids = new Map<string, string>()
   for (const running of [...invocations, ...children]) {
     const old = olds.find(({ id }) => id === running.id)
@@ -60,11 +101,12 @@ function invokeIds({ invocations, children }: Parts, was: Nodes, is: Nodes): Rea
 }
 
 /** Inline logic is named by its index in the state, which another invoke may take. So its id, or else the number of invokes, must stay too. */
-function invokesOf(nodes: Nodes): { readonly id: string; readonly name: string }[] {
-  return nodes.flatMap(({ invoke }) =>
-    invoke.map(({ id, src }) => {
-      if (!String(src).startsWith('xstate.invoke.')) return { id, name: String(src) }
-      return { id, name: `${src} ${src === `xstate.invoke.${id}` ? invoke.length : id}` }
+function invokesOf(nodes: Nodes): Readonly<Record<'id' | 'state' | 'name', string>>[] {
+  return nodes.flatMap(node =>
+    node.invoke.map(({ id, src }) => {
+      const state = pathOf(node)
+      if (!String(src).startsWith('xstate.invoke.')) return { id, state, name: String(src) }
+      return { id, state, name: `${src} ${src === `xstate.invoke.${id}` ? node.invoke.length : id}` }
     }),
   )
 }
@@ -72,17 +114,20 @@ function invokesOf(nodes: Nodes): { readonly id: string; readonly name: string }
 function keptTimers(
   timers: readonly Timer[],
   olds: readonly Delay[],
-  news: readonly Delay[],
+  { successors, added, ambiguous }: ReturnType<typeof matchDelays>,
+  isRollback: boolean,
 ): readonly Timer[] {
-  const { successors, added } = pair(olds, news, SAME_DELAY)
   return timers.flatMap(timer => {
     if (!isAfterTimer(timer)) return timer
     const old = olds.find(({ id }) => id === timer.id)
-    const next = old && successors.get(old)
-    if (old !== undefined && next !== undefined) return movedTimer(timer, old, next)
-    // Dropping the timer might lose a deadline, and keeping it might take the new transition too early.
-    if (old === undefined || added.some(({ state }) => state === old.state))
-      throw new Error(`its timer '${timer.id}' is running, but no 'after' has its delay or its target`)
-    return []
+    if (old !== undefined && !ambiguous.has(old)) {
+      const next = successors.get(old)
+      if (next !== undefined) return movedTimer(timer, old, next)
+      // No later deploy brings a canceled timer back, so only the rollback of a new `after` cancels one.
+      if (isRollback && added.length === 0) return []
+    }
+    throw new Error(
+      `its timer '${timer.id}' is running, but its 'after' was removed or cannot be told from another`,
+    )
   })
 }

@@ -27,12 +27,20 @@ export function pair<Item>(
 export interface Delay {
   /** The id of its timer, and the type of its event. */
   readonly id: string
+  /** The path of its state. */
   readonly state: string
   /** Its key under `after`: a number or a name. */
   readonly key: unknown
   /** NaN if a function computes it. */
   readonly ms: number
   readonly targets: string
+  /** The names of its actions. */
+  readonly actions: string
+}
+
+/** Identifies a state across edits. Its id does not, since that changes with the `id` of the state or the machine. */
+export function pathOf({ path }: AnyStateNode): string {
+  return JSON.stringify(path)
 }
 
 /** The delays of these states. A delay with several guarded transitions is one timer. */
@@ -40,21 +48,56 @@ export function delaysOf(
   nodes: readonly AnyStateNode[],
   named: Readonly<Record<string, unknown>> = {},
 ): Delay[] {
-  return nodes.flatMap(({ id: state, after }) =>
-    [...new Map(after.map(({ eventType, delay }) => [eventType, delay]))].map(([id, key]) => {
-      const targets = after.flatMap(({ eventType, target = [] }) => (eventType === id ? target : []))
+  return nodes.flatMap(node =>
+    [...new Map(node.after.map(({ eventType, delay }) => [eventType, delay]))].map(([id, key]) => {
+      const transitions = node.after.filter(({ eventType }) => eventType === id)
+      const targets = transitions.flatMap(({ target = [] }) => target.map(pathOf)).join()
+      const actions = transitions
+        .flatMap(transition => transition.actions)
+        .flatMap(action => (typeof action === 'string' ? action : (Object(action).type ?? [])))
+        .join()
       const ms = Number(typeof key === 'string' ? named[key] : key)
-      return { id, state, key, ms, targets: targets.map(target => target.id).join() }
+      return { id, state: pathOf(node), key, ms, targets, actions }
     }),
   )
 }
 
-/** The targets come first, since one delay of a state may get the duration that another one had. */
-export const SAME_DELAY: readonly ((delay: Delay) => string)[] = [
-  ({ id, targets }) => `${id} ${targets}`,
+/** What a delay does comes first, since it may get the duration that another one had. */
+const SAME_DELAY: readonly ((delay: Delay) => string)[] = [
+  ({ state, targets, actions }) => `${state} ${targets} ${actions}`,
+  ({ key, targets, actions }) => `${key} ${targets} ${actions}`,
   ({ state, targets }) => `${state} ${targets}`,
-  ({ id }) => id,
+  ({ state, key }) => `${state} ${key}`,
 ]
+
+interface DelayPairs extends Pairs<Delay> {
+  /** The old delays for which another successor is as likely. */
+  readonly ambiguous: ReadonlySet<Delay>
+}
+
+/** Delays that look alike are paired by their order if their number is the same, and else by their duration. */
+export function matchDelays(olds: readonly Delay[], news: readonly Delay[]): DelayPairs {
+  const successors = new Map<Delay, Delay>()
+  const ambiguous = new Set<Delay>()
+  const added = new Set(news)
+  for (const likeness of SAME_DELAY)
+    for (const group of new Set(olds.map(likeness))) {
+      const was = olds.filter(old => !successors.has(old) && likeness(old) === group)
+      const is = [...added].filter(delay => likeness(delay) === group)
+      const byKey = pair(was, is, [({ key }) => key]).successors
+      const isShifted = was.length === is.length && byKey.size < was.length
+      const found = isShifted ? new Map(was.map((old, index) => [old, is[index]!])) : byKey
+      const isClear =
+        found.size === Math.min(was.length, is.length) &&
+        [...byKey].every(([old, next]) => found.get(old) === next)
+      if (!isClear) for (const old of was) ambiguous.add(old)
+      for (const [old, next] of found) {
+        successors.set(old, next)
+        added.delete(next)
+      }
+    }
+  return { successors, added: [...added], ambiguous }
+}
 
 /** When the actor entered the timer's state. NaN if that is not known. */
 export function enteredAt({ event, dueAt }: Timer, delay: Delay): number {

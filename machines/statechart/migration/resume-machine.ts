@@ -18,7 +18,7 @@ import type { StoredChild } from '../interpreter/stored-state.js'
 import { type Rest, readStored, storedNodes } from '../interpreter/stored-state.js'
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
 import { machineOf } from '../machine-of.js'
-import { type Delay, delaysOf, enteredAt, movedTimer, pair, SAME_DELAY } from './pairing.js'
+import { type Delay, delaysOf, enteredAt, matchDelays, movedTimer, pair } from './pairing.js'
 
 export interface MigratedState {
   /** Absent: the value that the actor has. */
@@ -195,9 +195,11 @@ function pairDelays(
   const olds = delaysOf(from.nodes, machineOf(from.logic)?.implementations.delays)
   // In edition 1, a changed delay begins again.
   const countsFromEntry = editionOf(step) === 2
-  const sameKeys = countsFromEntry ? SAME_DELAY : [({ id }: Delay) => id]
-  const same = pair(olds, delaysOf(to.nodes, named), [...sameKeys, ({ key }) => key])
-  const running = olds.filter(
+  const news = delaysOf(to.nodes, named)
+  const matched = countsFromEntry ? matchDelays(olds, news) : pair(olds, news, [({ id }) => id])
+  const unmatched = olds.filter(old => !matched.successors.has(old))
+  const same = pair(unmatched, matched.added, [({ key }) => key])
+  const running = unmatched.filter(
     old => !same.successors.has(old) && record.timers.some(({ id }) => id === old.id),
   )
   const similar = pair(
@@ -207,7 +209,8 @@ function pairDelays(
   )
   const timers = record.timers.flatMap(timer => {
     const old = olds.find(({ id }) => id === timer.id)
-    const next = old && (same.successors.get(old) ?? similar.successors.get(old))
+    const next =
+      old && (matched.successors.get(old) ?? same.successors.get(old) ?? similar.successors.get(old))
     if (old === undefined || next === undefined) return []
     if (!countsFromEntry) return { ...timer, id: next.id, event: { type: next.id } }
     const moved = movedTimer(timer, old, next)
@@ -225,10 +228,7 @@ function pairDelays(
 }
 
 /** What history states remember, as far as the new machine has those states. */
-export function knownHistory(
-  machine: AnyStateMachine,
-  history: Rest['history'] = {},
-): NonNullable<Rest['history']> {
+function knownHistory(machine: AnyStateMachine, history: Rest['history'] = {}): NonNullable<Rest['history']> {
   const states = statesById(machine)
   return Object.fromEntries(
     Object.entries(history).filter(

@@ -188,6 +188,13 @@ export class Bindings {
     return this.#earlier.get(typeOf(address))?.get(version)?.get(generation)
   }
 
+  /** Whether the present structure was first deployed before the one with which an outdated actor took its last step. */
+  isRolledBack({ address, version, generation }: ActorVersion): boolean {
+    const type = typeOf(address)
+    const generations = [...(this.#earlier.get(type)?.get(version)?.keys() ?? [])]
+    return generations.indexOf(this.stateOf(type, version)?.generation) < generations.indexOf(generation)
+  }
+
   stateOf(type: string, version: string): VersionState | undefined {
     return this.#states.get(`${type}@${version}`)
   }

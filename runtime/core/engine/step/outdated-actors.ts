@@ -40,7 +40,7 @@ export function fitted<Parts extends VersionedParts>(
   try {
     const { logic, behavior } = bindings.find(type, version, srcs, address)
     const [was, is] = [bindings.outlineOf(record), behavior.outline()].map(root => outlinedCode(root, srcs))
-    return editedRecord(record, logic, was, is)
+    return editedRecord(record, logic, was, is, bindings.isRolledBack(record))
   } catch (cause) {
     return new Error(
       `it does not fit the edited ${type}@${version}: ${toErrorValue(cause).message}. ` +

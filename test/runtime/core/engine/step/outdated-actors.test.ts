@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { assign } from 'xstate'
 import { activity, connect, createRuntime } from '../../../../../runtime/index.js'
 import { Deploys, flakyCharge, HOUR_MS, type OrderEdit, orderWith } from '../../../../support/edited-code.js'
 
@@ -34,10 +35,61 @@ test('an edit is one entry; states before it are unavailable, and readers go on 
 
 const charging = (invoke: object): OrderEdit => ({ states: { charging: { invoke } } })
 const inline = { src: flakyCharge(), onDone: 'paid' }
+const note = (text: string) => assign({ notes: ({ context }) => [...context.notes, text] })
+const reminders = (hours: readonly number[], actions: readonly unknown[]): OrderEdit => ({
+  context: { notes: [] },
+  on: { OK: 'paid' },
+  actions: { first: note('first'), second: note('second') },
+  open: { after: Object.fromEntries(hours.map((hour, at) => [hour * HOUR_MS, { actions: actions[at] }])) },
+})
+const unnamed = [note('first'), note('second')]
+const remembering = (state: string, history = 'last'): OrderEdit => ({
+  on: { HOLD: 'review' },
+  open: {
+    initial: 'new',
+    states: { new: { on: { NEXT: state } }, [state]: {}, [history]: { type: 'history' } },
+  },
+  states: { review: { on: { OK: 'paid', BACK: `open.${history}` } } },
+})
+const regions = (more: object): OrderEdit => ({
+  on: { OK: 'paid' },
+  open: { type: 'parallel', states: { packing: {}, ...more } },
+})
 const UNFIT: readonly (readonly [string, OrderEdit, OrderEdit, string, RegExp])[] = [
   ['a removed state', REVIEW, {}, 'HOLD', /review/],
   ['a state that became final', REVIEW, { states: { review: { type: 'final' } } }, 'HOLD', /final now/],
   ['a timer without its after', after(1, 'paid'), after(5), 'X', /timer .* is running/],
+  ['a removed after', after(1, 'paid'), { open: { after: {} } }, 'X', /timer .* is running/],
+  [
+    'a delay that went to a similar after',
+    reminders([1, 2], unnamed),
+    reminders([2, 3], unnamed),
+    'X',
+    /cannot be told/,
+  ],
+  [
+    'a renamed state in a history',
+    remembering('a'),
+    remembering('b'),
+    'NEXT HOLD',
+    /remembers 'order.open.a'/,
+  ],
+  ['a renamed history state', remembering('a'), remembering('a', 'recent'), 'NEXT HOLD', /was renamed/],
+  [
+    'a new region with an invoke',
+    regions({}),
+    regions({ b: { invoke: { src: 'charge' } } }),
+    'X',
+    /'invoke' would not/,
+  ],
+  ['a new region with an after', regions({}), regions({ b: { after: { 5: {} } } }), 'X', /'after' would not/],
+  [
+    'a new id above an inline invoke',
+    charging(inline),
+    { ...charging(inline), id: 'new' },
+    'PAY',
+    /in progress/,
+  ],
   ['a removed invoke', {}, charging([]), 'PAY', /'charge' is in progress/],
   [
     'an inline invoke that has lost its index',
@@ -54,7 +106,7 @@ for (const [name, before, edit, event, reason] of UNFIT)
   test(`${name} suspends the actor, and a rollback resumes it with its commands`, async t => {
     const site = new Deploys(t)
     await site.deploy(orderWith(before))
-    await site.send('o', event)
+    await site.send('o', ...event.split(' '))
     assert.match(site.differences(orderWith(edit)).join(), reason)
     await site.deploy(orderWith(edit))
     await site.actor('o').send({ type: 'OK' }, { id: site.id })
@@ -66,6 +118,56 @@ for (const [name, before, edit, event, reason] of UNFIT)
     await site.runtime.advance('1h')
     assert.equal((await site.state('o')).value, 'paid')
     assert.deepEqual(site.differences(), [])
+  })
+
+const nested = (inner: object, outer: object): OrderEdit => ({
+  open: { initial: 'a', states: { a: inner }, ...outer },
+})
+const MOVED: Readonly<Record<string, readonly [OrderEdit, OrderEdit]>> = {
+  'their states gain ids': [
+    {},
+    { open: { id: 'a' }, states: { charging: { id: 'b', invoke: { src: 'charge', onDone: 'paid' } } } },
+  ],
+  'the id of the machine changes': [{}, { id: 'new' }],
+  'an after moves to the parent': [nested(after(10, '#order.expired').open, { after: {} }), nested({}, {})],
+  'an after is turned on again': [{ open: { after: { [10 * HOUR_MS]: {} } } }, {}],
+}
+
+for (const [name, [before, edit]] of Object.entries(MOVED))
+  test(`timers and calls go on when ${name}`, async t => {
+    const site = new Deploys(t)
+    await site.deploy(orderWith(before))
+    await site.send('o')
+    await site.send('busy', 'PAY')
+    await site.deploy(orderWith(edit))
+    await site.runtime.advance('10h')
+    assert.deepEqual([(await site.state('o')).value, (await site.state('busy')).value], ['expired', 'paid'])
+  })
+
+test('a history state keeps its memory when the id of the machine changes', async t => {
+  const site = new Deploys(t)
+  await site.deploy(orderWith(remembering('a')))
+  await site.send('o', 'NEXT', 'HOLD')
+  await site.deploy(orderWith({ ...remembering('a'), id: 'new' }))
+  await site.send('o', 'BACK')
+  assert.deepEqual((await site.state('o')).value, { open: 'a' })
+})
+
+for (const options of [{}, migrating])
+  test(`each reminder runs once when ${options === migrating ? 'an upgrade' : 'an edit'} gives one the delay of another`, async t => {
+    const site = new Deploys(t)
+    const [names, keys] = [
+      ['first', 'second'],
+      ['reminded', 'new'],
+    ]
+    await site.deploy(orderWith(reminders([1, 2], names)))
+    await site.send('reminded')
+    await site.runtime.advance('1h')
+    await site.send('new')
+    await site.deploy(orderWith({ ...reminders([2, 3], names), options }))
+    if (options === migrating) for (const key of keys) await site.actor(key).upgrade({ id: site.id })
+    await site.runtime.advance('4h')
+    for (const key of keys) assert.deepEqual((await site.state(key)).context.notes, names)
   })
 
 test('an actor that does not fit can be terminated and erased', async t => {
