@@ -42,7 +42,17 @@ export function flakyCharge(policy: ActivityOptions = {}) {
 }
 
 /** It is open for ten hours, and `PAY` charges it. */
-export function orderWith({ id = 'order', actions, context, on, open, states, policy, actors, options }: OrderEdit = {}): Order {
+export function orderWith({
+  id = 'order',
+  actions,
+  context,
+  on,
+  open,
+  states,
+  policy,
+  actors,
+  options,
+}: OrderEdit = {}): Order {
   const config = {
     id,
     context: { total: 5, address: { city: 'Oslo' }, ...context },
@@ -76,13 +86,13 @@ export class Deploys {
     })
   }
 
-  async deploy(definition: AnyDefinition): Promise<void> {
+  async deploy(definition: AnyDefinition, digestEvery = 1): Promise<void> {
     const now = this.runtime && new Date(this.runtime.clock.now()).toISOString()
     await this.runtime?.stop()
     const note = (_: object, message: string) => void this.logged.push(message)
     this.#definition = definition
     this.runtime = new VirtualTimeRuntime(
-      { actors: [definition], now, logger: { warn: note, error: note }, limits: { digestEvery: 1 } },
+      { actors: [definition], now, logger: { warn: note, error: note }, limits: { digestEvery } },
       {
         activity: source => source,
         journal: () => openJournal({ path: this.path, holder: { ...thisProcess(), since: 0 } }),

@@ -28,6 +28,7 @@ import {
   type ActorInstance,
   awaitReparsing,
   cancellationInProgress,
+  confirmed,
   continuing,
   isStartEntry,
   previewUpgrade,
@@ -210,6 +211,7 @@ export class OwnerRevisions {
     if (then?.seq !== seq) throw this.#notKept(now, seq)
     const present = this.#service.history.instance(address)
     if (rebuilt && present) await assertSameCalls(rebuilt, present, this.#service.history)
+    if (rebuilt) confirmed(rebuilt, this.#service.history)
     const { incarnation, version, at, status, state, invocations, terminated, cancelled } = plainRecord(then)
     const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
     const timers = then.timers.map(timer =>

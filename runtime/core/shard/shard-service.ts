@@ -21,6 +21,8 @@ import {
   awaitHeldSchemas,
   awaitSchemas,
   type Bindings,
+  confirmed,
+  confirmedUntil,
   type FollowedStep,
   foldTowards,
   heldForSchemas,
@@ -240,7 +242,7 @@ export class ShardService implements ActorService {
     const now = this.readSync(address)
     if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
     const then = await this.#instanceAt(address, atSeq)
-    return then && detailedStateOf(then)
+    return then && detailedStateOf(confirmed(then, this.history))
   }
 
   /** Like `getState`, but synchronous: a long fold blocks the event loop. */
@@ -251,7 +253,7 @@ export class ShardService implements ActorService {
     if (instance === undefined || atSeq === undefined || isLast(address, instance.record.seq, atSeq))
       return instance && { ...detailedStateOf(instance), failure: workflowErrorOf(instance, journal) }
     const then = instanceAt(address, atSeq, journal, bindings, limits)
-    return then && detailedStateOf(then)
+    return then && detailedStateOf(confirmed(then, this.history))
   }
 
   /** Like `instanceAt`, but other work of the process may run in between. */
@@ -316,13 +318,20 @@ export class ShardService implements ActorService {
     let instance =
       (await this.#stateAfterEdit(address, after)) ?? (await this.#stateToResumeFrom(address, after))
     if (instance !== undefined && instance.record.seq > after) yield stateOf(instance)
+    let confirmedSeq = 0
     for await (const entry of this.#keptEntries(address, instance?.record.seq ?? 0)) {
       // Pruning has overtaken a slow reader.
       if (instance !== undefined && entry.seq > instance.record.seq + 1)
         assertNotPruned(address, instance.record.seq + 1, this.journal)
       instance = instanceAfter(instance, entry, { journal: this.journal, bindings, limits })
-      if (instance !== undefined && entry.seq > after && !isHeartbeat(entry.command))
-        yield stateAfter(entry, instance)
+      if (instance === undefined) continue
+      if (entry.seq > confirmedSeq && instance.record.incarnation <= bindings.sourceChangedAt(address)) {
+        confirmedSeq = confirmedUntil(instance, this.history)
+        // The changed code gives other states than the actor had, so the reader goes on from the present.
+        const present = confirmedSeq === 0 && this.readSync(address)
+        if (present) return yield present
+      }
+      if (entry.seq > after && !isHeartbeat(entry.command)) yield stateAfter(entry, instance)
     }
   }
 

@@ -11,6 +11,7 @@ import { readableState } from '../../../machines/index.js'
 import {
   type ActorInstance,
   type Bindings,
+  confirmed,
   foldOnto,
   instanceAt,
   listedActor,
@@ -48,7 +49,7 @@ export function offlineView(
     seq === last
       ? foldOnto(revive(record, bindings.of(record)), seq, journal, bindings, limits)
       : instanceAt(address, seq, journal, bindings, limits)
-  return instance && viewOf(instance)
+  return instance && viewOf(seq === last ? instance : confirmed(instance, { journal, bindings, limits }))
 }
 
 /** Without definitions, only past states are available that were kept as snapshots. */

@@ -36,6 +36,7 @@ import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, addedBytes, isSnapshotDue } from '../step/actor-instance.js'
 import { rulesOf } from '../step/apply-operation.js'
 import { callerVersionFor } from '../step/create-actor.js'
+import { isMachineOrStore } from '../step/past-states.js'
 import { indexedIdsOf, olderIdsIn } from '../step/recent-commands.js'
 import type { Applied, DeferredEffect, OlderIds, StepDeps, Writable } from '../step/step-result.js'
 import type { FailureReport } from './failure-report.js'
@@ -205,7 +206,8 @@ export class OpenCommit {
   add(applied: Applied): void {
     const { instance, entry, sends, published, deferred, outgoingBytes, deadLetter } = applied
     const { address } = entry
-    if (this.#changesCode(applied) || isSnapshotDue(instance)) this.#snapshots.add(address)
+    if (this.#changesCode(applied) || this.#isFirstOfSource(instance) || isSnapshotDue(instance))
+      this.#snapshots.add(address)
     const before = this.instances.get(address)
     if (before === undefined && areLong(instance.record)) this.#keepPredecessor(instance.record)
     this.instances.set(address, instance)
@@ -230,6 +232,14 @@ export class OpenCommit {
     const isSuccessor = record.incarnation === entry.position && entry.seq > 1
     const replaced = isSuccessor ? this.tryActor(entry.address)?.record : record
     return replaced?.version !== record.version || replaced.generation !== record.generation
+  }
+
+  /** Whether this is the actor's first step since its functions changed. Later states must not be folded from earlier entries. */
+  #isFirstOfSource(instance: ActorInstance): boolean {
+    const { address, incarnation } = instance.record
+    const changedAt = this.options.bindings.sourceChangedAt(address)
+    if (incarnation > changedAt || !isMachineOrStore(instance)) return false
+    return (this.tryActor(address)?.record.position ?? 0) <= changedAt
   }
 
   #keepPredecessor({ address, incarnation }: ActorRecord): void {

@@ -45,6 +45,7 @@ export class Bindings {
   readonly #states = new Map<string, VersionState>()
   /** By type and version: the outline of each generation. Only for versions of edition 2 that were edited or are missing. */
   readonly #earlier = new Map<string, Map<string, Outlines>>()
+  readonly #sourceChanges = new Map<string, number>()
   #lacksActors = false
   #ignoresEdits = false
   readonly #current = new Map<string, Behavior>()
@@ -193,6 +194,15 @@ export class Bindings {
     const type = typeOf(address)
     const generations = [...(this.#earlier.get(type)?.get(version)?.keys() ?? [])]
     return generations.indexOf(this.stateOf(type, version)?.generation) < generations.indexOf(generation)
+  }
+
+  noteSourceChange(type: string, position: number): void {
+    if (position > (this.#sourceChanges.get(type) ?? 0)) this.#sourceChanges.set(type, position)
+  }
+
+  /** The last position that other source code of the actor's type may have written, or 0. */
+  sourceChangedAt(address: string): number {
+    return this.#sourceChanges.size === 0 ? 0 : (this.#sourceChanges.get(typeOf(address)) ?? 0)
   }
 
   stateOf(type: string, version: string): VersionState | undefined {

@@ -269,6 +269,17 @@ export function coversState(entry: JournalEntry): boolean {
   return entry.digest !== undefined && (hasLegacyDigest(entry) || entry.digest.includes(SEPARATOR))
 }
 
+/** Whether the entry was committed with this state. Undefined if its digest cannot tell. */
+export function hasState(
+  entry: JournalEntry,
+  { binding, state }: Pick<Digested, 'binding' | 'state'>,
+): boolean | undefined {
+  if (hasLegacyDigest(entry) || !coversState(entry)) return undefined
+  const mayUse = (format: number) => format <= (entry.format ?? 0)
+  const canonical = binding.logic.canonical(state, { mayUse, adoptsChange: () => false })
+  return entry.digest!.endsWith(SEPARATOR + inputHash(canonical).toString(RADIX))
+}
+
 export function coversEffects(entry: JournalEntry): boolean {
   return entry.digest !== undefined || !hasLegacyDigest(entry)
 }

@@ -21,6 +21,13 @@ export function noteDeploy(definition: Behavior, journal: Journal): void {
     journal.fingerprint(type, `${version} deploy ${last.count}`, `${journal.position} ${sources}`)
 }
 
+/** The last position that another source of the definition may have written, or 0 if none is known. */
+export function lastSourceChange(definition: Behavior, journal: Journal): number {
+  const { count, position, sources = definition.sources } = lastDeploy(definition, journal)
+  if (sources !== definition.sources) return journal.position
+  return count > 1 ? position : 0
+}
+
 function lastDeploy(
   { type, version }: Behavior,
   journal: Journal,

@@ -5,7 +5,7 @@ import type { Behavior, Outline } from '../../../../actors/model/definition.js'
 import type { ActorCount, Journal } from '../../../../actors/ports/journal.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { Bindings } from '../step/bindings.js'
-import { noteDeploy } from './allowed-changes.js'
+import { lastSourceChange, noteDeploy } from './allowed-changes.js'
 import {
   assertActorsContinue,
   assertSameGeneration,
@@ -73,6 +73,8 @@ export function bindHistories(
   for (const definition of [...bindings.defined, ...continuedVersions(bindings, journal)]) {
     const history = historyIn(journal, definition, shared?.get(definition))
     bindHistory(bindings, definition, history)
+    if (definition.edition === 2)
+      bindings.noteSourceChange(definition.type, lastSourceChange(definition, journal))
     histories.set(definition, history)
   }
   for (const { type, version } of missingVersions(bindings, () => journal.counts())) {

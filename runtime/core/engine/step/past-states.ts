@@ -1,0 +1,64 @@
+/**
+ * Checks a past state of a machine or store of edition 2. It is folded with today's functions, which a deploy may have changed. So the fold
+ * is continued to the next state that the journal knows, by a digest or as the present record, and must arrive at that state.
+ */
+
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { inputHash } from '../../../../machines/index.js'
+import { type ActorInstance, revive } from './actor-instance.js'
+import type { Bindings } from './bindings.js'
+import { hasState } from './entry.js'
+import { baseOf, entriesOf, isStartEntry, replay, versionBegunBy } from './history.js'
+
+interface Deps {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+}
+
+/** Workflows are checked by their recorded steps instead. */
+export function isMachineOrStore({ binding: { edition, behavior, logic }, record }: ActorInstance): boolean {
+  if (edition === 1 || logic.reader !== undefined) return false
+  return behavior.kind === 'machine' || behavior.kind === 'store' || record.child !== undefined
+}
+
+/** @throws UnavailableError if the actor may never have had this state */
+export function confirmed(folded: ActorInstance, deps: Deps): ActorInstance {
+  const { address, seq } = folded.record
+  if (confirmedUntil(folded, deps) >= seq || baseOf(address, seq, deps)?.seq === seq) return folded
+  throw new UnavailableError(
+    `its state after entry ${seq} cannot be rebuilt: its code has changed since, or is not deterministic`,
+    address,
+    false,
+  )
+}
+
+/** The entry up to which the fold is confirmed, or 0 if it is not. */
+export function confirmedUntil(folded: ActorInstance, deps: Deps): number {
+  const { journal, bindings, limits } = deps
+  const { address, seq, incarnation } = folded.record
+  if (!isMachineOrStore(folded)) return seq
+  let instance = folded
+  for (const entry of entriesOf(journal, address, seq - 1, { ...limits, pageRowsMax: limits.digestEvery })) {
+    if (entry.seq > seq) {
+      // A start, a reset or an upgrade replaces the state.
+      if (isStartEntry(entry) || versionBegunBy(entry) !== undefined) break
+      const step = replay(instance, entry, bindings, limits, journal)
+      if (step.kind !== 'applied' || step.entry.outcome !== entry.outcome) return 0
+      instance = step.instance
+    }
+    const isSame = hasState(entry, instance)
+    if (isSame !== undefined) return isSame ? entry.seq : 0
+  }
+  const present = journal.read(address)?.record
+  if (present?.seq === instance.record.seq)
+    return hashOf(instance) === hashOf(revive(present, instance.binding)) ? present.seq : 0
+  const foldedFrom = Math.max(incarnation, baseOf(address, seq, deps)?.position ?? 0)
+  return foldedFrom > bindings.sourceChangedAt(address) ? instance.record.seq : 0
+}
+
+function hashOf({ binding, state }: ActorInstance): number {
+  return inputHash(binding.logic.canonical(state))
+}
