@@ -24,6 +24,8 @@ interface AsThrown {
   readonly value?: readonly [unknown]
   readonly code?: number
   readonly response?: object
+  /** Whether `details` holds the `issues` of a validator, which were no enumerable field. */
+  readonly hasIssues?: true
 }
 
 /** Adds `asThrown` to a stored error and to the errors within it, where they need it. Never throws. */
@@ -36,7 +38,13 @@ export function withThrownForm(
   if (value !== undefined) return { ...stored, [AS_THROWN]: { value } } as ErrorValue
   const error = Object(thrown)
   const code = read(error, 'code')
-  const lost = { ...(typeof code === 'number' && { code }), ...responseOf(error) }
+  const hasIssues =
+    Array.isArray(stored.details) && read(error, 'details') === undefined && !('issues' in stored)
+  const lost = {
+    ...(typeof code === 'number' && { code }),
+    ...(hasIssues && { hasIssues }),
+    ...responseOf(error),
+  }
   const errors = Object(read(error, 'errors'))
   const isComplete = stored.errors?.length === read(errors, 'length')
   return {
@@ -95,7 +103,7 @@ export function thrownValueOf(stored: ErrorValue): unknown {
 }
 
 function completed(error: Error, stored: ErrorValue): unknown {
-  const { value, code, response }: AsThrown = Object(read(stored, AS_THROWN))
+  const { value, code, response, hasIssues }: AsThrown = Object(read(stored, AS_THROWN))
   if (Array.isArray(value)) return value[0]
   if (stored.cause !== undefined) Reflect.set(error, 'cause', completed(error.cause as Error, stored.cause))
   const { errors } = error as AggregateError
@@ -103,6 +111,7 @@ function completed(error: Error, stored: ErrorValue): unknown {
   if (Object.getPrototypeOf(error) === Error.prototype && Object.hasOwn(BUILT_IN_ERRORS, error.name))
     Object.setPrototypeOf(error, BUILT_IN_ERRORS[error.name as keyof typeof BUILT_IN_ERRORS].prototype)
   if (code !== undefined) Reflect.set(error, 'code', code)
+  if (hasIssues && read(error, 'issues') === undefined) Reflect.set(error, 'issues', stored.details)
   // `defineClass` may have restored the whole response.
   if (response !== undefined && read(error, 'response') === undefined)
     Reflect.set(error, 'response', response)

@@ -15,7 +15,7 @@ export class ResultGuards {
 
   /** The output of an invocation of `source`, with a guard for each marker. */
   guarded(output: unknown, source: Source | undefined): unknown {
-    return mapResults(output, source, result => this.#guard(result))
+    return mapResults(output, source, result => this.#guard(result, source))
   }
 
   /** @throws WorkflowMistake if a step has used a guard, even if its code has caught the error */
@@ -23,9 +23,9 @@ export class ResultGuards {
     if (this.#mistake !== undefined) throw this.#mistake
   }
 
-  #guard(result: UnstoredResult): object {
+  #guard(result: UnstoredResult, source: Source | undefined): object {
     const refuse = (isKept: boolean) => (): never => {
-      const mistake = mistakeOf(result)
+      const mistake = mistakeOf(result, source)
       if (isKept && isInWindow()) this.#mistake ??= mistake
       throw mistake
     }
@@ -49,10 +49,17 @@ export function mapResults(
   return task?.kind === 'activity' ? mapUnstored(output, source !== task, replace) : output
 }
 
-function mistakeOf({ activity, idempotencyKey, reason, once }: UnstoredResult): WorkflowMistake {
-  const advice = once
-    ? 'It runs at most once, so change the code to do without its result'
+function mistakeOf(
+  { activity, idempotencyKey, reason, once }: UnstoredResult,
+  source: Source | undefined,
+): WorkflowMistake {
+  const task = source?.kind === 'each' ? source.of : source
+  const isPlainPromise = task?.kind === 'activity' && task.policy.edition2?.isErrorFinal === true
+  const repeating = isPlainPromise
+    ? 'A plain promise has no idempotency key, so a retry does its work a second time. ' +
+      'If that is safe, make it return plain data and retry the actor; otherwise change the code to do without its result'
     : 'Make it return plain data, and retry the actor: that repeats the call under its idempotency key'
+  const advice = once ? 'It runs at most once, so change the code to do without its result' : repeating
   const message = `the code uses the result of '${activity}', which succeeded but could not be stored (${reason}). ${advice}`
   return Object.assign(new WorkflowMistake(message), { details: { unstored: idempotencyKey } })
 }
