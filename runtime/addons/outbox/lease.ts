@@ -2,7 +2,7 @@
  * Keeps a second store (data directory or cluster) from delivering an outbox. All relays of the owning store renew one record.
  *
  * Another store takes over only after it has itself seen the record unchanged for `takeoverMs`, so an outage of the database changes no
- * owner. A store that starts after the owner's clean stop takes over at once.
+ * owner. A store that starts after the owner's clean stop takes over at once, unless a second store was refused while that owner delivered.
  */
 
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -16,10 +16,12 @@ export class OutboxLease {
   standing: 'own' | 'foreign' | 'unrecorded' | undefined
   readonly #store: OutboxStore
   readonly #clock: Clock
+  readonly #onTakeover: (() => void) | undefined
   #other: (OutboxOwner & { readonly seenAt: number }) | undefined
   #renewing: Promise<void> | undefined
 
-  constructor(store: OutboxStore, clock: Clock) {
+  constructor(store: OutboxStore, clock: Clock, onTakeover?: () => void) {
+    this.#onTakeover = onTakeover
     this.#store = store
     this.#clock = clock
     this.renewMs = Math.min(RENEW_MS_MAX, store.takeoverMs / 10)
@@ -47,7 +49,10 @@ export class OutboxLease {
     const expired = isExpired ? other.renewal : undefined
     try {
       const owner = await this.#store.claim(storeId, host, this.standing === undefined ? RELEASED : expired)
-      this.standing = typeof owner === 'string' ? owner : 'foreign'
+      if (owner === 'taken') {
+        this.standing = 'own'
+        this.#onTakeover?.()
+      } else this.standing = typeof owner === 'string' ? owner : 'foreign'
       if (typeof owner === 'string') this.#other = undefined
       else if (owner.renewal !== other?.renewal) this.#other = { ...owner, seenAt: this.#clock.elapsed() }
     } catch (error) {

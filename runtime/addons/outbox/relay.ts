@@ -27,6 +27,8 @@ const MAINTENANCE_MS = 60_000
 const SHORT_WAIT_MS = 2_000
 const FOREIGN =
   "another data directory or cluster delivers the outbox, so this runtime delivers nothing: run only one, or give each its own 'table'"
+const TAKEN =
+  'this runtime has taken the outbox over from a store that stopped delivering it, and lacks the actors of that store'
 const UNRECORDED =
   "the outbox does not record who delivers it, so a second data directory would apply its rows again, and a role such as 'anon' may have access: run outboxSchema() in a migration, and let this role read and write the table that it adds"
 
@@ -72,7 +74,9 @@ export class OutboxRelay implements Endpoint, Relay {
 
   constructor(deps: RelayDeps) {
     this.#deps = deps
-    this.#lease = new OutboxLease(deps.store, deps.clock)
+    this.#lease = new OutboxLease(deps.store, deps.clock, () =>
+      deps.logger.warn({ table: deps.store.table }, TAKEN),
+    )
     this.#polledAt = deps.clock.elapsed()
     if (deps.metrics) deps.metrics.read = () => this.#levels()
   }
@@ -130,12 +134,9 @@ export class OutboxRelay implements Endpoint, Relay {
     const { table } = store
     this.#storeId ??= shards.find(({ shard }) => shard)?.shard?.host.storeId
     if (this.#storeId === undefined) return
-    const before = this.#lease.standing
     await this.#lease.renew(this.#storeId, hostname)
     const { standing, otherHost } = this.#lease
     if (standing === 'foreign') this.#warn({ table, otherHost }, FOREIGN)
-    else if (standing === 'own' && before === 'foreign')
-      logger.warn({ table }, 'this runtime has taken the outbox over from a store that stopped delivering it')
     else if (standing === 'unrecorded' && !this.#isMigrationAdvised) {
       this.#isMigrationAdvised = true
       logger.warn({ table }, UNRECORDED)

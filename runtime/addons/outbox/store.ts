@@ -55,12 +55,13 @@ export interface OutboxStore {
   readonly table: string
   readonly pollMs: number
   readonly takeoverMs: number
-  /** Records or renews this store as the owner. Another owner is replaced if its `renewal` equals `replaces`, and otherwise returned. */
+  /** Records or renews this store as the owner. Another owner is replaced (`taken`) if its `renewal` equals `replaces`, and otherwise returned. */
   claim(
     storeId: string,
     host: string,
     replaces: string | undefined,
-  ): Promise<'own' | 'unrecorded' | OutboxOwner>
+  ): Promise<'own' | 'taken' | 'unrecorded' | OutboxOwner>
+  /** Does nothing if another store was refused, since that one may start first after a redeploy. */
   release(storeId: string): Promise<void>
   /** The oldest undelivered rows of these shards, in order. Leaves out the actors that this relay has postponed. */
   fetch(query: RowQuery): Promise<{ readonly rows: readonly OutboxRow[]; readonly isAll: boolean }>

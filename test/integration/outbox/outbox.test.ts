@@ -479,8 +479,24 @@ suite('two stores on one table', () => {
     assert.deepEqual([await itemsOf(first, 'a'), await itemsOf(second, 'a')], [[0, 1, 2, 3], undefined])
   })
 
+  test('a redeploy keeps the owner, although the refused store starts first', async t => {
+    const store = (await fixture(t)).outbox[outboxStore]
+    const takeovers: string[] = []
+    const start = async (name: string) => {
+      const lease = new OutboxLease(store, new SystemClock(), () => takeovers.push(name))
+      await lease.renew(name, 'host')
+      return lease
+    }
+    const [first, second] = [await start('first'), await start('second')]
+    await second.release('second')
+    await first.renew('first', 'host')
+    await first.release('first')
+    assert.deepEqual([(await start('second')).standing, (await start('first')).standing], ['foreign', 'own'])
+    assert.deepEqual(takeovers, [])
+  })
+
   test('a store that starts after a clean stop, or on a recreated table, delivers at once', async t => {
-    const { start, write, delivered, path, pool, table } = await fixture(t, { takeoverMs: '1h' })
+    const { logged, start, write, delivered, path, pool, table } = await fixture(t, { takeoverMs: '1h' })
     for (const name of ['first', 'next', 'recreated']) {
       if (name === 'recreated')
         await pool.query(
@@ -490,6 +506,7 @@ suite('two stores on one table', () => {
       await write(tx => tx.actor(list, 'a').send(add(name), START))
       await delivered()
       assert.deepEqual(await itemsOf(runtime, 'a'), [name])
+      if (name === 'next') await logged(/has taken the outbox over/)
     }
   })
 

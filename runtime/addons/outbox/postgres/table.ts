@@ -69,7 +69,8 @@ CREATE TABLE IF NOT EXISTS ${owners} (
   outbox bigint PRIMARY KEY,
   store text NOT NULL,
   host text NOT NULL,
-  renewed_at timestamptz
+  renewed_at timestamptz,
+  contested boolean NOT NULL DEFAULT false
 );
 DO ${literalOf(revoke)};
 `
@@ -180,20 +181,28 @@ export class OutboxTable implements OutboxStore {
     const usable = await this.#query(`SELECT 1 WHERE ${rights.join(' AND ')}`, [this.#owners])
     if (usable.length === 0) return 'unrecorded'
     const renewal = `coalesce(extract(epoch FROM owner.renewed_at)::text, '${RELEASED}')`
-    const claimed = await this.#query(
+    const [claimed] = await this.#query(
       `INSERT INTO ${this.#owners} AS owner (outbox, store, host, renewed_at) VALUES (${this.#oid}, $1, $2, now())
-       ON CONFLICT (outbox) DO UPDATE SET store = $1, host = $2, renewed_at = now()
-       WHERE owner.store = $1 OR ${renewal} = $3 RETURNING 1`,
+       ON CONFLICT (outbox) DO UPDATE SET store = $1, host = $2, renewed_at = now(), contested = owner.contested AND owner.store = $1
+       WHERE owner.store = $1 OR ${renewal} = $3
+       RETURNING (SELECT store FROM ${this.#owners} WHERE outbox = ${this.#oid}) AS previous`,
       [storeId, host, replaces ?? null],
     )
-    if (claimed.length > 0) return 'own'
+    if (claimed !== undefined) return (Object(claimed).previous ?? storeId) === storeId ? 'own' : 'taken'
+    await this.#query(
+      `UPDATE ${this.#owners} SET contested = true, renewed_at = coalesce(renewed_at, now())
+       WHERE outbox = ${this.#oid} AND store <> $1 AND NOT contested`,
+      [storeId],
+    )
     const select = `SELECT host, ${renewal} AS renewal FROM ${this.#owners} AS owner WHERE outbox = ${this.#oid}`
     const [other] = await this.#query(asJson(select), [])
     return other === undefined ? this.claim(storeId, host, replaces) : parsed<OutboxOwner>(other)
   }
 
   async release(storeId: string): Promise<void> {
-    await this.#query(`UPDATE ${this.#owners} SET renewed_at = NULL WHERE store = $1`, [storeId])
+    await this.#query(`UPDATE ${this.#owners} SET renewed_at = NULL WHERE store = $1 AND NOT contested`, [
+      storeId,
+    ])
   }
 
   async insert(client: Queryable, row: NewRow, encoded: EncodedCommand): Promise<void> {
