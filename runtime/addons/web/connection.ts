@@ -196,11 +196,11 @@ export class Connection {
       const { ok, status } = response
       // A 301 or 302 turns a POST into a GET. Other routes refuse that, but a selector would run without its argument.
       if (response.redirected && body !== undefined && path.split('/')[4] === 'select')
-        throw this.#lost("the request was redirected: set 'url' to where it leads", false)
+        throw this.#lost("the request was redirected: sign in, or set 'url' to where it leads", false)
       const type = response.headers.get('content-type') ?? ''
       if (!ok && type.startsWith(TAGGED_JSON))
         throw errorIn(this.revive(this.#parsed(await heard(() => response.text()))))
-      if (!ok || !type.startsWith(expected)) throw this.#foreign(status)
+      if (!ok || !type.startsWith(expected)) throw this.#foreign(status, response.redirected)
       const reader = response.body?.getReader()
       while (reader !== undefined && !isComplete) {
         const { done, value } = await heard(() => reader.read())
@@ -214,12 +214,14 @@ export class Connection {
   }
 
   /** The error for a response of a proxy, or of the application's middleware. */
-  #foreign(status: number): PerdureError {
+  #foreign(status: number, isRedirected: boolean | undefined): PerdureError {
     const code = { 401: 'Unauthorized', 403: 'Forbidden' }[status]
     const message = `${this.#options.url}: the server has refused this caller (${status} ${code})`
     if (code !== undefined) return errorIn({ error: { code, message, retryable: false } })
     return this.#lost(
-      `the response (status ${status}) is not from Perdure, or from an older version: check 'url' and the server`,
+      isRedirected
+        ? `the request was redirected to another page (status ${status}): sign in, or check 'url'`
+        : `the response (status ${status}) is not from Perdure, or from an older version: check 'url' and the server`,
       status >= 500 || status === 408 || status === 429,
     )
   }

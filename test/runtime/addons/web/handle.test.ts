@@ -95,6 +95,16 @@ test('a handle over fetch', async t => {
     await assert.rejects(moved.actor('account', 'moved').select('times', 2n), /was redirected/)
   })
 
+  await t.test('names a redirect to a login page', async t => {
+    const site = createServer((request, response) =>
+      response.writeHead(request.url === '/login' ? 200 : 302, { location: '/login' }).end(),
+    )
+    await once(site.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => site.close().closeAllConnections())
+    const visitor = clientWith({ url: `http://127.0.0.1:${(site.address() as AddressInfo).port}` })
+    await assert.rejects(visitor.actor('account', 'a').send({ type: 'ADD', n: 1 }), /redirected.*sign in/)
+  })
+
   await t.test('gives up with the reason and the id', async () => {
     const handle = clientWith({ fetch: () => Promise.reject(new Error('no route')), timeoutMs: 5 }).actor(
       'account',
