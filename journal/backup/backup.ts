@@ -19,6 +19,7 @@ import {
   rmdirSync,
   rmSync,
   statSync,
+  writeFileSync,
 } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -43,6 +44,8 @@ const WITHOUT_DATA = [INSIDE, 'lost+found', 'election.db']
 export interface CopyOptions {
   /** The moment of a replica to restore, in RFC 3339. Default: its newest. */
   readonly timestamp?: string
+  /** Lets the restore of a replica replace the later commits of that replica. */
+  readonly replaceReplica?: boolean
   /** Aborts the copy and removes its files. */
   readonly signal?: AbortSignal
   /** Changes the copy before it gets its name. */
@@ -83,7 +86,7 @@ function copy(
   kind: BackupJob['kind'],
   from: string,
   to: string,
-  { signal, amend, timestamp }: CopyOptions,
+  { signal, amend, timestamp, replaceReplica }: CopyOptions,
 ): Promise<BackedUp> {
   const create = kind === 'restore' ? restoredDirectory : atomicDirectory
   return create(to, async unfinished => {
@@ -99,6 +102,7 @@ function copy(
     }
     const copied = await readByThread(from, inWorker<BackedUp>('copy', job, `a ${kind}`, signal))
     if (download !== undefined) rmSync(dirname(download), { recursive: true })
+    if (download !== undefined && !replaceReplica) writeFileSync(journalFiles(unfinished).keepReplica, '')
     await amend?.(unfinished)
     return copied
   })

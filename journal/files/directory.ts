@@ -15,6 +15,8 @@ export interface JournalFiles {
   readonly commands: string
   /** Exists if a restore has left it to the next runtime to tell the consumer groups. */
   readonly restoredGroups: string
+  /** Exists if the directory was restored from a replica, and may not replace later commits there. */
+  readonly keepReplica: string
   /** Litestream's copies of recently changed pages, which `litestream reset` removes. */
   readonly litestreamPages: string
   /** The option `redact`, as releases before format 6 kept it. */
@@ -31,6 +33,7 @@ export function journalFiles(directory: string): JournalFiles {
     holder: join(directory, 'holder.json'),
     commands: join(directory, 'restored-commands'),
     restoredGroups: join(directory, 'restored-groups'),
+    keepReplica: join(directory, 'keep-replica'),
     litestreamPages: join(directory, '.journal.db-litestream', 'ltx'),
     legacyRedact: join(directory, 'redact.json'),
   }

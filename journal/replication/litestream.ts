@@ -94,7 +94,14 @@ export async function downloadReplica(
   const moment = timestamp === undefined ? [] : ['-timestamp', timestamp]
   await execute('litestream', ['restore', ...moment, '-o', file, url], { signal }).catch((error: Error) => {
     signal?.throwIfAborted()
-    throw new SetupError('JournalMissing', `cannot download the replica: ${error.message}`)
+    const absent =
+      timestamp === undefined
+        ? 'it is empty or incomplete: check the URL'
+        : `it has no moment ${timestamp}: name a time between its oldest snapshot and its last upload, or omit --timestamp`
+    const reason = /timestamp does not exist|no matching backup files/.test(error.message)
+      ? absent
+      : error.message
+    throw new SetupError('JournalMissing', `cannot download the replica: ${reason}`)
   })
 }
 

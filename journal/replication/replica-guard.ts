@@ -21,6 +21,8 @@ const MARK = '$replica'
 
 const ADVICE =
   "restore the replica into an empty directory with 'perdure restore REPLICA_URL DIRECTORY', or name an empty replica to continue with this directory"
+const RESTORED_ADVICE =
+  "for a drill, run it without 'litestream' or with an empty replica. To give up those commits, stop the original and restore again with --replace-replica"
 
 export function refuseStart(error: Error): never {
   if (error instanceof SetupError) throw error
@@ -113,9 +115,11 @@ export class ReplicaGuard {
       replica = openDatabase(file, { fileMustExist: true })
       if (this.#markIn(replica) !== this.#markIn(this.#db()))
         throw this.#refusal('was replicated to this location, but the replica is now that of another journal')
-      // Whoever restores an earlier moment gives up the later commits.
-      if (!isRestored && !this.#hasCommitsOf(replica))
-        throw this.#refusal('lacks commits that another directory has added to its replica')
+      if (this.#hasCommitsOf(replica)) return
+      if (!isRestored) throw this.#refusal('lacks commits that another directory has added to its replica')
+      // Any other restore gives up the later commits.
+      if (existsSync(this.#files.keepReplica))
+        throw this.#refusal('was restored, and lacks later commits of its replica', RESTORED_ADVICE)
     } finally {
       replica?.close()
       rmSync(folder, { recursive: true, force: true })
@@ -133,8 +137,8 @@ export class ReplicaGuard {
     return own.header(number)?.hash.equals(hash) ?? number <= endOf(own.newest()).number
   }
 
-  #refusal(reason: string): SetupError {
+  #refusal(reason: string, advice = ADVICE): SetupError {
     const { journal: file } = this.#files
-    return new SetupError('JournalMissing', `${file} ${reason}: ${ADVICE}`, { file })
+    return new SetupError('JournalMissing', `${file} ${reason}: ${advice}`, { file })
   }
 }

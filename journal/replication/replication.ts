@@ -36,8 +36,10 @@ const RECHECK_SYNCS = 10
 const BUSY = 'it cannot start during a backup, a compaction or another long read of the journal'
 const NO_SNAPSHOT = 'a snapshot was not completed, and will be repeated'
 const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
+const FOREIGN =
+  'another process has written to the replica, so a new snapshot replaces its changes: give each directory its own replica'
 
-function briefly(work: Promise<void>): Promise<void> {
+function briefly<Result>(work: Promise<Result>): Promise<Result | undefined> {
   return Promise.race([work, delay(GUARD_MS_MAX, undefined, { ref: false })])
 }
 
@@ -58,11 +60,14 @@ export interface ReplicationDeps {
 export class Replication {
   readonly #deps: ReplicationDeps
   readonly #litestream: Litestream
-  readonly #newLitestream: () => Litestream
   readonly #guard: ReplicaGuard
   readonly #schedule: SnapshotSchedule
   /** Set during a snapshot, until the daemon runs again or its restart is scheduled. */
   #snapshotting: Promise<void> | undefined
+  /** The snapshot on which this runtime's uploads build; 0 if unknown. Another directory begins with one of its own. */
+  #baseSnapshot = 0
+  /** The other writer may have gone on after the repair, so the stop repeats it. */
+  #hadOtherWriter = false
   readonly #walPages: number
   #pin: Connection | undefined
   #gate: WriterGate | undefined
@@ -85,8 +90,7 @@ export class Replication {
     const onError = (reason: string) => this.#report(reason)
     this.#deps = deps
     this.#walPages = Math.ceil(limits.walBytesMax / Number(deps.db().value('PRAGMA page_size')))
-    this.#newLitestream = () => new Litestream({ ...options, journal, walPages: this.#walPages, onError })
-    this.#litestream = this.#newLitestream()
+    this.#litestream = new Litestream({ ...options, journal, walPages: this.#walPages, onError })
     this.#schedule = new SnapshotSchedule(options, deps.directory)
     this.#guard = new ReplicaGuard(this.#litestream, replicaId(options.replica), deps.directory, () =>
       deps.db(),
@@ -156,7 +160,7 @@ export class Replication {
     }
   }
 
-  /** Uploads the last commits. Call it before the journal is closed. */
+  /** Uploads the last commits, and repairs the replica. Call it before the journal is closed. */
   end(): Promise<void> {
     this.#isEnded = true
     clearTimeout(this.#checkTimer)
@@ -166,32 +170,36 @@ export class Replication {
         await this.#runOnce().catch(({ message }: Error) =>
           this.#report(`the last commits were not uploaded: ${message}`),
         )
+      if (this.#uploadedAt !== undefined && this.#deps.hasFiles())
+        await this.#repair().catch(({ message }: Error) =>
+          this.#report(`could not check or repair the replica at the stop: ${message}`),
+        )
       this.#litestream.close()
     })
   }
 
-  /** Reports files that were deleted since the last check. Call it once the journal is closed, so that no successor waits for it. */
-  async checkAfterEnd(): Promise<void> {
-    if (this.#uploadedAt === undefined) return
-    let litestream: Litestream | undefined
-    const timeout = setTimeout(() => litestream?.close(), GUARD_MS_MAX)
-    try {
-      litestream = this.#newLitestream()
-      if ((await litestream.replica()).state !== 'complete') this.#report(INCOMPLETE)
-    } catch (error) {
-      this.#report(`could not check the replica at the stop: ${(error as Error).message}`)
-    } finally {
-      clearTimeout(timeout)
-      litestream?.close()
-    }
+  async #repair(): Promise<void> {
+    const state = await briefly(this.#inspect())
+    if (state === undefined) throw new Error(`no response within ${GUARD_MS_MAX} ms`)
+    if ((state === 'intact' && !this.#hadOtherWriter) || !this.#deps.hasFiles()) return
+    this.#report(state === 'incomplete' ? INCOMPLETE : FOREIGN)
+    this.#schedule.request()
+    await this.#runOnce({ maySnapshot: true })
   }
 
-  /** For a Litestream that has failed. */
-  async #runOnce(): Promise<void> {
+  async #inspect(): Promise<'intact' | 'incomplete' | 'foreign'> {
+    const base = this.#baseSnapshot
+    if ((await this.#litestream.replica()).state !== 'complete') return 'incomplete'
+    const isKnown = base !== 0 && base === this.#baseSnapshot
+    return isKnown && this.#litestream.newestSnapshot !== base ? 'foreign' : 'intact'
+  }
+
+  /** Uploads the whole journal during the stop. */
+  async #runOnce({ maySnapshot = false } = {}): Promise<void> {
     await briefly(this.#guard.check())
     if (!this.#guard.isPassed) throw new Error('the check of the replica has not ended')
     if (!this.#deps.lockAgain()) throw new Error(BUSY)
-    await this.#start().finally(() => this.#stop())
+    await this.#start(maySnapshot).finally(() => this.#stop())
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {
@@ -237,14 +245,15 @@ export class Replication {
     return true
   }
 
-  async #start(): Promise<void> {
+  async #start(maySnapshot = !this.#isEnded): Promise<void> {
     if (!this.#guard.isPassed) return this.#restartLater()
     // Otherwise Litestream may find its last position in the log, and continue there although it has missed commits.
     if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
     const { newestSnapshot } = this.#litestream
+    this.#baseSnapshot ||= newestSnapshot
     const needsSnapshot = newestSnapshot === 0 || this.#schedule.isDue(newestSnapshot)
-    await (needsSnapshot && !this.#isEnded ? briefly(this.#beginSnapshot()) : this.#startDaemon())
+    await (needsSnapshot && maySnapshot ? briefly(this.#beginSnapshot()) : this.#startDaemon())
   }
 
   /** Replaces the running daemon by a snapshot. Call it between two syncs. */
@@ -277,6 +286,7 @@ export class Replication {
   async #snapshot(): Promise<void> {
     const [litestream, { limits, onError }] = [this.#litestream, this.#deps]
     const before = litestream.newestSnapshot
+    this.#baseSnapshot = 0
     let ended: Promise<boolean> | undefined
     const open = (): void => {
       ended = litestream.snapshot(limits.replicaOpenMsMax)
@@ -287,6 +297,7 @@ export class Replication {
     const listed = litestream.replica().then(() => {})
     await (this.#isEnded ? briefly(listed) : listed)
     const newest = litestream.newestSnapshot
+    this.#baseSnapshot = newest
     if (newest === 0 && !this.#isEnded) throw new Error(NO_SNAPSHOT)
     // The snapshot of an unchanged journal replaces the last one under the same name.
     if (newest !== before || (await ended))
@@ -357,12 +368,20 @@ export class Replication {
     }, ms)
   }
 
-  /** Litestream reports neither that it hangs, nor that files of its replica were deleted. */
+  /** Litestream reports neither that it hangs, nor that files of its replica were deleted or written by another process. */
   async #check(): Promise<void> {
     const hadFoundGaps = this.#hasFoundGaps
     // A snapshot deletes expired files, which a listing could take for a gap.
-    if (this.#uploadedAt !== undefined && this.#snapshotting === undefined)
-      this.#hasFoundGaps = (await this.#litestream.replica()).state !== 'complete'
+    if (this.#uploadedAt !== undefined && this.#snapshotting === undefined) {
+      const state = await this.#inspect()
+      this.#hasFoundGaps = state === 'incomplete'
+      if (state === 'foreign' && !this.#isEnded) {
+        this.#hadOtherWriter = true
+        this.#report(FOREIGN)
+        this.#schedule.request()
+        return this.#restart()
+      }
+    }
     const { problem } = this
     if (this.#isEnded || problem === undefined) return
     this.#deps.onError(problem)

@@ -89,6 +89,8 @@ async function setUp(t: TestContext) {
 
 const note = (runtime: Pick<Runtime, 'actor'>, key: string, text: string) =>
   runtime.actor(person, key).send({ type: 'NOTE', text })
+const uploadOf = (runtime: Runtime) =>
+  until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
 const contextOf = async (runtime: Runtime, key: string) =>
   (await runtime.actor(person, key).getSnapshot())?.context
 
@@ -459,6 +461,62 @@ test('a replica that is deleted is noticed and written again', async t => {
   await fixture.stopAll()
   await report('restore', await download(), fixture.path('restored'))
   assert.equal(await (await fixture.start('restored')).count(person), 2)
+})
+
+test('the restore of a replica replaces later commits only if the operator says so', async t => {
+  const { fixture, options, restore } = await setUp(t)
+  const write = async (name: string) => {
+    const runtime = await fixture.start(name, options)
+    await note(runtime, 'ann', name)
+    await note(runtime, 'bob', name)
+    await uploadOf(runtime)
+    await fixture.stopAll()
+  }
+  await write('data')
+  const early = await restore(fixture.path('early'), '--timestamp', '2001-01-01T00:00:00Z')
+  assert.match(early.stderr, /it has no moment 2001/)
+  writeFileSync(fixture.path('erasures'), 'person/bob\n')
+  await restore(fixture.path('successor'), '--erasures', fixture.path('erasures'))
+  await restore(fixture.path('drill'))
+  await restore(fixture.path('rollback'), '--replace-replica')
+  await write('successor')
+  await fixture.start('drill', options).catch(({ message }: Error) => fixture.errors.push(message))
+  await until(() => fixture.errors.find(error => error.includes('--replace-replica')))
+  await fixture.stopAll()
+  await write('rollback')
+  await restore(fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'rollback')
+})
+
+for (const [when, replicaCheckMs] of Object.entries({ check: 1_000, stop: NEVER_MS }))
+  test(`a replica that a copy has written to is repaired at the ${when}`, async t => {
+    const { fixture, options, restore } = await setUp(t)
+    const limits = { ...LIMITS, replicaCheckMs }
+    const runtime = await fixture.start('data', { ...options, limits })
+    await uploadOf(runtime)
+    await runtime.backup(fixture.path('backup'))
+    await report('restore', fixture.path('backup'), fixture.path('copy'))
+    await note(runtime, 'ann', 'original')
+    const copy = await fixture.start('copy', { ...options, logger: { warn() {}, error() {} } })
+    await note(copy, 'ann', 'copy')
+    await uploadOf(copy)
+    await copy.stop()
+    if (when === 'stop') await runtime.stop()
+    await until(() => fixture.errors.find(error => error.includes('another process has written')))
+    await fixture.stopAll()
+    await restore(fixture.path('restored'))
+    assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'original')
+  })
+
+test('a replica that was emptied is repaired at the stop', async t => {
+  const { fixture, options, restore } = await setUp(t)
+  await note(await fixture.start('data', options), 'ann', 'kept')
+  await fixture.stopAll()
+  await uploadOf(await fixture.start('data', options))
+  renameSync(fixture.path('replica'), fixture.path('deleted'))
+  await fixture.stopAll()
+  await restore(fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'ann'))?.text, 'kept')
 })
 
 test('a replica that lacks files at the start has no age, and is reported', async t => {

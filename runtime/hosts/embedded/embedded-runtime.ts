@@ -348,7 +348,6 @@ export class EmbeddedRuntime extends BaseClient implements Runtime {
       this.#followers.end(new UnavailableError('the runtime has stopped'))
       await Promise.all(this.#endpoints.map(endpoint => endpoint.close()))
     }
-    if (this.replication !== undefined) await this.replication.checkAfterEnd()
   }
 
   async #endReplication(): Promise<void> {

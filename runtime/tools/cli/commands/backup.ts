@@ -26,6 +26,7 @@ interface RestoreFlags extends ClusterFlags {
   readonly workDir?: string
   readonly erasures?: string
   readonly timestamp?: string
+  readonly replaceReplica?: boolean
   readonly paused?: boolean
 }
 
@@ -98,6 +99,7 @@ export function restoreCommand(): Command {
       nonEmpty,
     )
     .option('--timestamp <time>', 'an earlier moment of a replica, such as 2026-03-02T09:00:00Z', nonEmpty)
+    .option('--replace-replica', 'let the result replace later commits in its replica')
     .option('--paused', "let nothing run in the result until 'perdure resume'")
     .option('--json', 'print JSON instead of text')
     .action(restore)
@@ -173,6 +175,7 @@ async function restoreDirectory(from: string, to: string, flags: RestoreFlags): 
       restoreJournal(from, to, {
         signal: deps.signal,
         timestamp: flags.timestamp,
+        replaceReplica: flags.replaceReplica,
         async amend(copy) {
           await deps.erasures?.applyTo([copy])
           await markGroupsRestored(copy, deps)
