@@ -13,6 +13,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { BucketEntry } from './bucket-view.js'
+import type { ClusterNotes } from './buckets.js'
 import { isRevisionConflict } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'
 import { OperatorSettings, type Setting, type SettingsDeps, WRITTEN_FORMAT } from './operator-settings.js'
@@ -44,6 +45,12 @@ export function holdFormat(
       ? { ...(known ?? first), heldSince: known?.heldSince ?? now }
       : known && { ...known, heldSince: undefined },
   )
+}
+
+/** The format at which an operator holds the cluster, if any. It can be read before joining. */
+export async function heldFormat(notes: ClusterNotes): Promise<number | undefined> {
+  const setting = await notes.get<WrittenFormat>(WRITTEN_FORMAT)
+  return setting?.heldSince === undefined ? undefined : setting.written
 }
 
 /** Whether a member may own shards: it is not leaving, its clock is right, and it reads all formats that may have been written. */

@@ -9,8 +9,14 @@ import { digest } from '../../../actors/codec/digest.js'
 import type { Description, Stats } from '../../../actors/contract/views.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Behavior } from '../../../actors/model/definition.js'
+import { editionAt } from '../../../actors/model/formats.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import type { ClusterClient, ClusterLayout, ClusterNotes } from '../../../cluster/index.js'
+import {
+  type ClusterClient,
+  type ClusterLayout,
+  type ClusterNotes,
+  heldFormat,
+} from '../../../cluster/index.js'
 import { waitForServers } from '../../api/nats/connect-cluster.js'
 import { DESCRIBE } from '../../api/nats/shard-requests.js'
 import {
@@ -67,7 +73,7 @@ export async function shareVersions(
       for (const journal of own.all)
         assertActorsContinue(historyIn(journal, definition, history), definition, journal)
       if (known.at(-1)!.generation !== history.at(-1)!.generation)
-        assertMayChange(definition, known, await runningShards())
+        assertMayChange(definition, known, await runningShards(), await heldFormat(deps.notes))
     }
     histories.set(definition, history)
     bindHistory(bindings, definition, history)
@@ -186,9 +192,17 @@ function assertMayChange(
   definition: Behavior,
   known: VersionHistory,
   running: readonly RunningShard[],
+  heldAt: number | undefined,
 ): void {
   const { type, version, edition } = definition
   if (edition === 1) return assertUnused(definition, known, running)
+  // An earlier release may come back, and could not replay the entries that upgrade the actors.
+  if (editionAt(definition, heldAt) === 1)
+    throw structureChanged(
+      definition,
+      known.at(-1)!,
+      `the cluster runs while it is held at format ${heldAt} (run 'perdure format release' first)`,
+    )
   const users = running
     .flatMap(({ types }) => types)
     .filter(there => there.type === type && [there.version, ...there.previous].includes(version))

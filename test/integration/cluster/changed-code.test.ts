@@ -1,7 +1,11 @@
 /** Members whose definitions have changed within their version. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { namesOf } from '../../../cluster/connection/names.js'
+import { OperatorSettings, WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
+import { holdFormat } from '../../../cluster/members/written-format.js'
 import { attempts, doorEndingIn, paymentWith } from '../../support/changing-code.js'
+import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
 import { orderWith } from '../../support/edited-code.js'
 
@@ -88,4 +92,16 @@ test('a member without `previous` is refused unless it has `migrate`, which work
   await owningAll(member)
   await member.actor(after, 'o').upgrade()
   assert.equal((await member.actor(after, 'o').getSnapshot())?.value, 'paid')
+})
+
+test('an edit is refused while the cluster is held at a format that lacks edits', async t => {
+  const deploy = await deployments(t)
+  await (await deploy('old', [orderWith()])).stop()
+  const cluster = { connection: await connectionFor(t, deploy.url), names: namesOf() }
+  await new OperatorSettings(cluster).change(WRITTEN_FORMAT, 1, known => ({ ...known, written: 6 }))
+  await holdFormat(cluster, true, 2)
+  const edited = orderWith({ on: { HOLD: 'review' }, states: { review: {} } })
+  await assert.rejects(deploy('new', [edited]), /held at format 6/)
+  await holdFormat(cluster, false, 3)
+  await deploy('new', [edited])
 })
