@@ -43,6 +43,8 @@ export interface ReplayedStep {
   readonly hasOtherEffects: boolean
   /** Whether it has other effects, and sends or publishes in the recorded code or in today's. */
   readonly mayDifferOutside: boolean
+  /** The epoch of the call that has failed in this step, if today's code gives that call another input. */
+  readonly correctedEpoch?: number | undefined
 }
 
 /** The actor is left as it is. */

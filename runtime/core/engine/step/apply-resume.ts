@@ -18,6 +18,7 @@ import { required } from '../../../../actors/util/invariant.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
+import { uncountCall } from './key-seeds.js'
 import { sourceOf } from './policies.js'
 import { beginAgain, type Revised, type Revision, recordAt, restoredTimer } from './restored-work.js'
 
@@ -102,9 +103,13 @@ function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perfo
   record.timers = [...timers.values()]
   record.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))
   record.children = point.children
-  for (const invocation of point.invocations)
-    if (!hasResult.has(invocation.epoch))
-      beginAgain(draft, { ...invocation, epoch: ++record.epoch, tasks: withFirstBegun(draft, invocation) })
+  for (const invocation of point.invocations) {
+    if (hasResult.has(invocation.epoch)) continue
+    // An unfinished activity lacks its key only if its input was corrected.
+    if (invocation.tasks.some(({ state, key }) => state === 'queued' && key === undefined))
+      uncountCall(draft, invocation)
+    beginAgain(draft, { ...invocation, epoch: ++record.epoch, tasks: withFirstBegun(draft, invocation) })
+  }
   for (const child of point.children) if (!hasResult.has(child.epoch)) resumeChild(draft, child)
   draft.addSize([record.timers, record.invocations])
   const { items } = draft.binding.logic

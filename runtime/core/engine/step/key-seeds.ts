@@ -5,7 +5,7 @@
  * Any other workflow gets a seed from its position, so that its keys do not depend on the order of its branches.
  *
  * Invariant: under one seed, the count of a name and input only grows, also across `continueAsNew`, upgrades and retries.
- * A reset removes the seed.
+ * The exception is `uncountCall`. A reset removes the seed.
  */
 
 import { sha256Of } from '../../../../actors/codec/digest.js'
@@ -76,15 +76,35 @@ function countCall(
   const { seed, counts } = record.keys
   const index = counts.findIndex(([name]) => name === src)
   const [, calls = 0, block = ''] = counts[index] ?? []
-  let count = calls + 1
-  if (hash !== undefined)
-    for (let at = 0; at < block.length; at += HASH_CHARS) if (!block.startsWith(hash, at)) count--
+  const count = calls + 1 - (hash === undefined ? 0 : otherInputsIn(block, hash))
   const endsBlock = hash === undefined || (calls + 1) % BLOCK_CALLS === 0
   const counted = [src, calls + 1, endsBlock ? '' : block + hash] as const
   if (index !== -1) record.keys = { seed, counts: counts.with(index, counted) }
   else if (counts.length < NAMES_MAX) record.keys = { seed, counts: [...counts, counted] }
   else record.keys = { seed: seedOf([seed]), counts: [counted] }
   return { seed: record.keys.seed, count }
+}
+
+/**
+ * Frees the key of a failed call whose place another input has taken. If the code has only moved that call, it gets its old key
+ * again, and cannot take effect twice. Nothing changes unless it is the latest call with its input.
+ */
+export function uncountCall({ record }: Draft, { src, keyHashes: hash, keyPrefix }: Invocation): void {
+  if (record.keys === undefined || hash === undefined) return
+  const { seed, counts } = record.keys
+  const index = counts.findIndex(([name]) => name === src)
+  const [, calls = 0, block = ''] = counts[index] ?? []
+  if (!block.includes(hash) || !keyPrefix?.startsWith(`${calls - otherInputsIn(block, hash)}.`)) return
+  record.keys = {
+    seed,
+    counts: counts.with(index, [src, calls, block.replace(hash, '.'.repeat(HASH_CHARS))]),
+  }
+}
+
+function otherInputsIn(block: string, hash: string): number {
+  let count = 0
+  for (let at = 0; at < block.length; at += HASH_CHARS) if (!block.startsWith(hash, at)) count++
+  return count
 }
 
 function seedOf(parts: readonly unknown[]): string {

@@ -50,7 +50,8 @@ export async function undoneSteps(
   const leave = (why: string) => new NotResumable(record.address, `its code ${why}`)
   if (differing !== undefined) throw leave(`does not do what entry ${differing} has recorded`)
   const rebuilt = undone[0]!.before!
-  const why = otherCall(rebuilt, ended, calls, correctableCall(undone[0]!, calls))
+  const correctable = correctableCall(undone[0]!, calls)
+  const why = otherCall(rebuilt, ended, calls, correctable)
   if (why !== undefined) throw leave(why)
   // A snapshot or an earlier retry has stored the calls with their old inputs.
   const problem = rebuilt.binding.logic.replayProblem?.(rebuilt.state, record.address)
@@ -58,19 +59,21 @@ export async function undoneSteps(
     throw leave(`does not replay the steps that are stored up to entry ${first - 1}`)
   const restored = withOwnContext(undone, ended)
   if (restored === undefined) throw leave('now leads to another state than the one in which it ended')
-  return undone.with(0, { ...undone[0]!, before: restored })
+  const correctedEpoch = calls.others.find(({ epoch }) => epoch === correctable?.epoch)?.epoch
+  return undone.with(0, { ...undone[0]!, before: restored, correctedEpoch })
 }
 
 /**
- * The failed call, if it may get a corrected input. It keeps its idempotency key, so it must be the same call: where an item of a list
+ * The failed call, if it may get a corrected input. Where an item of a list
  * or an earlier call has changed too, calls may have swapped places. After a timeout it may have taken effect with the old input.
  */
 function correctableCall(step: ReplayedStep, calls: ChangedCalls): Invocation | undefined {
   const [result, invocation] = [resultIn(step), invocationOf(step)]
   if (result?.outcome.status !== 'error' || invocation?.id !== result.token.id) return undefined
   const { logic, edition } = step.before!.binding
-  // Under the released names a key never comes with another input.
   if (edition !== 2) return undefined
+  // A workflow may still make the old call later. Only with a seed does that call get its key back.
+  if (logic.reader !== undefined && step.before!.record.keys === undefined) return undefined
   const { error, ends } = result.outcome
   const isRejected = ends === undefined && !UNKNOWN_OUTCOMES.has(error.code)
   const isOnlyChange = calls.others.every(({ epoch }) => epoch === invocation.epoch)

@@ -93,6 +93,8 @@ export async function resumedInvocation(
     const address = source.kind === 'start' ? startedAddress(call.task) : undefined
     if (address !== undefined) started.push(address)
     const { input, heartbeat } = call.task
+    // A corrected call gets a key of its own.
+    if (epoch === undone[0]!.correctedEpoch) return { input, attempt: 1, state: 'queued' }
     const { key } = Object(input)
     if (mayHaveBegun && isCall(source) && isKey(key))
       calls.push({ type: source.actorType, key, since: timeOfCall(call.key) })

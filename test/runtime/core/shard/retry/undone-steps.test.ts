@@ -375,8 +375,33 @@ for (const changedInput of [undefined, 'warn'] as const)
     assert.equal(await handle.retry(), 1)
     await handle.output()
     assert.deepEqual(outside.done, ['ann', 'bob'])
-    assert.deepEqual(outside.keysOf('bob'), outside.keysOf('bbo'))
+    assert.notDeepEqual(outside.keysOf('bob'), outside.keysOf('bbo'))
   })
+
+test('a call that is put before the failed call gets its own key, and the failed call keeps its key', async t => {
+  const outside = new Outside()
+  let payees = ['bob']
+  const payout = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    actors: { pay: outside.activity() },
+    *run({ pay }) {
+      for (const payee of payees) yield* pay(payee)
+    },
+  })
+  const runtime = runtimeFor(t, [payout], CHANGED)
+  const handle = runtime.actor(payout, 'may')
+  outside.down.add('bob')
+  await handle.start(undefined, { until: 'done' })
+  outside.repair()
+  payees = ['ann', 'bob']
+  await runtime.crash()
+  await handle.retry()
+  await handle.output()
+  assert.deepEqual(outside.done, ['ann', 'bob'])
+  assert.equal(new Set(outside.keysOf('bob')).size, 1)
+  assert.equal(new Set([...outside.keysOf('ann'), ...outside.keysOf('bob')]).size, 2)
+})
 
 test('a call whose old input an earlier retry has stored is left, and a reset corrects it', async t => {
   const outside = new Outside()
