@@ -6,6 +6,7 @@ import {
   type ActorDefinition,
   activity,
   defineWorkflow,
+  type NoEvent,
   NonRetryableError,
   step,
   undo,
@@ -14,7 +15,7 @@ import {
 import { explore } from 'perdure/testing'
 import { blocksOf, readPages } from '../support/manual.js'
 
-type Saga = ActorDefinition<WorkflowLogic<object, unknown, never, object, never>>
+type Saga = ActorDefinition<WorkflowLogic<object, unknown, NoEvent, object, NoEvent>>
 
 const sagas = readPages().flatMap(page =>
   blocksOf(page).flatMap(({ code }) =>

@@ -6,7 +6,7 @@ export function commentText(comment: string): string {
     .replace(/^\s*\*+/gm, '')
     .replace(/@param (\S+)/g, '`$1`:')
     .replace(/@throws (\w+Error)/g, 'Throws `$1`')
-    .replace(/@(\w)/g, (_, first: string) => first.toUpperCase())
+    .replace(/(?<![`\w])@(\w)/g, (_, first: string) => first.toUpperCase())
     .replace(/\s+/g, ' ')
     .trim()
 }

@@ -49,7 +49,7 @@ export function transitionsTaken(
 ): string[] {
   const taken: string[] = []
   const machine = state.machine as AnyStateMachine
-  const system = new StepSystem(machine.id)
+  const system = new StepSystem(machine.id, Number.POSITIVE_INFINITY)
   const note = system._sendInspectionEvent
   system._sendInspectionEvent = inspected => {
     if (inspected.type === '@xstate.microstep')
