@@ -107,16 +107,9 @@ export interface PendingWork extends Pick<PendingView, 'id' | 'src' | 'state' | 
 export interface ActorHandle<L extends AnyActorLogic, S> {
   readonly id: `${string}/${string}`
   /**
-   * Starts a machine in the state that XState's `getPersistedSnapshot()` gave. No entry action runs, and the delays of its states begin.
-   * @throws PerdureError `InvalidEvent` if the snapshot has running children or promises
-   */
-  start(
-    input: undefined,
-    options: Wait & { id?: string; until?: Until<L>; snapshot: Snapshot<unknown> },
-  ): Promise<Applied<L> & { created: boolean }>
-  /**
    * Starts the actor. If it exists already, nothing changes and `created` is false (but see `reopen` of definitions). With `until` it resolves with the first state at or after
-   * the start that matches.
+   * the start that matches. With `snapshot`, a machine ignores the input and starts in the state that XState's `getPersistedSnapshot()` gave:
+   * no entry action runs, and the delays of its states begin. A snapshot with running children or promises is refused.
    */
   start(
     input: InputFrom<L>,

@@ -57,17 +57,17 @@ function snapshotAfter(...types: string[]): Snapshot<unknown> {
 test('a snapshot needs no input, can be sent again, and its delay survives a crash', async () => {
   await using runtime = new VirtualTimeRuntime({ actors: [order] })
   const handle = runtime.actor(order, 'o')
-  await handle.start(undefined, { snapshot: snapshotAfter() })
+  await handle.start(undefined as never, { snapshot: snapshotAfter() })
   await runtime.advance(999)
   await runtime.crash()
-  const again = await handle.start(undefined, { snapshot: snapshotAfter() })
+  const again = await handle.start(undefined as never, { snapshot: snapshotAfter() })
   assert.deepEqual([again.created, again.snapshot.value], [false, 'open'])
-  await assert.rejects(handle.start(undefined, { snapshot: snapshotAfter('CLOSE') }), {
+  await assert.rejects(handle.start(undefined as never, { snapshot: snapshotAfter('CLOSE') }), {
     code: 'AlreadyExists',
   })
   await runtime.advance(1)
   assert.deepEqual(asJson(await handle.getPersistedSnapshot()), snapshotAfter('CLOSE'))
-  await runtime.actor(order, 'ended').start(undefined, { snapshot: snapshotAfter('CLOSE') })
+  await runtime.actor(order, 'ended').start(undefined as never, { snapshot: snapshotAfter('CLOSE') })
   assert.equal(await runtime.actor(order, 'ended').output(), 9)
   assertRefolds(runtime)
 })
@@ -75,7 +75,7 @@ test('a snapshot needs no input, can be sent again, and its delay survives a cra
 test('a child that has ended moves in and out, and ignores events', async () => {
   await using runtime = new VirtualTimeRuntime({ actors: [order] })
   const handle = runtime.actor(order, 'o')
-  await handle.start(undefined, { snapshot: snapshotAfter('SHIP', 'ARRIVE') })
+  await handle.start(undefined as never, { snapshot: snapshotAfter('SHIP', 'ARRIVE') })
   await handle.send({ type: 'ARRIVE' })
   const actor = createActor(machine, {
     input: { total: 0 },
@@ -88,7 +88,7 @@ test('a child that has ended moves in and out, and ignores events', async () => 
 test('running children and promises are refused by name, in both directions', async () => {
   await using runtime = new VirtualTimeRuntime({ actors: [order] })
   const handle = runtime.actor(order, 'o')
-  await assert.rejects(handle.start(undefined, { snapshot: snapshotAfter('SHIP', 'PAY') }), {
+  await assert.rejects(handle.start(undefined as never, { snapshot: snapshotAfter('SHIP', 'PAY') }), {
     code: 'InvalidEvent',
     message: /'box', 'card'/,
   })
@@ -106,7 +106,7 @@ test('a snapshot that does not fit starts nothing', async () => {
     [{ ...snapshotAfter(), status: 'stopped' }, /'stopped'/],
     [{ ...snapshotAfter(), value: 'lost' }, /cannot restore the state "lost"/],
   ] as const)
-    await assert.rejects(handle.start(undefined, { snapshot: snapshot as never }), message)
+    await assert.rejects(handle.start(undefined as never, { snapshot: snapshot as never }), message)
   assert.equal(await handle.getSnapshot(), undefined)
 })
 
