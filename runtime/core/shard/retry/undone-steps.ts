@@ -72,8 +72,11 @@ function correctableCall(step: ReplayedStep, calls: ChangedCalls): Invocation | 
   if (result?.outcome.status !== 'error' || invocation?.id !== result.token.id) return undefined
   const { logic, edition } = step.before!.binding
   if (edition !== 2) return undefined
-  // A workflow may still make the old call later. Only with a seed does that call get its key back.
-  if (logic.reader !== undefined && step.before!.record.keys === undefined) return undefined
+  // A workflow may still make the old call later. That call gets its key back only if the record has the hash of its input.
+  const { keyHashes } = invocation
+  const isCounted =
+    keyHashes && step.before!.record.keys?.counts.some(([, , block]) => block?.includes(keyHashes))
+  if (logic.reader !== undefined && !isCounted) return undefined
   const { error, ends } = result.outcome
   const isRejected = ends === undefined && !UNKNOWN_OUTCOMES.has(error.code)
   const isOnlyChange = calls.others.every(({ epoch }) => epoch === invocation.epoch)
