@@ -27,7 +27,8 @@ const { build, servers, role, name } = JSON.parse(process.argv[2] ?? '') as Setu
 const { activity, connect, createRuntime, createWorker, defineActor, workflow } = (await import(
   build
 )) as typeof Perdure
-const report = (message: Report) => new Promise(resolve => process.send?.(message, resolve))
+const report = (message: Report) =>
+  new Promise(resolve => process.send?.({ ...message, at: Number(process.hrtime.bigint()) }, resolve))
 let isStopping = false
 const stopped = new Promise(resolve => process.once('message', resolve)).then(() => {
   isStopping = true

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { promisify } from 'node:util'
+import { isDeepStrictEqual, promisify } from 'node:util'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { withCluster } from '../../../runtime/tools/cli/sources/source.js'
 import { startNatsServer } from '../../../runtime/tools/testing/index.js'
@@ -26,19 +26,30 @@ const directory = mkdtempSync(join(tmpdir(), 'perdure-upgrade-'))
 const nats = await startNatsServer()
 const running = new Set<() => Promise<void>>()
 const orders: string[] = []
-const effects = new Map<string, string[]>()
+/** By who has caused them, and the order. */
+const effects = new Map<string, Stamped[]>()
 const keys = new Set<string>()
 const seen = { counted: 0, repeats: 0, fromJournals: 0 }
 
-function note(report: Report): void {
+function note(report: Report & { at: number }): void {
   if (report.kind === 'acknowledged') orders.push(report.order)
   if (report.kind === 'counted') seen.counted += report.count ?? 0
   if (report.kind !== 'effect') return
-  const { by, order, text, key } = report
+  const { by, order, text, key, at } = report
   if (keys.has(key)) return void seen.repeats++
   keys.add(key)
-  effects.set(`${by} ${order}`, [...(effects.get(`${by} ${order}`) ?? []), text])
+  effects.set(`${by} ${order}`, [...(effects.get(`${by} ${order}`) ?? []), { text, at }])
   if (/^replaced:\d+:\d+\.\d+:\d+$/.test(key)) seen.fromJournals++
+}
+
+interface Stamped {
+  readonly text: string
+  readonly at: number
+}
+
+/** In the order in which they happened. The reports of two processes can arrive in another. */
+function effectsOf(name: string): string[] {
+  return (effects.get(name) ?? []).toSorted((a, b) => a.at - b.at).map(({ text }) => text)
 }
 
 async function start(build: string, role: Setup['role'], name = '') {
@@ -126,7 +137,13 @@ async function upgrade(): Promise<void> {
   )
   await until(() => keys.size >= orders.length * (1 + 2 * GROUPS.length) || undefined)
   await Promise.all([...running].map(stop => stop()))
-  assert.deepEqual(effects, expected)
+  const wrong = [...new Set([...effects.keys(), ...expected.keys()])].filter(
+    name => !isDeepStrictEqual(effectsOf(name), expected.get(name)),
+  )
+  assert.deepEqual(
+    wrong.map(name => `${name}: ${effectsOf(name)}`),
+    [],
+  )
   assert.equal(seen.counted, orders.length)
   console.log(
     `nothing lost or doubled: ${orders.length} orders, ${keys.size} effects, ${seen.repeats} repeats under their keys`,
