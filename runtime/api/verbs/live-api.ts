@@ -100,7 +100,7 @@ export function liveApi(deps: LiveDeps): Api {
     resumeSource: async ({ name, skip, from }) => ({
       wasWaiting: await deps
         .shard()
-        .host.sourceIntake.reader(name)
+        .host.sourceIntake.reader(name, 'NotFound')
         .resume(from ?? (skip ? 'end' : undefined)),
     }),
     compact: async () => service.journal.compact(),

@@ -7,7 +7,7 @@
 
 import type { SourceView } from '../../../../actors/contract/system.js'
 import {
-  type PerdureError,
+  PerdureError,
   QuarantinedError,
   SuspendedError,
   UnavailableError,
@@ -188,12 +188,14 @@ export class SourceIntake implements Extension {
     return this.#until(() => !this.#unsaved.has(name))
   }
 
-  /** @throws UnavailableError */
-  reader(name: string): AttachedReader {
+  /** @throws PerdureError with that code if the source is not running */
+  reader(name: string, code: 'NotFound' | 'Unavailable'): AttachedReader {
     const reader = this.readers.get(name)
     if (reader !== undefined) return reader
     const reason = `no source named '${name}' is running: check the name, and the option 'sources' of each process`
-    throw new UnavailableError(reason, undefined, false)
+    throw code === 'NotFound'
+      ? new PerdureError(code, reason)
+      : new UnavailableError(reason, undefined, false)
   }
 
   /** Leaves out the commands that follow a postponed one. */
@@ -229,7 +231,7 @@ export class SourceIntake implements Extension {
 
   async #reroute(unroutable: Command, redrive: Delivery): Promise<void> {
     try {
-      await this.reader(unroutable.target.slice(SOURCE_PREFIX.length)).reroute(unroutable)
+      await this.reader(unroutable.target.slice(SOURCE_PREFIX.length), 'Unavailable').reroute(unroutable)
       this.assertOpen()
       this.#rerouted.add(redrive.command.commandId)
       this.#host.deliver(redrive)
