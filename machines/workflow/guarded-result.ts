@@ -50,16 +50,25 @@ export function mapResults(
 }
 
 function mistakeOf(
-  { activity, idempotencyKey, reason, once }: UnstoredResult,
+  { activity, idempotencyKey, reason, once, call }: UnstoredResult,
   source: Source | undefined,
 ): WorkflowMistake {
   const task = source?.kind === 'each' ? source.of : source
   const isPlainPromise = task?.kind === 'activity' && task.policy.edition2?.isErrorFinal === true
+  // The warning precedes the reason, since a problem's title has only the beginning of a message.
+  const details = isPlainPromise
+    ? `. A plain promise has no idempotency key, so a retry does its work a second time. It was not stored because ${reason}`
+    : ` (${reason})`
   const repeating = isPlainPromise
-    ? 'A plain promise has no idempotency key, so a retry does its work a second time. ' +
-      'If that is safe, make it return plain data and retry the actor; otherwise change the code to do without its result'
+    ? 'If a repeat is safe, make it return plain data and retry the actor; otherwise change the code to do without its result'
     : 'Make it return plain data, and retry the actor: that repeats the call under its idempotency key'
-  const advice = once ? 'It runs at most once, so change the code to do without its result' : repeating
-  const message = `the code uses the result of '${activity}', which succeeded but could not be stored (${reason}). ${advice}`
+  const limit =
+    call === undefined
+      ? '. If the retry is refused, the input was too large to keep: change the code to do without the result'
+      : ''
+  const advice = once
+    ? 'It runs at most once, so change the code to do without its result'
+    : repeating + limit
+  const message = `the code uses the result of '${activity}', which succeeded but could not be stored${details}. ${advice}`
   return Object.assign(new WorkflowMistake(message), { details: { unstored: idempotencyKey } })
 }

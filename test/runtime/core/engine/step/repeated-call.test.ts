@@ -159,6 +159,22 @@ test('a retry does not repeat a call that runs at most once', async t => {
   assert.equal(rt.calls('charge').length, 1)
 })
 
+test('the advice says that a call with a large input is not repeated once its actor has gone on', async t => {
+  const { rt, actor } = await started(t, pay =>
+    defineWorkflow({
+      ...named,
+      *run() {
+        const charge = yield* step('charge', pay, { input: 'x'.repeat(5_000) })
+        yield* sleep('1m')
+        return charge.id
+      },
+    }),
+  )
+  await assert.rejects(actor.retry(), /input was too large to keep/)
+  await rt.advance(0)
+  assert.equal(rt.calls('charge').length, 1)
+})
+
 test('a worker reports an unstorable result as a success, and repeats its call', async t => {
   const charge = activity((): Charge => assert.fail('only a worker runs it'), { queue: 'payments' })
   const order = defineWorkflow({
