@@ -3,7 +3,9 @@
  * values instead, and converted back when a model or a page needs them.
  */
 
+import { types } from 'node:util'
 import { encodedLength } from '../../actors/codec/codec.js'
+import { prototypeHere } from '../../actors/util/objects.js'
 
 /** Stands in for a value that is not stored as it is. */
 type Packed =
@@ -25,8 +27,8 @@ export function packFiles<Value>(value: Value): Value {
 
 function pack(value: unknown): unknown {
   if (value instanceof URL) return { $packed: 'URL', value: pack(value.href) }
-  if (value instanceof ArrayBuffer) return pack(new Uint8Array(value))
-  if (value instanceof Uint8Array && value.length > INLINE_BYTES_MAX)
+  if (types.isArrayBuffer(value)) return pack(new Uint8Array(value))
+  if (types.isUint8Array(value) && value.length > INLINE_BYTES_MAX)
     return { $packed: 'bytes', value: new Blob([value as Uint8Array<ArrayBuffer>]) }
   if (typeof value !== 'string' || value.length <= INLINE_BYTES_MAX) return value
   const [prefix = '', type = ''] = DATA_URL.exec(value) ?? []
@@ -125,7 +127,7 @@ function mapValues(
   const replaced = replace(value, key)
   if (!Object.is(replaced, value) || typeof value !== 'object' || value === null) return replaced
   const isArray = Array.isArray(value)
-  if (!isArray && Object.getPrototypeOf(value) !== Object.prototype) return value
+  if (!isArray && prototypeHere(value) !== Object.prototype) return value
   if (above.length > DEPTH_MAX || above.includes(value)) return value
   let copy: Record<string, unknown> | undefined
   above.push(value)
