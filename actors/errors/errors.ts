@@ -85,17 +85,21 @@ export class RemovedError extends PerdureError {
   }
 }
 
+/** What to do about a start that is refused because an actor with that status has its key. */
+export function usedKeyAdvice(status: string): string {
+  if (status === 'active') return USE_ANOTHER_KEY
+  return `${USE_ANOTHER_KEY}, or give its definition reopen: '${status === 'done' ? 'ended' : 'failed'}'`
+}
+
+const USE_ANOTHER_KEY = 'use a different key for each actor'
+
 /** An actor tried to start another under a key that is in use, or was used by an actor that has ended. */
 export class AlreadyStartedError extends PerdureError {
-  constructor(actorId: string, status: string) {
-    super(
-      'AlreadyExists',
-      `${actorId} already exists (status '${status}'): use a different key for each actor`,
-      {
-        actorId,
-        details: { status },
-      },
-    )
+  constructor(actorId: string, status: string, advice = USE_ANOTHER_KEY) {
+    super('AlreadyExists', `${actorId} already exists (status '${status}'): ${advice}`, {
+      actorId,
+      details: { status },
+    })
   }
 }
 

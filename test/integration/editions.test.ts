@@ -312,7 +312,7 @@ test('a second start with another input and an event for an ended actor are refu
   await rt.advance('8d')
   await order.send({ type: 'PAID' }, { id: 'hook' })
   assert.equal((await order.start({ sku: 'a', cents: 1 })).created, false)
-  await assert.rejects(order.start(other), { code: 'AlreadyExists' })
+  await assert.rejects(order.start(other), { code: 'AlreadyExists', message: /reopen: 'ended'/ })
   assert.equal((await order.send({ type: 'PAID' }, { id: 'hook' })).duplicate, true)
   await assert.rejects(order.send({ type: 'PAID' }, { start: INPUT }), { code: 'NotHandled' })
   assert.equal(deadLetters(rt).length, 0)

@@ -3,7 +3,7 @@
  * another input. Only edition 2 does this. A repeat under its id is recognized before, and stays a duplicate.
  */
 
-import { PerdureError } from '../../../../actors/errors/errors.js'
+import { PerdureError, usedKeyAdvice } from '../../../../actors/errors/errors.js'
 import type { Command, StartCommand } from '../../../../actors/model/command.js'
 import { editionAt } from '../../../../actors/model/formats.js'
 import type { ActorInstance } from '../step/actor-instance.js'
@@ -31,7 +31,7 @@ export function orRefused(open: OpenCommit, result: StepResult, command: Command
   }
   if (command.kind !== 'start' || result.kind !== 'existing' || !hasOtherInput(open, actor, command))
     return result
-  const message = `${actorId} was already started with another input (status '${status}'): use a different key for each actor`
+  const message = `${actorId} was already started with another input (status '${status}'): ${usedKeyAdvice(status)}`
   return {
     kind: 'refused',
     error: new PerdureError('AlreadyExists', message, { actorId, details: { status } }),

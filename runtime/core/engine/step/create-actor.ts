@@ -10,6 +10,7 @@ import {
   NotStartedError,
   type PerdureError,
   UnavailableError,
+  usedKeyAdvice,
 } from '../../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../../actors/model/address.js'
 import type { Command, OperationOf, StartCommand } from '../../../../actors/model/command.js'
@@ -63,7 +64,8 @@ export function startSubject(
   if (before !== undefined && !deps.isReplay && !mayReopen(before.record, deps)) {
     const { address, status } = before.record
     if (link === undefined) return { kind: 'existing' }
-    return { kind: 'refused', error: new AlreadyStartedError(address, status), needsNoLetter: true }
+    const error = new AlreadyStartedError(address, status, usedKeyAdvice(status))
+    return { kind: 'refused', error, needsNoLetter: true }
   }
   const { type, key } = idOf(target)
   const version = command.version ?? deps.bindings.current(type).version

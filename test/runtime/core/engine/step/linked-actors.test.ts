@@ -144,6 +144,18 @@ suite('an actor that another starts', () => {
     await runtime.stop()
   })
 
+  test("names 'reopen' if an actor that has ended has its key", async () => {
+    const { runtime } = await fixture()
+    const ended = runtime.actor(shipment, 'other-s')
+    await ended.start({ to: 'Bonn' })
+    await ended.terminate('no lorries')
+    const other = runtime.actor(order, 'other')
+    await other.start('wait')
+    await runtime.advance(0)
+    assert.match((await other.getSnapshot())?.context.failure ?? '', /AlreadyExists: .*reopen: 'failed'/)
+    await runtime.stop()
+  })
+
   test('fails the invocation if its key is taken or it is terminated', async () => {
     const { runtime, parent, child } = await fixture()
     const other = runtime.actor(order, 'other')
@@ -152,7 +164,7 @@ suite('an actor that another starts', () => {
     await runtime.advance(0)
     assert.match(
       (await other.getSnapshot())?.context.failure ?? '',
-      /AlreadyExists: shipment\/other-s already exists/,
+      /AlreadyExists: shipment\/other-s already exists.*for each actor$/,
     )
     assert.equal((await runtime.actor(shipment, 'other-s').getSnapshot())?.status, 'active')
     await child.terminate('no lorries')
