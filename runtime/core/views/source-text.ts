@@ -1,14 +1,14 @@
 /** Describes a source, for `doctor`, the command line and the console. */
 
 import type { SourceView } from '../../../actors/contract/system.js'
-import { counted } from './wait-sentence.js'
+import { plural } from '../util/plural.js'
 
 export function sourceText({ name, stream, state, sequence, lag, problem }: SourceView): string {
   if (state === 'stopped') return `'${name}' is not running, and has read ${stream} up to message ${sequence}`
   if (state === 'waiting')
-    return `'${name}' waits for an operator: ${problem}. ${lag === undefined ? 'Its unread messages' : counted(lag, 'message')} would run`
+    return `'${name}' waits for an operator: ${problem}. ${lag === undefined ? 'Its unread messages' : plural(lag, 'message')} would run`
   if (state === 'failing') return `'${name}' keeps failing: ${problem}`
-  const unread = lag === undefined ? '' : `, with ${counted(lag, 'unread message')}`
+  const unread = lag === undefined ? '' : `, with ${plural(lag, 'unread message')}`
   return `'${name}' ${state === 'paused' ? 'is paused' : `reads ${stream}`}${unread}`
 }
 

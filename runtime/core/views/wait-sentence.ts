@@ -1,6 +1,7 @@
 /** Puts a wait into words. They quote no input or state, which a reader gets from the actor itself. */
 
 import { timeInSentence, type UnservedQueue, type Wait } from '../../../actors/contract/waits.js'
+import { plural } from '../util/plural.js'
 
 const NAMES_MAX = 4
 const MESSAGE_CHARS_MAX = 200
@@ -18,7 +19,7 @@ export function unservedText({
   type,
   activity,
 }: UnservedQueue): string {
-  const waiting = `${type} › ${activity} has ${isPartial ? 'at least ' : ''}${counted(count, 'waiting attempt')}`
+  const waiting = `${type} › ${activity} has ${isPartial ? 'at least ' : ''}${plural(count, 'waiting attempt')}`
   return `'${queue ?? computedQueue}' has had no worker for ${duration(forMs)}: ${waiting}`
 }
 
@@ -53,7 +54,7 @@ function predicateOf(wait: Wait): string {
     case 'noWorker':
       return `waits${inQueue}, which has had no worker for ${duration(forMs)}`
     case 'retry':
-      return `has failed ${failures === 1 ? 'once' : counted(failures, 'time')}${withError(failure)}${time(', and is tried again at')}`
+      return `has failed ${failures === 1 ? 'once' : plural(failures, 'time')}${withError(failure)}${time(', and is tried again at')}`
     case 'cycle':
       return `waits for ${target}, so they wait for each other`
     case 'approval':
@@ -93,7 +94,7 @@ function behind({ ahead, key }: Wait): string {
   const ofKey = key === undefined ? '' : ` of the key '${key}'`
   if (ahead === undefined || (ahead.count === 0 && ahead.isPartial)) return ofKey
   if (ahead.count === 0) return `, as the next${ofKey}`
-  return `, behind ${ahead.isPartial ? 'at least ' : ''}${counted(ahead.count, 'other')}${ofKey}`
+  return `, behind ${ahead.isPartial ? 'at least ' : ''}${plural(ahead.count, 'other')}${ofKey}`
 }
 
 function listed(names: readonly string[], word: string): string {
@@ -102,10 +103,6 @@ function listed(names: readonly string[], word: string): string {
       ? [...names.slice(0, NAMES_MAX - 1), `${names.length - NAMES_MAX + 1} more`]
       : names
   return shown.length < 2 ? shown.join('') : `${shown.slice(0, -1).join(', ')} ${word} ${shown.at(-1)}`
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
 }
 
 const UNITS = [

@@ -6,8 +6,8 @@ import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
 import { defined } from '../../../../actors/util/defined.js'
 import type { AttachedReader } from '../../../core/engine/index.js'
+import { plural } from '../../../core/util/plural.js'
 import { sourceAdvice, sourceText } from '../../../core/views/source-text.js'
-import { counted } from '../../../core/views/wait-sentence.js'
 
 export const SOURCES = 'sources'
 const LAG_MS_MAX = 5 * 60_000
@@ -41,7 +41,7 @@ export function sourceFindings({ at, sources = [] }: SystemView): Finding[] {
     const loss: Finding = {
       about: SOURCES,
       verdict: at - missedAt < MISSED_MS ? STORED_NAME.warning : 'note',
-      found: `'${name}' has missed up to ${counted(missed, 'message')} that the stream removed unread, last noticed at ${new Date(missedAt).toISOString()}`,
+      found: `'${name}' has missed up to ${plural(missed, 'message')} that the stream removed unread, last noticed at ${new Date(missedAt).toISOString()}`,
       advice: `publish them again, and let ${stream} keep its messages longer`,
     }
     return [status, loss]

@@ -2,7 +2,7 @@
 import { Command } from 'commander'
 import { type Address, rootOf } from '../../../../actors/model/address.js'
 import type { Difference } from '../../../core/engine/index.js'
-import { counted } from '../../../core/views/wait-sentence.js'
+import { plural } from '../../../core/util/plural.js'
 import { type ClusterFlags, clusterNameOption } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -67,7 +67,7 @@ async function verify(directory: string, flags: Flags): Promise<void> {
   }
   if (report.otherDelays !== undefined)
     printLine(
-      `note: the code gives past or running timers another delay in ${counted(report.otherDelays.actors, 'active workflow')}, such as ${report.otherDelays.actor}. Running timers keep their time, but variables take the new value`,
+      `note: the code gives past or running timers another delay in ${plural(report.otherDelays.actors, 'active workflow')}, such as ${report.otherDelays.actor}. Running timers keep their time, but variables take the new value`,
     )
   if (withoutCode !== undefined)
     printLine(

@@ -7,6 +7,8 @@ import { now, serverTime } from '../api/clock.js'
 import { href } from '../links.js'
 import { isUtc } from './preferences.js'
 
+export { plural } from '../../../core/util/plural.js'
+
 /** A table makes its columns as wide as their longest words, up to this length. */
 const LONG_WORD = /\S{29}/
 
@@ -55,11 +57,6 @@ export function stateText(value: unknown): string {
 
 export function formatCount(count: number): string {
   return count.toLocaleString('en-US')
-}
-
-/** `1 actor`, `1,200 actors`. */
-export function plural(count: number, singular: string, many = `${singular}s`): string {
-  return `${formatCount(count)} ${count === 1 ? singular : many}`
 }
 
 const UNITS = [
