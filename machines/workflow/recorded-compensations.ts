@@ -6,15 +6,20 @@
  */
 import type { Address } from '../../actors/model/address.js'
 import type { RecordedCompensations, Reopened } from '../../actors/model/logic.js'
-import type { BodyDefinition } from './body.js'
+import type { Body, BodyDefinition } from './body.js'
 import { COMPENSATING, type Outcome, POSTPONED } from './recorded-steps.js'
 import { replayedBody, restoredBody } from './replay.js'
 import { writeWorkflowState } from './stored-workflow.js'
 import { dataOf, type WorkflowState } from './workflow-data.js'
 
-export function recordedCompensations(definition: BodyDefinition): RecordedCompensations<WorkflowState> {
+/** @param bodyOf returns the body in memory, which is at that state or a later one */
+export function recordedCompensations(
+  definition: BodyDefinition,
+  bodyOf: (state: WorkflowState) => Body | undefined,
+): RecordedCompensations<WorkflowState> {
   return {
-    haveBegun: ({ recorded }) => recorded.has(COMPENSATING),
+    // A running body saves decoding all recorded steps.
+    haveBegun: state => bodyOf(state)?.scheduler.isRunning !== true && state.recorded.has(COMPENSATING),
     count(state, self) {
       try {
         const { scheduler } = restoredBody(definition, state, self)

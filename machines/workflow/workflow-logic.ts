@@ -163,7 +163,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     this.calls = definition.changedInput === 'warn' ? undefined : recordedCalls
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
     this.definition = { ...definition, actors: new Map(kinds) }
-    this.compensations = recordedCompensations(this.definition)
+    this.compensations = recordedCompensations(this.definition, state => State.peek(state, this.definition))
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {

@@ -138,5 +138,5 @@ export interface Host {
   /** While this holds, nothing may begin or be deleted unless a command asks for it. */
   readonly isPaused: boolean
   /** The number of internal commands that wait. */
-  readonly waiting: { readonly internal: number }
+  readonly waiting: { readonly internal: number; readonly pending: readonly Command[] }
 }

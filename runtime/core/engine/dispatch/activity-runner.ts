@@ -53,6 +53,7 @@ import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
 import { sourceOf, taskSource } from '../step/policies.js'
 import type { InvokedPromise } from '../step/step-result.js'
 import { suspendCommand } from '../step/suspension.js'
+import { AbortedAttempts } from './aborted-attempts.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
 import type { CommandsFirst } from './commands-first.js'
 import type { Followers } from './followers.js'
@@ -133,6 +134,7 @@ class Request implements AttemptRequest {
 export class ActivityRunner {
   readonly timersFirst: TimersFirst
   readonly #commandsFirst: CommandsFirst
+  readonly #aborted: AbortedAttempts
   readonly #options: RunnerOptions
   readonly #host: RunnerHost
   readonly #lostAttempts: LostAttempts
@@ -181,6 +183,7 @@ export class ActivityRunner {
     this.#lostAttempts = lostAttempts
     this.#commandsFirst = commandsFirst
     this.timersFirst = new TimersFirst(options, host)
+    this.#aborted = new AbortedAttempts(host, clock, address => this.#runAgain(address, clock.now()))
     this.#pools = new SlotPools(limits)
     this.#suspects = new Suspects({
       clock,
@@ -218,9 +221,9 @@ export class ActivityRunner {
     return this.#runningCount
   }
 
-  /** Names of the attempts that run now. */
+  /** Names of the attempts that run now, including aborted ones that a compensation waits for. */
   runningKeys(): string[] {
-    return this.#unended().map(attempt => nameOf(attempt.request.token))
+    return [...this.#unended(), ...this.#aborted.awaited].map(attempt => nameOf(attempt.request.token))
   }
 
   /** The longest time that one of the running attempts may take. */
@@ -289,10 +292,19 @@ export class ActivityRunner {
 
   /** Call after each commit. The command that an attempt has waited for may have changed no actor. */
   runDelayed(now: number): void {
-    for (const address of this.#commandsFirst.takeReady()) {
-      const actor = this.#host.read(address)
-      if (actor !== undefined) this.run(this.#lostAttempts.counted(actor), now)
-    }
+    for (const address of this.#commandsFirst.takeReady()) this.#runAgain(address, now)
+    this.#aborted.committed()
+  }
+
+  #runAgain(address: Address, now: number): void {
+    const actor = this.#host.read(address)
+    if (actor !== undefined) this.run(this.#lostAttempts.counted(actor), now)
+  }
+
+  /** Call for each actor of a commit before any `reconcile`, which may reach a compensation before the child that it must wait for. */
+  noteEndedChild({ address, child, status }: ActorRecord): void {
+    if (child === undefined || status === 'active' || this.#stopping) return
+    for (const attempt of this.#attempts.get(address)?.all() ?? []) this.#aborted.add(attempt)
   }
 
   /** Call before `reconcile`. A promise that its own commit has stopped begins here, and its signal is aborted at once. */
@@ -384,7 +396,10 @@ export class ActivityRunner {
     if (attempt.isOver) return
     // An attempt that continues on an external worker does not have its signal aborted.
     if (task?.state === 'elsewhere' && task.attempt === token.attempt) attempt.leave()
-    else attempt.cancel(OBSOLETE)
+    else {
+      if (!this.#stopping) this.#aborted.add(attempt)
+      attempt.cancel(OBSOLETE)
+    }
     this.#release(attempt)
   }
 
@@ -415,6 +430,7 @@ export class ActivityRunner {
       else if (isStopping) this.#endUnbegun(tokenOf(record, invocation, index, task), invocation.trace)
       else if (
         !this.#host.pause.delays(record, invocation.src) &&
+        !(state === 'ready' && this.#aborted.delays(record.address, invocation.deadlineAt)) &&
         !(
           state === 'ready' &&
           !this.#newPromises.delete(invocation) &&
@@ -673,6 +689,7 @@ export class ActivityRunner {
   close(): void {
     this.#stopping = true
     this.#suspects.end()
+    this.#aborted.close()
     for (const free of this.#keptPlaces) free()
   }
 

@@ -84,7 +84,8 @@ export class Attempt {
   transfer: Promise<unknown> | undefined
   /** Set while an interceptor awaits the function. A hand-off calls it to end that wait. */
   #onHandOff: (() => void) | undefined
-  #onLateEnd: (() => void) | undefined
+  /** Called when the function returns or throws after the attempt has timed out or was canceled. */
+  onLateEnd: (() => void) | undefined
   #ended = false
   #isInterrupted = false
   #isStopRequested = false
@@ -99,6 +100,11 @@ export class Attempt {
   /** Whether the attempt has ended or was cancelled. */
   get isOver(): boolean {
     return this.#ended
+  }
+
+  /** Whether the attempt still waits for its function. */
+  get isRunning(): boolean {
+    return !this.#ended && this.#upload === undefined
   }
 
   /**
@@ -175,7 +181,7 @@ export class Attempt {
   }
 
   #threw(thrown: unknown): void {
-    if (this.#ended) return this.#onLateEnd?.()
+    if (this.#ended) return this.onLateEnd?.()
     // The function aborted as requested, so there is no failure to report.
     if (this.#isStopRequested && isAbortError(thrown, this.#aborted)) return this.#end(STOPPED)
     const { policy } = this.request.source
@@ -331,14 +337,14 @@ export class Attempt {
   #expire(reason: string, retry: boolean): void {
     const error = { name: 'Timeout', message: `${this.request.src}: ${reason}`, code: 'Timeout' }
     const heartbeat = this.#heartbeat?.latest
-    this.#onLateEnd = this.#deps.timedOut?.(this)
+    this.onLateEnd = this.#deps.timedOut?.(this)
     this.#end({ status: 'error', error, retry, ...(heartbeat === undefined ? {} : { heartbeat }) })
     this.#abortSignal(new Error(reason))
   }
 
   /** Ends with the result, encoded and decoded, once its blobs are stored. */
   #returned(given: unknown): void {
-    if (this.#ended) return this.#onLateEnd?.()
+    if (this.#ended) return this.onLateEnd?.()
     let output: unknown
     try {
       output = this.#within('a result', takeIncoming(given, withStorableErrors)).value

@@ -70,6 +70,7 @@ export class Dispatcher {
     for (const effect of durable.deferred) this.#runDeferred(effect)
     this.#actionSends.finish()
     this.#poolWarning.check()
+    for (const { record } of durable.instances.values()) this.#runner.noteEndedChild(record)
     for (const instance of durable.instances.values())
       this.#runner.reconcile(instance, now, durable.predecessors.get(instance.record.address))
     this.#runner.runDelayed(now)

@@ -1,0 +1,128 @@
+/**
+ * Delays the attempts of a workflow's compensations while aborted attempts of its descendants still run, so that a refund does not
+ * overtake its charge. A stopped machine or agent ends at once, so no record has those attempts, and only this process knows them.
+ * A delayed attempt has no slot. Only edition 2 does this.
+ */
+
+import { type Address, parentOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Host } from '../commit/extension.js'
+import type { Attempt } from './attempt.js'
+
+/** A function without a timeout must not delay a compensation forever. */
+const WAIT_MS_MAX = 300_000
+
+/** The aborted attempts below one workflow, when the last is given up, and the actors that wait for them. */
+interface Group {
+  readonly attempts: Set<Attempt>
+  endsAt: number
+  readonly waiting: Set<Address>
+}
+
+export class AbortedAttempts {
+  readonly #host: Host
+  readonly #clock: Clock
+  readonly #run: (actor: Address) => void
+  readonly #groups = new Map<Address, Group>()
+  readonly #cancelTimers = new Map<Attempt, () => void>()
+  readonly #aboveStops = new WeakMap<readonly Command[], ReadonlySet<Address>>()
+  /** The actors that wait because the stop of a descendant is left for a later commit. */
+  #behindStops: Set<Address> | undefined
+
+  /** @param run dispatches the attempts of an actor again */
+  constructor(host: Host, clock: Clock, run: (actor: Address) => void) {
+    this.#host = host
+    this.#clock = clock
+    this.#run = run
+  }
+
+  /** The attempts that a compensation waits for. */
+  get awaited(): Attempt[] {
+    return [...this.#groups.values()].flatMap(({ attempts, waiting }) =>
+      waiting.size > 0 ? [...attempts] : [],
+    )
+  }
+
+  /** Call before the attempt is canceled. */
+  add(attempt: Attempt): void {
+    const { token, source } = attempt.request
+    if (!attempt.isRunning || source.policy.onStop === 'continue' || this.#cancelTimers.has(attempt)) return
+    const workflows = ancestorsOf(token.actor).filter(address => this.#workflowAt(address) !== undefined)
+    if (workflows.length === 0) return
+    const waitMs = Math.min(source.policy.attemptMs, WAIT_MS_MAX)
+    for (const address of workflows) {
+      const group: Group = this.#groups.get(address) ?? { attempts: new Set(), endsAt: 0, waiting: new Set() }
+      group.attempts.add(attempt)
+      group.endsAt = Math.max(group.endsAt, this.#clock.now() + waitMs)
+      this.#groups.set(address, group)
+    }
+    attempt.onLateEnd = () => this.#remove(attempt, workflows)
+    this.#cancelTimers.set(attempt, this.#clock.after(waitMs, attempt.onLateEnd))
+  }
+
+  /** Whether an attempt of the actor must wait. It does not if a deadline or a timer could then keep it from running at all. */
+  delays(actor: Address, deadlineAt: number): boolean {
+    const { pending } = this.#host.waiting
+    if (this.#groups.size + pending.length === 0) return false
+    const path = [actor, ...ancestorsOf(actor)]
+    return path.some((address, index) => {
+      const group = this.#groups.get(address)
+      const isAboveStop = this.#ancestorsOfStops(pending).has(address)
+      const workflow = group !== undefined || isAboveStop ? this.#workflowAt(address) : undefined
+      if (workflow?.binding.logic.compensations?.haveBegun(workflow.state) !== true) return false
+      if (group === undefined || isAboveStop) this.#behindStops = (this.#behindStops ?? new Set()).add(actor)
+      else {
+        const timers = path.slice(0, index + 1).flatMap(below => this.#host.read(below)?.record.timers ?? [])
+        if (deadlineAt <= group.endsAt || timers.some(({ dueAt }) => dueAt <= group.endsAt)) return false
+        group.waiting.add(actor)
+      }
+      return true
+    })
+  }
+
+  /** Call after each commit. */
+  committed(): void {
+    const actors = this.#behindStops
+    this.#behindStops = undefined
+    actors?.forEach(this.#run)
+  }
+
+  /** Ends the timers. Delayed attempts are left to the shard's next owner. */
+  close(): void {
+    for (const cancelTimer of this.#cancelTimers.values()) cancelTimer()
+    this.#groups.clear()
+  }
+
+  #remove(attempt: Attempt, workflows: readonly Address[]): void {
+    this.#cancelTimers.get(attempt)?.()
+    this.#cancelTimers.delete(attempt)
+    for (const address of workflows) {
+      const group = this.#groups.get(address)
+      if (!group?.attempts.delete(attempt) || group.attempts.size > 0) continue
+      this.#groups.delete(address)
+      group.waiting.forEach(this.#run)
+    }
+  }
+
+  #workflowAt(address: Address): ReturnType<Host['read']> {
+    const actor = this.#host.read(address)
+    const isWorkflow = actor?.binding.edition === 2 && actor.binding.logic.compensations !== undefined
+    return isWorkflow && actor.record.status === 'active' ? actor : undefined
+  }
+
+  #ancestorsOfStops(pending: readonly Command[]): ReadonlySet<Address> {
+    let ancestors = this.#aboveStops.get(pending)
+    if (ancestors === undefined) {
+      const stops = pending.filter(command => command.kind === 'operator' && command.order.type === 'stop')
+      ancestors = new Set(stops.flatMap(({ target }) => ancestorsOf(target)))
+      this.#aboveStops.set(pending, ancestors)
+    }
+    return ancestors
+  }
+}
+
+function ancestorsOf(address: Address): Address[] {
+  const parent = parentOf(address)
+  return parent === undefined ? [] : [parent, ...ancestorsOf(parent)]
+}
