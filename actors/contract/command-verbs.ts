@@ -40,7 +40,7 @@ export function endRequestIn(
 export function callVerb(
   api: Pick<Api, 'start' | 'ask' | 'terminate' | 'cancel'>,
   command: Command,
-  { until, timeoutMs, holdIfFailed }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'holdIfFailed'>,
+  { until, timeoutMs, holdIfFailed, wantsNoState }: Partial<Input<'ask'>>,
 ): Promise<AskReply | ReceiptReply> {
   const { target: address, commandId: id, trace, caller } = command
   const envelope = { address, id, trace, caller }
@@ -48,7 +48,18 @@ export function callVerb(
   if (command.kind === 'message') {
     const { event, start, delayMs, isCall } = command
     const ifActive = isIfActive(command) || undefined
-    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs, isCall, ifActive, holdIfFailed })
+    return api.ask({
+      ...envelope,
+      timeoutMs,
+      until,
+      event,
+      start,
+      delayMs,
+      isCall,
+      ifActive,
+      holdIfFailed,
+      wantsNoState,
+    })
   }
   const end = endRequestIn(command)
   if (end !== undefined) return api[end.type]({ ...envelope, reason: end.reason })

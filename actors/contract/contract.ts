@@ -129,6 +129,10 @@ const message = {
     'Sends it as `call` does, without waiting for the reply. A `call` with the same id gets that.',
   ),
 }
+const wantsNoState = described(
+  boolean,
+  'Without `until`, a repeat may get the current state, which is faster.',
+)
 const reason = string
 const why = { reason: described(string, 'Why, for the audit log; its first 500 characters are kept.') }
 const seenAt = described(
@@ -337,7 +341,7 @@ export const contract = {
   ask: {
     summary: 'Sends an event; responds with the state after it, or with the first that matches `until`.',
     role: 'act',
-    input: object({ address, event: Event }, { ...message, ...wait }),
+    input: object({ address, event: Event }, { ...message, ...wait, wantsNoState }),
     response: AskReply,
     http: post(`${ACTOR}/ask`, { ...EVENT, ...withChild }),
     isCommand: true,

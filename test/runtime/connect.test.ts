@@ -39,9 +39,9 @@ const lamp1 = lamp('two', '1')
 const lamp2 = lamp('three', '2', [lamp1])
 
 /** A restartable runtime in a temporary directory, with a factory for its clients. */
-async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> = {}) {
+async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> = {}, verify = true) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-connect-'))
-  const start = () => createRuntime({ actors, path, limits })
+  const start = () => createRuntime({ actors, path, limits, verify })
   let runtime = await start()
   return {
     path,
@@ -63,6 +63,31 @@ async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> =
 }
 
 suite('connect', () => {
+  test('a repeated send gets its first receipt without a replay, also over HTTP', async () => {
+    let steps = 0
+    const machine = setup({}).createMachine({ id: 'tally', on: { ADD: { guard: () => ++steps > 0 } } })
+    const tally = defineActor({ machine, version: '1', create: () => undefined })
+    // Verification in the background would replay too.
+    await using w = await place([tally], {}, false)
+    await using client = await w.client([tally])
+    const event = { type: 'ADD' }
+    const post = async (id: string) => {
+      const headers = { 'content-type': 'application/json', 'idempotency-key': id }
+      const init = { method: 'POST', headers, body: JSON.stringify(event) }
+      const response = await w.runtime.fetch(new Request('http://localhost/actors/tally/t/send', init))
+      return (await response.json()) as object
+    }
+    const replayed: number[] = []
+    for (const send of [post, (id: string) => client.actor(tally, 't').send(event, { id: `client-${id}` })]) {
+      const first = await send('a')
+      await send('b')
+      steps = 0
+      assert.deepEqual(await send('a'), { ...first, duplicate: true })
+      replayed.push(steps)
+    }
+    assert.deepEqual(replayed, [0, 0])
+  })
+
   test('fails at once when no runtime runs or its control socket is disabled', async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-connect-'))
     const expected = {

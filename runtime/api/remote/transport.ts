@@ -58,8 +58,13 @@ export interface FeedListener {
 export function throughVerbs(api: Api, { askTimeoutMs }: Limits): Pick<Transport, 'submit' | 'watch'> {
   return {
     async submit(command, until) {
-      const holdIfFailed = until === STORED || undefined
-      const reply = await callVerb(api, command, { timeoutMs: askTimeoutMs, holdIfFailed })
+      const isSend = until === STORED || undefined
+      // Older runtimes ignore `wantsNoState`.
+      const reply = await callVerb(api, command, {
+        timeoutMs: askTimeoutMs,
+        holdIfFailed: isSend,
+        wantsNoState: isSend,
+      })
       if ('snapshot' in reply) return resultIn(reply)
       const snapshot = await api.get({ address: command.target })
       if (snapshot !== undefined) return resultIn({ ...reply, handled: true, created: false, snapshot })

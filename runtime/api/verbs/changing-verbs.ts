@@ -24,10 +24,12 @@ import { admitReason, endCommand, messageCommand, startCommand } from '../../cor
 import { completed, recordHeartbeat } from '../../core/handle/completing.js'
 import { Condition, firstSince, replyToCall } from '../../core/handle/first-state.js'
 import {
+  APPLIED_WITHOUT_STATE,
   afterReplies,
   inOrder,
   STORED,
   STORED_WITH_STATE,
+  type SubmitUntil,
   submitInOrder,
 } from '../../core/handle/send-order.js'
 import type { CommittedState, Recipient } from '../../core/handle/service.js'
@@ -73,7 +75,7 @@ export function sendingVerbs(deps: CommandDeps) {
       const to = recipient(service, request)
       const command = messageCommand(to, request.event, request)
       const applied = await sendOrHold(request, async holds =>
-        submitInOrder(to, command, holds ? STORED : undefined),
+        submitInOrder(to, command, submitUntil(holds, true)),
       )
       return { ...receipt(deps, applied), handled: applied.handled, seq: applied.seq }
     },
@@ -106,6 +108,11 @@ export function sendingVerbs(deps: CommandDeps) {
   } satisfies Partial<Api>
 }
 
+function submitUntil(holdIfFailed = false, wantsNoState = false): SubmitUntil | undefined {
+  if (holdIfFailed) return wantsNoState ? STORED : STORED_WITH_STATE
+  return wantsNoState ? APPLIED_WITHOUT_STATE : undefined
+}
+
 /** Sends a command, and waits for the first state at or after it that matches `until`. */
 async function sendAndWait(
   deps: CommandDeps,
@@ -115,7 +122,7 @@ async function sendAndWait(
 ): Promise<AskReply> {
   const condition = request.until === undefined ? undefined : conditionOf(deps, to, request.until)
   const deadline = new Deadline(to, request)
-  const until = request.holdIfFailed ? STORED_WITH_STATE : undefined
+  const until = submitUntil(request.holdIfFailed, request.wantsNoState && condition === undefined)
   const applied = await submitInOrder(to, command(), until, deadline)
   const isReached = condition === undefined || condition.match(applied) !== undefined
   const reached = isReached ? applied : await firstSince(to, applied, condition, deadline)

@@ -19,8 +19,10 @@ import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
 export const STORED = Symbol('stored')
 /** As `STORED`, for a verb of the actor's owner that returns the state. */
 export const STORED_WITH_STATE = Symbol('stored with state')
+/** For a verb of the actor's owner that returns no state. Unlike with `STORED`, a failed actor does not keep the event. */
+export const APPLIED_WITHOUT_STATE = Symbol('applied without state')
 
-export type SubmitUntil = string | typeof STORED | typeof STORED_WITH_STATE
+export type SubmitUntil = string | typeof STORED | typeof STORED_WITH_STATE | typeof APPLIED_WITHOUT_STATE
 
 /** What a client needs to send commands. */
 export interface Submitter extends Waiter {

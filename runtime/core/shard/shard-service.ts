@@ -38,7 +38,14 @@ import {
   snapshotOf,
   withState,
 } from '../engine/index.js'
-import { BlobGate, SendOrder, STORED, STORED_WITH_STATE, type SubmitUntil } from '../handle/send-order.js'
+import {
+  APPLIED_WITHOUT_STATE,
+  BlobGate,
+  SendOrder,
+  STORED,
+  STORED_WITH_STATE,
+  type SubmitUntil,
+} from '../handle/send-order.js'
 import type { ActorService, CommittedState, StateListener, Watch } from '../handle/service.js'
 import { nothing } from '../handle/wait.js'
 import type { Load } from '../observe/load.js'
@@ -543,7 +550,7 @@ class LocalDelivery implements Delivery {
     this.command = command
     this.bytes = encodedLength(command)
     this.holdIfFailed = until === STORED || until === STORED_WITH_STATE
-    this.wantsNoState = until === STORED
+    this.wantsNoState = until === STORED || until === APPLIED_WITHOUT_STATE
     this.settle = settle
   }
 }
