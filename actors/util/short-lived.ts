@@ -1,5 +1,5 @@
 /**
- * Plain objects and arrays for what each step replaces. After a burst of work, V8 allocates the values of a literal in the old generation,
+ * Plain objects and arrays for what a step or a request soon discards. After a burst of work, V8 allocates the values of a literal in the old generation,
  * where they keep all that they refer to alive until a full collection. It does not do so for constructors and rest parameters.
  */
 
@@ -17,4 +17,9 @@ export function plainConstructor<Value, Args extends unknown[]>(
 
 export function arrayOf<Items extends unknown[]>(...items: Items): Items {
   return items
+}
+
+/** A copy of an object literal that holds closures or states for the time of a request. The literal itself never survives a collection. */
+export function shortLived<Value extends object>(literal: Value): Value {
+  return Object.assign({}, literal)
 }

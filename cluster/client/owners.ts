@@ -12,6 +12,7 @@ import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { ListenerList, type Slot } from '../../actors/util/listeners.js'
+import { shortLived } from '../../actors/util/short-lived.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { DeniedError } from '../connection/permissions.js'
@@ -135,7 +136,7 @@ export class Owners {
 
   #onNewOwner(shard: number, begins: () => void): () => void {
     const { ownershipNotices } = this.#deps
-    const slot = ownershipNotices.on(shard, { begins })
+    const slot = ownershipNotices.on(shard, shortLived({ begins }))
     return () => ownershipNotices.forget(shard, slot)
   }
 
@@ -197,7 +198,7 @@ export class Owners {
         `the owner of shard ${shard}`,
         body,
         timeoutMs,
-        {
+        shortLived({
           next: message => listener.next(message),
           lost: (error, hasNoResponder) => {
             feed = undefined
@@ -207,7 +208,7 @@ export class Owners {
             if (clock.elapsed() - startedMs + waitMs >= limits.shardAwayMsMax) return lost(noOwner(shard))
             cancelRetry = clock.after(waitMs, () => reopen(2 * waitMs))
           },
-        },
+        }),
       )
     }
     const reopen = (waitMs: number) => {
@@ -232,7 +233,7 @@ export class Owners {
       end()
       throw error
     }
-    return { end, leave }
+    return shortLived({ end, leave })
   }
 }
 

@@ -10,6 +10,7 @@ import { headers, type Msg, type NatsConnection, type Subscription } from '@nats
 import { OverloadedError, TooLargeError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { shortLived } from '../../actors/util/short-lived.js'
 import { messageOf } from '../connection/message-of.js'
 import { type Denial, DeniedError } from '../connection/permissions.js'
 import {
@@ -223,7 +224,7 @@ export class Requests {
       const reply = (body: Uint8Array | undefined) => {
         if (to !== '' && body !== undefined) this.sendReply(to, body)
       }
-      void handler(lastToken, request, { subject: to, sentTo, reply })
+      void handler(lastToken, request, shortLived({ subject: to, sentTo, reply }))
         .then(reply)
         .finally(() => {
           this.#inProgress -= weight

@@ -10,6 +10,7 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import { STORED_NAME } from '../../../actors/model/stored-names.js'
 import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
+import { shortLived } from '../../../actors/util/short-lived.js'
 import { type ClusterClient, type OwnerFeedListener, packFrame, readFrame } from '../../../cluster/index.js'
 import type { StateView } from '../../core/handle/encoded-state.js'
 import type { CommittedState } from '../../core/handle/service.js'
@@ -117,7 +118,7 @@ export function openFeed(
     if (message.kind === 'end') finish(listener.ended)
     else listener.next(message.kind === 'state' ? message.view : undefined)
   }
-  const ofOwner: OwnerFeedListener = {
+  const ofOwner: OwnerFeedListener = shortLived({
     next: bytes => {
       try {
         if (!isOver) receive(bytes)
@@ -128,7 +129,7 @@ export function openFeed(
     },
     moved: () => finish(listener.ended),
     lost,
-  }
+  })
   const { address } = request
   const timeoutMs = limits.changesWaitMs + limits.remoteReplyMsMax
   const type = subjectTypeOf('follow', { address })

@@ -11,6 +11,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { ListenerList, onAbort } from '../../../actors/util/listeners.js'
+import { shortLived } from '../../../actors/util/short-lived.js'
 import { reconnectDelayMs } from '../../core/util/backoff.js'
 
 const OUTAGE_WARNING_MS = 60_000
@@ -117,7 +118,7 @@ export class Reconnecting {
     const { remoteAwayMsMax } = this.limits
     let since: number | undefined
     let retries = 0
-    return {
+    return shortLived({
       answered: () => {
         since = undefined
         retries = 0
@@ -130,7 +131,7 @@ export class Reconnecting {
         onAway(error as PerdureError, now - since >= remoteAwayMsMax)
         await this.#sleep(reconnectDelayMs(retries++))
       },
-    }
+    })
   }
 
   #sleep(delayMs: number): Promise<void> {

@@ -5,6 +5,7 @@
  * Invariants: each listener gets every state after the one that was current when it was added, in order, once. A subscription that is begun
  * before a read or a command shows everything that these do not show yet.
  */
+
 import { types } from 'node:util'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { hasFailedTimer } from '../../../actors/contract/views.js'
@@ -13,6 +14,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { shortLived } from '../../../actors/util/short-lived.js'
 import type { StateView } from '../../core/handle/encoded-state.js'
 import { assertSameActor } from '../../core/handle/same-actor.js'
 import type { CommittedState, StateListener, StateSource, Watch } from '../../core/handle/service.js'
@@ -207,7 +209,7 @@ class SharedFeed {
   }
 
   add(listener: StateListener): Watch {
-    const subscriber: Subscriber = { listener, reject: nothing, after: undefined, buffered: [] }
+    const subscriber: Subscriber = shortLived({ listener, reject: nothing, after: undefined, buffered: [] })
     this.#subscribers.add(subscriber)
     const now = new Promise<CommittedState | undefined>((resolve, reject) => {
       subscriber.reject = reject
@@ -217,7 +219,7 @@ class SharedFeed {
     const stop = () => {
       if (this.#subscribers.delete(subscriber) && this.#subscribers.size === 0) this.close()
     }
-    return { now: () => now, stop }
+    return shortLived({ now: () => now, stop })
   }
 
   /** Fails the listeners that wait for something. The others go on. */
@@ -272,7 +274,7 @@ class SharedFeed {
       const { address, isForEnd, isCompact } = this.#request
       this.#closeFeed = this.#deps.transport.watch(
         { address, after: this.#after, at: this.#at, isForEnd, isCompact },
-        { answered, next: view => this.#receive(view), ended: () => lost(FEED_ENDED), lost },
+        shortLived({ answered, next: view => this.#receive(view), ended: () => lost(FEED_ENDED), lost }),
       )
     })
   }

@@ -9,6 +9,7 @@
 import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
+import { arrayOf, shortLived } from '../../../actors/util/short-lived.js'
 import { assertSameActor, type SeenState } from './same-actor.js'
 import type { ActorService, CommittedState, StateSource } from './service.js'
 
@@ -42,14 +43,17 @@ export class StateFollower {
     this.#address = address
     this.#service = service
     this.#listener = listener
-    const watch = service.watch(address, {
-      next: committed => this.#receive(committed),
-      lost: error => {
-        if (error !== undefined) listener.failed(error)
-        else this.#isPastFirst ||= this.#delivered > 0
-      },
-    })
-    this.#stops = [watch.stop, service.onEnd(listener.failed)]
+    const watch = service.watch(
+      address,
+      shortLived({
+        next: committed => this.#receive(committed),
+        lost: error => {
+          if (error !== undefined) listener.failed(error)
+          else this.#isPastFirst ||= this.#delivered > 0
+        },
+      }),
+    )
+    this.#stops = arrayOf(watch.stop, service.onEnd(listener.failed))
   }
 
   /**

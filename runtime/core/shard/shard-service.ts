@@ -15,6 +15,7 @@ import type { EventPage } from '../../../actors/ports/event-log.js'
 import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../../actors/ports/inbox.js'
 import type { Journal, ListFilter, StoredDeadLetter, TimeSliced } from '../../../actors/ports/journal.js'
 import { required } from '../../../actors/util/invariant.js'
+import { arrayOf } from '../../../actors/util/short-lived.js'
 import { isWorkflowMistake } from '../../../machines/index.js'
 import {
   type ActorInstance,
@@ -295,14 +296,14 @@ export class ShardService implements ActorService {
   ): () => void {
     const { followers } = this.#deps.shard().host
     let lastPosition = 0
-    const ends = [
+    const ends = arrayOf(
       followers.onPublished(address, ({ event, seq, position }) => {
         const isFirst = position !== lastPosition
         lastPosition = position
         return listener(event, seq, isFirst)
       }),
       followers.onLive(address, listener),
-    ]
+    )
     return () => {
       for (const end of ends) end()
     }

@@ -10,6 +10,7 @@ import type { Limits } from '../../../../actors/limits/limits.js'
 import type { Address } from '../../../../actors/model/address.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { arrayOf, shortLived } from '../../../../actors/util/short-lived.js'
 import { NO_ACTOR_MESSAGE, stateMessage } from '../../../api/nats/feeds.js'
 import type { FeedRequest } from '../../../api/remote/transport.js'
 import { replacedError } from '../../../core/handle/same-actor.js'
@@ -36,7 +37,7 @@ export class Feed {
   /** The newest state, if it was left out. It is sent at the end, so that the next feed need not read the history. */
   #skipped: CommittedState | undefined
   #isOver = false
-  readonly #stops: (() => void)[] = []
+  readonly #stops: (() => void)[] = arrayOf()
   #resolve: () => void = () => {}
   #reject: (error: unknown) => void = () => {}
 
@@ -68,10 +69,14 @@ export class Feed {
   #begin(): void {
     const { service, clock, limits } = this.#deps
     const { address, after } = this.#request
-    const follower = new StateFollower(address, service, {
-      next: state => this.#push(state),
-      failed: error => this.#over(() => this.#reject(error)),
-    })
+    const follower = new StateFollower(
+      address,
+      service,
+      shortLived({
+        next: state => this.#push(state),
+        failed: error => this.#over(() => this.#reject(error)),
+      }),
+    )
     this.#stops.push(
       () => follower.stop(),
       clock.after(limits.changesWaitMs, () => this.end()),

@@ -25,6 +25,7 @@ import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
 import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
 import type { SourceBatch } from '../../../../actors/model/source.js'
 import { coalesced } from '../../../../actors/util/coalesced.js'
+import { shortLived } from '../../../../actors/util/short-lived.js'
 import { BLOBS_VERB, type ClusterClient, type ClusterCommitLog } from '../../../../cluster/index.js'
 import type { PageRequest } from '../../../api/nats/cluster-events.js'
 import { QUEUE_VERB } from '../../../api/nats/cluster-queues.js'
@@ -294,7 +295,7 @@ class ShardVerbs {
     bindings.current(idOf(request.address).type)
     if (!this.#deps.isHere(request.address))
       throw new UnavailableError('the cluster has another number of shards than this client expects')
-    const deps = { service, clock, limits, send: reply }
+    const deps = shortLived({ service, clock, limits, send: reply })
     const feed = request.isForEvents === true ? new EventFeed(request, deps) : new Feed(request, deps)
     this.#feeds.set(subject, feed)
     try {
