@@ -11,7 +11,7 @@ import type {
   StandardSchemaMap,
   StoreContext,
 } from '@xstate/store'
-import type { AnyActorLogic, AnyActorScope, EventObject, Snapshot } from 'xstate'
+import type { AnyActorLogic, AnyActorScope, EventObject, Snapshot, ActorLogic as XStateLogic } from 'xstate'
 import type { Edition } from '../../actors/model/formats.js'
 import type { ActorLogic, Parser, StepContext } from '../../actors/model/logic.js'
 import type { AnySchemas, SchemaEvent, SchemaType } from '../common/schema-types.js'
@@ -32,8 +32,7 @@ export type StoreActorLogic<
   Events extends EventPayloadMap,
   Emitted extends EventObject,
   Input,
-> = import('xstate').ActorLogic<
-  // A named import would become `ActorLogic$1` in the bundled declarations.
+> = XStateLogic<
   StoreActorSnapshot<Context>,
   ExtractEvents<Events>,
   Input,
