@@ -156,3 +156,32 @@ test('a delayed refund runs after a crash', async () => {
   await shop.runtime.advance(0)
   assert.deepEqual(shop.effects, ['refund'])
 })
+
+test('a second cancellation and a retry neither hasten nor double a delayed refund', async () => {
+  await using shop = await stopped({})
+  await shop.handle.cancel('again')
+  await shop.handle.retry()
+  await shop.runtime.advance('1s')
+  shop.provider.open()
+  await assert.rejects(shop.handle.output())
+  assert.deepEqual(shop.effects, ['charge', 'refund'])
+})
+
+test('a crash fails a delayed refund that has only one attempt, and a retry runs it', async () => {
+  await using shop = await stopped({ refund: work => activity(work, { retry: { attempts: 1 } }) })
+  await shop.runtime.crash()
+  await shop.runtime.advance(0)
+  assert.deepEqual(shop.effects, [])
+  await assert.rejects(shop.handle.output(), /a compensation has failed/)
+  await shop.handle.retry()
+  await shop.runtime.advance(0)
+  assert.deepEqual(shop.effects, ['refund'])
+})
+
+test('a termination drops a delayed refund', async () => {
+  await using shop = await stopped({})
+  await shop.handle.terminate('by hand')
+  shop.provider.open()
+  await shop.runtime.advance('10m')
+  assert.deepEqual(shop.effects, ['charge'])
+})
