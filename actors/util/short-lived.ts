@@ -19,7 +19,7 @@ export function arrayOf<Items extends unknown[]>(...items: Items): Items {
   return items
 }
 
-/** A copy of an object literal that holds closures or states for the time of a request. The literal itself never survives a collection. */
+/** A copy of an object literal that holds closures or states for the time of a request. Only the copy lives on, so V8 keeps both young. */
 export function shortLived<Value extends object>(literal: Value): Value {
   return Object.assign({}, literal)
 }

@@ -137,6 +137,6 @@ export interface Host {
   read(address: Address): ActorInstance | undefined
   /** While this holds, nothing may begin or be deleted unless a command asks for it. */
   readonly isPaused: boolean
-  /** The number of internal commands that wait. */
+  /** The number of internal commands that wait, and the messages between actors that are not stepped yet. */
   readonly waiting: { readonly internal: number; readonly pending: readonly Command[] }
 }
