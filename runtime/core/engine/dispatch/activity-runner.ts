@@ -162,6 +162,8 @@ export class ActivityRunner {
   readonly #lossOperations = new Set<string>()
   /** Each frees the place of an attempt that has timed out, and whose function still runs. */
   readonly #keptPlaces = new Set<() => void>()
+  /** The plain promises that still take a place, each with the function that cancels its timer. */
+  readonly #promisePlaces = new Map<Attempt, () => void>()
   #runningCount = 0
   #stopping = false
   #isStopped = false
@@ -617,8 +619,28 @@ export class ActivityRunner {
     this.#attempts.set(actor, attempts)
     this.#runningCount++
     this.#pools.of(actor).running++
+    if (request.source.policy.isErrorFinal) this.#limitPlace(attempt)
     this.#options.onAttempt?.(request)
     attempt.start(now)
+  }
+
+  /** A plain promise may run for as long as its state lasts. A thousand such listeners would otherwise block every activity. */
+  #limitPlace(attempt: Attempt): void {
+    const cancelTimer = this.#options.clock.after(KEPT_PLACE_MS, () => {
+      this.#freePlace(attempt)
+      this.#fill(this.#pools.of(attempt.request.token.actor))
+      this.#host.wake()
+    })
+    this.#promisePlaces.set(attempt, cancelTimer)
+  }
+
+  #freePlace(attempt: Attempt): void {
+    const { source, token } = attempt.request
+    if (source.policy.isErrorFinal) {
+      this.#promisePlaces.get(attempt)?.()
+      if (!this.#promisePlaces.delete(attempt)) return
+    }
+    this.#pools.of(token.actor).running--
   }
 
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
@@ -678,10 +700,10 @@ export class ActivityRunner {
       : { ...outcome, worker }
   }
 
-  #release({ request }: Attempt): void {
+  #release(attempt: Attempt): void {
     this.#runningCount--
-    this.#pools.of(request.token.actor).running--
-    this.#suspects.ended(request.token)
+    this.#freePlace(attempt)
+    this.#suspects.ended(attempt.request.token)
     if (this.#runningCount === 0) this.#idleListener?.()
   }
 
@@ -776,6 +798,7 @@ export class ActivityRunner {
     for (const attempts of this.#attempts.values())
       for (const attempt of attempts.all()) attempt.cancel(reason)
     this.#attempts.clear()
+    for (const attempt of this.#promisePlaces.keys()) this.#freePlace(attempt)
     this.#runningCount = 0
     for (const pool of this.#pools.all()) pool.running = 0
     this.#idleListener?.()

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, workflow } from '../../../../../runtime/index.js'
+import { createMachine, fromPromise } from 'xstate'
+import { activity, defineMachine, workflow } from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture, gate } from '../../../../support/engine-fixture.js'
 
 const hang = activity(() => new Promise<never>(() => {}))
@@ -92,4 +93,32 @@ test('batches that wait take no slot of users or schedules, and all end though t
   slow.open()
   await rt.advance(0)
   for (const batch of batches) assert.equal((await batch.getSnapshot())?.status, 'done', batch.id)
+})
+
+test('a plain promise that goes on for a minute gives its slot back, and does so once', async () => {
+  const signals: AbortSignal[] = []
+  const listen = fromPromise(({ signal }) => new Promise(() => signals.push(signal)))
+  const machine = createMachine({
+    id: 'listener',
+    initial: 'listening',
+    states: { listening: { invoke: { src: listen }, on: { STOP: 'stopped' } }, stopped: {} },
+  })
+  const listener = defineMachine({ machine, version: '1' })
+  await using rt = await engineFixture([bulk, listener], few)
+  await rt.actor(listener, 'brief').start()
+  await rt.actor(listener, 'brief').send({ type: 'STOP' })
+  for (const key of ['a', 'b']) await rt.actor(listener, key).start()
+  await fillSlots(rt)
+  await rt.advance('59s')
+  assert.equal(rt.calls('hang').length, 0)
+  await rt.advance('1s')
+  assert.equal(rt.calls('hang').length, 2)
+  assert.deepEqual(
+    signals.map(signal => signal.aborted),
+    [true, false, false],
+  )
+  await rt.actor(listener, 'a').send({ type: 'STOP' })
+  await rt.advance(0)
+  assert.equal(signals[1]!.aborted, true)
+  assert.equal(rt.calls('hang').length, 2)
 })
