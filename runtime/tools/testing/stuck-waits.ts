@@ -1,6 +1,6 @@
 /**
  * Fails the waits of a test that would hang. In production a suspended actor waits for a deploy, and an activity is retried until its
- * service is back. A test would only time out, and not show the error.
+ * service is back. A test would only time out, and not show the error. Also warns of a wait for which the clock would have to move.
  */
 
 import { toTracedError } from '../../../actors/codec/codec.js'
@@ -8,13 +8,18 @@ import { PerdureError, type TracedErrorValue } from '../../../actors/errors/erro
 import { errorOf } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorErrorReport } from '../../core/engine/index.js'
+import { quietLogger } from '../../core/util/default-logger.js'
 import type { EmbeddedRuntime } from '../../hosts/embedded/embedded-runtime.js'
+import { realTime } from './virtual-clock.js'
 
 /** How many failed attempts of one call a wait skips time over. With the default backoff they take about 12 hours. */
 const SKIPPED_ATTEMPTS_MAX = 200
+/** Real time between two checks for progress. Two of them fit into the default timeout of Vitest and Jest. */
+const PROGRESS_CHECK_MS = 2_000
 
 interface Wait {
   readonly address: Address
+  readonly skipsTime: boolean
   /** Whether it skips time without a timeout in virtual time. */
   readonly isEndless: boolean
   readonly fail: (error: unknown) => void
@@ -28,6 +33,7 @@ export class StuckWaits {
   readonly #bugs = new Map<Address, TracedErrorValue>()
   /** While this is above 0, skipping time could let a deadline hide a bug. */
   checking = 0
+  #cancelProgressCheck: (() => void) | undefined
 
   constructor(engine: () => EmbeddedRuntime, untilIdle: () => Promise<void>) {
     this.#engine = engine
@@ -38,7 +44,32 @@ export class StuckWaits {
   add(wait: Wait): () => void {
     this.#waits.add(wait)
     if (this.#bugs.size > 0) void this.#failIfSuspended(wait)
-    return () => void this.#waits.delete(wait)
+    if (!wait.skipsTime) this.#watchProgress()
+    return () => {
+      this.#waits.delete(wait)
+      if (this.#waits.size === 0) this.#cancelProgressCheck?.()
+    }
+  }
+
+  #watchProgress(): void {
+    const { position } = this.#engine().shard.journal
+    this.#cancelProgressCheck?.()
+    this.#cancelProgressCheck = realTime.after(PROGRESS_CHECK_MS, () => {
+      if (this.#engine().shard.journal.position !== position) this.#watchProgress()
+      // A runtime that stops or crashes meanwhile needs no warning.
+      else this.#warnOfNewest().catch(() => {})
+    })
+  }
+
+  /** The wait does not fail, since the test may still advance the clock. The warning goes to stderr, since tests often silence their logger. */
+  async #warnOfNewest(): Promise<void> {
+    const wait = [...this.#waits].at(-1)!
+    const { kind, sentence } = await this.#engine().service.api.why({ address: wait.address })
+    if (!this.#waits.has(wait) || !['timer', 'retry', 'event'].includes(kind)) return
+    quietLogger().warn(
+      { actor: wait.address, why: sentence },
+      'the test waits for an actor, but its clock stands still: send an event, call runtime.advance(), or set skipTime: true',
+    )
   }
 
   note({ kind, actor, error, activity, attempt = 1 }: ActorErrorReport): void {

@@ -318,8 +318,9 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   /** Returns the hooks for the engine. */
   #watchWaits(hooks: Hooks): Hooks {
+    const skipsTime = this.clock instanceof SkippingClock
     this.clock.watchWait = (address, fail, isDefault) =>
-      this.#stuckWaits.add({ address, fail, isEndless: isDefault && this.clock instanceof SkippingClock })
+      this.#stuckWaits.add({ address, fail, skipsTime, isEndless: isDefault && skipsTime })
     return {
       ...hooks,
       onActorError: report => {
