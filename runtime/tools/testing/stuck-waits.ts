@@ -47,17 +47,20 @@ export class StuckWaits {
     if (!wait.skipsTime) this.#watchProgress()
     return () => {
       this.#waits.delete(wait)
-      if (this.#waits.size === 0) this.#cancelProgressCheck?.()
+      if (!wait.skipsTime) this.#watchProgress()
     }
   }
 
+  /** The timer keeps the process alive, so it is set again only after progress. */
   #watchProgress(): void {
-    const { position } = this.#engine().shard.journal
     this.#cancelProgressCheck?.()
+    const { host, journal } = this.#engine().shard
+    if (this.#waits.size === 0 || host.isOver) return
+    const { position } = journal
     this.#cancelProgressCheck = realTime.after(PROGRESS_CHECK_MS, () => {
-      if (this.#engine().shard.journal.position !== position) this.#watchProgress()
+      if (host.isOver || journal.position !== position) this.#watchProgress()
       // A runtime that stops or crashes meanwhile needs no warning.
-      else this.#warnOfNewest().catch(() => {})
+      else if (host.runner.running === 0) this.#warnOfNewest().catch(() => {})
     })
   }
 

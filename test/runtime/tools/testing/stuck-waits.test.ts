@@ -26,13 +26,19 @@ test('a wait that needs the clock to move is explained before Node exits, and ca
   assert.equal(stdout, 'over\n')
 })
 
-test('a wait that has ended brings no warning', async () => {
+test('it is also explained after a crash', async () => {
   const { stderr } = await run(`
-    const abort = new AbortController()
-    const output = actor.output({ signal: abort.signal }).catch(() => {})
-    await runtime.advance(0)
-    abort.abort()
-    await output
+    actor.output().catch(() => {})
+    await runtime.crash()
     process.once('beforeExit', () => runtime.stop())`)
-  assert.doesNotMatch(stderr, /stands still/)
+  assert.match(stderr, /its clock stands still/)
+})
+
+test('a wait that has ended leaves no timer, and one after the stop is refused', async () => {
+  const { stdout } = await run(`
+    await Promise.all([actor.output({ timeoutMs: '8d' }), runtime.advance('7d')])
+    await runtime.stop()
+    console.log(process.getActiveResourcesInfo().includes('Timeout'))
+    await actor.output().catch(error => console.log(error.code))`)
+  assert.equal(stdout, 'false\nUnavailable\n')
 })
