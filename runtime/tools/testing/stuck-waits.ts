@@ -67,10 +67,10 @@ export class StuckWaits {
   /** The wait does not fail, since the test may still advance the clock. The warning goes to stderr, since tests often silence their logger. */
   async #warnOfNewest(): Promise<void> {
     const wait = [...this.#waits].at(-1)!
-    const { kind, sentence } = await this.#engine().service.api.why({ address: wait.address })
-    if (!this.#waits.has(wait) || !['timer', 'retry', 'event'].includes(kind)) return
+    const why = await this.#engine().service.api.why({ address: wait.address })
+    if (why === undefined || !this.#waits.has(wait) || !['timer', 'retry', 'event'].includes(why.kind)) return
     quietLogger().warn(
-      { actor: wait.address, why: sentence },
+      { actor: wait.address, why: why.sentence },
       'the test waits for an actor, but its clock stands still: send an event, call runtime.advance(), or set skipTime: true',
     )
   }
