@@ -162,8 +162,8 @@ export class ActivityRunner {
   readonly #lossOperations = new Set<string>()
   /** Each frees the place of an attempt that has timed out, and whose function still runs. */
   readonly #keptPlaces = new Set<() => void>()
-  /** The plain promises that still take a place, each with the function that cancels its timer. */
-  readonly #promisePlaces = new Map<Attempt, () => void>()
+  /** The plain promises that still hold a slot, each with the function that cancels its timer. */
+  readonly #slotTimers = new Map<Attempt, () => void>()
   #runningCount = 0
   #stopping = false
   #isStopped = false
@@ -619,26 +619,26 @@ export class ActivityRunner {
     this.#attempts.set(actor, attempts)
     this.#runningCount++
     this.#pools.of(actor).running++
-    if (request.source.policy.isErrorFinal) this.#limitPlace(attempt)
+    if (request.source.policy.isErrorFinal) this.#freeSlotLater(attempt)
     this.#options.onAttempt?.(request)
     attempt.start(now)
   }
 
   /** A plain promise may run for as long as its state lasts. A thousand such listeners would otherwise block every activity. */
-  #limitPlace(attempt: Attempt): void {
+  #freeSlotLater(attempt: Attempt): void {
     const cancelTimer = this.#options.clock.after(KEPT_PLACE_MS, () => {
-      this.#freePlace(attempt)
+      this.#freeSlot(attempt)
       this.#fill(this.#pools.of(attempt.request.token.actor))
       this.#host.wake()
     })
-    this.#promisePlaces.set(attempt, cancelTimer)
+    this.#slotTimers.set(attempt, cancelTimer)
   }
 
-  #freePlace(attempt: Attempt): void {
+  #freeSlot(attempt: Attempt): void {
     const { source, token } = attempt.request
     if (source.policy.isErrorFinal) {
-      this.#promisePlaces.get(attempt)?.()
-      if (!this.#promisePlaces.delete(attempt)) return
+      this.#slotTimers.get(attempt)?.()
+      if (!this.#slotTimers.delete(attempt)) return
     }
     this.#pools.of(token.actor).running--
   }
@@ -702,7 +702,7 @@ export class ActivityRunner {
 
   #release(attempt: Attempt): void {
     this.#runningCount--
-    this.#freePlace(attempt)
+    this.#freeSlot(attempt)
     this.#suspects.ended(attempt.request.token)
     if (this.#runningCount === 0) this.#idleListener?.()
   }
@@ -798,7 +798,7 @@ export class ActivityRunner {
     for (const attempts of this.#attempts.values())
       for (const attempt of attempts.all()) attempt.cancel(reason)
     this.#attempts.clear()
-    for (const attempt of this.#promisePlaces.keys()) this.#freePlace(attempt)
+    for (const attempt of this.#slotTimers.keys()) this.#freeSlot(attempt)
     this.#runningCount = 0
     for (const pool of this.#pools.all()) pool.running = 0
     this.#idleListener?.()
