@@ -24,6 +24,7 @@ export {
   lockSession,
   tryLockElection,
 } from './files/lock.js'
+export { inodeOfSocket, removeSocket } from './files/sockets.js'
 export { JournalBuilder } from './rebuild/journal-builder.js'
 export { JournalSource, type JournalTotals, type SourceEntry } from './rebuild/journal-source.js'
 export type { LitestreamOptions } from './replication/litestream.js'

@@ -127,7 +127,7 @@ function stopWaiting(journal: string): IdleConnections | undefined {
 /** How often this process has the file open. Each copy of SQLite opens an index once. */
 function descriptorsOf(file: string): number {
   try {
-    const { dev, ino } = statSync(file)
+    const { dev, ino } = statSync(file, { bigint: true })
     return readdirSync('/dev/fd').filter(name => isDescriptorOf(Number(name), dev, ino)).length
   } catch {
     // Usually the last connection has deleted the file.
@@ -135,9 +135,10 @@ function descriptorsOf(file: string): number {
   }
 }
 
-function isDescriptorOf(descriptor: number, dev: number, ino: number): boolean {
+function isDescriptorOf(descriptor: number, dev: bigint, ino: bigint): boolean {
   try {
-    const open = fstatSync(descriptor)
+    // It may be a socket or a pipe: see sockets.ts.
+    const open = fstatSync(descriptor, { bigint: true })
     return open.dev === dev && open.ino === ino
   } catch {
     // It was closed meanwhile.

@@ -18,6 +18,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 import { fileBytes } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
+import { removeSocket } from '../files/sockets.js'
 
 /** Loaded by `require`, since an `import` would load undici and TLS at every start. */
 const { request }: typeof Http = createRequire(here)('node:http')
@@ -304,6 +305,7 @@ export class Litestream {
 
   close(): void {
     this.#closing.abort()
+    removeSocket(this.#socket)
     rmSync(this.#folder, { recursive: true, force: true })
   }
 

@@ -6,7 +6,7 @@
  * without a control socket if none can be created.
  */
 
-import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage, RequestListener, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -15,6 +15,7 @@ import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { inodeOfSocket, removeSocket } from '../../../journal/index.js'
 import { type AttemptStanding, isOfAttempt } from '../../core/engine/index.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { http } from '../../core/util/node-http.js'
@@ -148,33 +149,33 @@ const besideJournal: ListenAddress = async (server, { socket, staging, pointer }
     rmSync(staging, { recursive: true, force: true })
   }
   rmSync(pointer, { force: true })
-  return unlessReplaced(socket, () => rmSync(socket, { force: true }))
+  return unlessReplaced(socket, () => removeSocket(socket))
 }
 
 const inTempDirectory: ListenAddress = async (server, { socket, pointer }, directory) => {
   const temporary = makeTempDirectory(directory)
   const there = join(temporary, 'control.sock')
   await publishSocket(server, join(temporary, 's'), there)
-  rmSync(socket, { force: true })
+  removeSocket(socket)
   writeFileSync(pointer, `${there}\n`, { mode: 0o600 })
   return unlessReplaced(there, () => {
     rmSync(pointer, { force: true })
-    rmSync(there, { force: true })
+    removeSocket(there)
     rmdirSync(dirname(there))
   })
 }
 
 /** A runtime that has lost its directory leaves the socket of the new owner. */
 function unlessReplaced(socket: string, remove: () => void): () => void {
-  const { ino } = statSync(socket)
+  const inode = inodeOfSocket(socket)
   return () => {
-    if ((statSync(socket, { throwIfNoEntry: false })?.ino ?? ino) === ino) remove()
+    if ((inodeOfSocket(socket) ?? inode) === inode) remove()
   }
 }
 
 /** Creates the socket where no other user has access, then moves it in place, over one left by a killed process. */
 async function publishSocket(server: Server, made: string, placed: string): Promise<void> {
-  rmSync(made, { force: true })
+  removeSocket(made)
   await listening(server, made)
   chmodSync(made, 0o600)
   renameSync(made, placed)
