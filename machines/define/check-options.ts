@@ -210,7 +210,7 @@ function xstateFrom(file: string): string | undefined {
   try {
     return createRequire(file)
       .resolve('xstate')
-      .replace(/[\\/]dist[\\/].*/, '')
+      .replace(/(.*)[\\/]dist[\\/].*/, '$1')
   } catch {
     return undefined
   }
