@@ -2,7 +2,7 @@
  * Runs the fast tests on Node.js 20, the oldest major version that is supported. Arguments are those of `run.mjs` after the suite.
  *
  * That version needs another major version of better-sqlite3. So the tests run in a copy of the built project, whose
- * `node_modules` has that one, and links to all other packages. The first run installs both, which may compile SQLite.
+ * `node_modules` has that one. The first run installs both, which may compile SQLite.
  * With `--install` it does only that.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -55,9 +55,11 @@ function copyProject() {
   const namesIn = (folder, ...left) => readdirSync(join(root, folder)).filter(name => !left.includes(name))
   for (const name of namesIn('.', '.git', 'node_modules', 'dist', 'data')) copy(name)
   for (const name of namesIn('dist', 'node20', 'compile-cache')) copy(join('dist', name))
-  for (const name of namesIn('node_modules')) {
-    const from = name in PACKAGES ? modules : join(root, 'node_modules')
-    symlinkSync(join(from, name), join(project, 'node_modules', name))
+  // Not links: once a test has removed a socket, Node.js 20 could load a linked package twice (journal/files/sockets.ts).
+  const shared = namesIn('node_modules', '.cache', ...Object.keys(PACKAGES))
+  for (const name of new Set([...shared, ...readdirSync(modules)])) {
+    const from = shared.includes(name) ? join(root, 'node_modules') : modules
+    cpSync(join(from, name), join(project, 'node_modules', name), { recursive: true, verbatimSymlinks: true })
   }
   // Some tests read data from beside the project, if it is there.
   if (existsSync(join(root, '../shared'))) symlinkSync(join(root, '../shared'), join(place, 'shared'))
