@@ -2,7 +2,7 @@
  * Runs the fast tests on Node.js 20, the oldest major version that is supported. Arguments are those of `run.mjs` after the suite.
  *
  * That version needs another major version of better-sqlite3. So the tests run in a copy of the built project, whose
- * `node_modules` has that one. The first run installs both, which may compile SQLite.
+ * `node_modules` has that one. The first run installs Node.js 20 and better-sqlite3, which may compile SQLite.
  * With `--install` it does only that.
  */
 import { execFileSync, spawnSync } from 'node:child_process'

@@ -78,7 +78,7 @@ export const documentedLimits = {
 
   // Activities
 
-  /** Activities that run at a time, in a cluster for each shard; further ones wait in their actors' records. A `fromPromise` counts for its first minute. */
+  /** Activities that run at a time in one runtime, or in each shard of a cluster; further ones wait in their actors' records. A `fromPromise` counts for its first minute. */
   activitiesRunningMax: 1_000,
   /**
    * Queued attempts of one activity in a shard's memory; further ones wait in their actors' records. Where keys or priorities

@@ -1,7 +1,7 @@
 /**
- * File calls for sockets, which avoid a bug of Node.js (nodejs/node#51142). After a `statSync` of a socket or a pipe, its module
- * loader follows no symbolic link until the next `statSync`. The host then fails to import packages that pnpm has linked.
- * `fstatSync` and `rmSync` have the same effect, but no call with `bigint` does.
+ * File calls for sockets, which avoid a bug of Node.js 20, 22 and early 24 (nodejs/node#51142). After a stat of a socket or a pipe,
+ * the module loader follows no symbolic link until the next stat. The host then fails to import packages that pnpm has linked.
+ * Every form of `rm` makes such a stat, also for a socket within a directory. A stat with `bigint` is safe.
  */
 import { statSync, unlinkSync } from 'node:fs'
 

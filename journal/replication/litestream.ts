@@ -305,6 +305,7 @@ export class Litestream {
 
   close(): void {
     this.#closing.abort()
+    // `rmSync` must not meet a socket: see sockets.ts.
     removeSocket(this.#socket)
     rmSync(this.#folder, { recursive: true, force: true })
   }

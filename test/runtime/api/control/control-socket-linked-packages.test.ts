@@ -1,4 +1,4 @@
-/** pnpm and workspaces link their packages. Node.js 26 lacks the bug of journal/files/sockets.ts, so `npm run test:node20` is the run that counts. */
+/** pnpm and workspaces link their packages. These tests meet the bug described in journal/files/sockets.ts only in `npm run test:node20`. */
 import assert from 'node:assert/strict'
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
