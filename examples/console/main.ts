@@ -18,7 +18,7 @@ import { riskProfileActor } from '../orders/actors/order-actors.js'
 import { openExternalServices } from '../orders/harness/external-services.js'
 import { startGateway } from '../orders/harness/gateway/start-gateway.js'
 import { Random } from '../orders/harness/random.js'
-import { salesReport, searchableOrder } from './shop.js'
+import { searchableOrder as order, salesReport } from './shop.js'
 
 const CUSTOMERS = ['ann', 'bob', 'cleo', 'dana', 'eli', 'finn', 'gus', 'hana']
 const ORDERS_AT_START = 60
@@ -56,9 +56,9 @@ const support = refunds(modelAt(model.url), {
   find: async () => ({ total: 80 }),
   refund: async (id, amount) => `refunded ${amount} for ${id}`,
 })
-const order = searchableOrder(external.services)
 const runtime = await createRuntime({
   actors: [order, riskProfileActor, support, salesReport],
+  services: external.services,
   path,
   inspect: { actors: [{ type: order.type }, { type: support.type }], port: 0 },
   // The console shows the failures.

@@ -2,29 +2,26 @@
 import { activity, defineMachine, defineWorkflow } from 'perdure'
 import { z } from 'zod'
 import { orderMachine } from '../orders/actors/order.js'
-import { type OrderServices, orderActivities } from '../orders/actors/order-activities.js'
+import { orderOptions } from '../orders/actors/order-actors.js'
 import { orderSchemas } from '../orders/actors/order-schemas.js'
 
 const at = z.number().optional()
 const text = z.string().min(1)
 
-export function searchableOrder(services: OrderServices) {
-  return defineMachine({
-    machine: orderMachine.provide({ actors: orderActivities(services) }),
-    version: '1',
-    create: (key: string) => ({ orderId: key }),
-    cancelEvent: (reason: string) => ({ type: 'CANCEL' as const, reason }),
-    schemas: {
-      events: {
-        ...orderSchemas,
-        CANCEL: z.looseObject({ reason: text, at }),
-        APPROVE: z.looseObject({ by: text, at }),
-        REFUSE: z.looseObject({ by: text, reason: text, at }),
-      },
+export const searchableOrder = defineMachine({
+  ...orderOptions,
+  machine: orderMachine,
+  version: '1',
+  schemas: {
+    events: {
+      ...orderSchemas,
+      CANCEL: z.looseObject({ reason: text, at }),
+      APPROVE: z.looseObject({ by: text, at }),
+      REFUSE: z.looseObject({ by: text, reason: text, at }),
     },
-    attributes: ({ context: { purchase } }) => ({ customer: purchase?.customer, amount: purchase?.amount }),
-  })
-}
+  },
+  attributes: ({ context: { purchase } }) => ({ customer: purchase?.customer, amount: purchase?.amount }),
+})
 
 let uploads = 0
 

@@ -58,18 +58,15 @@ export interface ActivityArguments<Input, Live extends EventObject = EventObject
 }
 
 /** Stands in for `services` where none were given, so that reading one throws an error that names the option. */
-export const NO_SERVICES: Services = new Proxy(
-  {},
-  {
-    get(empty, name) {
-      if (typeof name === 'symbol' || name in empty || name === 'then' || name === 'toJSON')
-        return Reflect.get(empty, name)
-      throw new Error(
-        `services.${name} is missing: pass the option 'services' to createRuntime, createWorker or createTestRuntime`,
-      )
-    },
+export const NO_SERVICES: Services = new Proxy({} as Services, {
+  get(empty, name) {
+    if (typeof name === 'symbol' || name in empty || name === 'then' || name === 'toJSON')
+      return Reflect.get(empty, name)
+    throw new Error(
+      `services.${name} is missing: pass the option 'services' to createRuntime, createWorker or createTestRuntime`,
+    )
   },
-)
+})
 
 /**
  * The arguments under plain `createActor`. The root machine stands for the actor, and lines go to XState's logger.
@@ -149,13 +146,10 @@ export function promiseSource(logic: object): ActivitySource | undefined {
 }
 
 /** Stands for `self` and `system`, which do not exist in an activity: any use throws an error that says so. */
-const absent = new Proxy(
-  {},
-  {
-    get(_, property) {
-      throw new Error(
-        `an activity has no 'self' or 'system' ('${String(property)}' was read): return a result, or emit`,
-      )
-    },
+const absent = new Proxy({} as Services, {
+  get(_, property) {
+    throw new Error(
+      `an activity has no 'self' or 'system' ('${String(property)}' was read): return a result, or emit`,
+    )
   },
-)
+})

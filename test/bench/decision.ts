@@ -4,6 +4,7 @@
  * measured. Each rate has a new journal; `--orders` names a single rate.
  */
 import { join } from 'node:path'
+import { instantServices } from '../../examples/orders/harness/instant-services.js'
 import {
   atRate,
   generatePurchases,
@@ -41,7 +42,7 @@ export const decisionBench: Bench = {
 
 async function measure(path: string, perSecond: number, seconds: number) {
   const purchases = generatePurchases(WARM_UP.orders + Math.ceil(seconds * perSecond), SEED)
-  await using runtime = await createRuntime({ actors: verdictActors, path })
+  await using runtime = await createRuntime({ actors: verdictActors, services: instantServices, path })
   const decide = verdictOf.bind(undefined, runtime)
   await atRate(purchases.splice(0, WARM_UP.orders), WARM_UP.perSecond, decide)
   const before = process.cpuUsage()

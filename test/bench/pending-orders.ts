@@ -4,11 +4,7 @@
  */
 
 import { orderMachine } from '../../examples/orders/actors/order.js'
-import {
-  type ChargeRequest,
-  noServices,
-  orderActivities,
-} from '../../examples/orders/actors/order-activities.js'
+import type { ChargeRequest } from '../../examples/orders/actors/order-activities.js'
 import type { OrderEvent } from '../../examples/orders/actors/order-events.js'
 import { activity, defineMachine } from '../../runtime/index.js'
 import { scattered } from './scattered.js'
@@ -21,19 +17,14 @@ interface Answers {
   charge(orderId: string): Promise<{ readonly receiptId: string }>
 }
 
-/** An order definition with the given `charge`; all later activities return at once. */
+/** An order definition with the given `charge`. */
 export function pendingOrders({ charge }: Answers) {
-  const after = orderActivities({
-    ...noServices,
-    notify: async ({ key }) => ({ messageId: key }),
-    book: async ({ key }) => ({ bookingId: key }),
-  })
   const charging = activity(({ input }: { input: ChargeRequest }) => charge(input.orderId), {
     attemptMs: patienceMs,
     overallMs: patienceMs,
   })
   return defineMachine({
-    machine: orderMachine.provide({ actors: { ...after, charge: charging } }),
+    machine: orderMachine.provide({ actors: { charge: charging } }),
     version: '1',
     create: (key: string) => ({ orderId: key }),
   })

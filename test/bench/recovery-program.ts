@@ -7,6 +7,7 @@
  */
 
 import { riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { instantServices } from '../../examples/orders/harness/instant-services.js'
 import { randomBits } from '../../machines/common/random.js'
 import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime, type Runtime } from '../../runtime/index.js'
@@ -32,7 +33,12 @@ process.stdout.write(`${JSON.stringify(line)}\n`)
 async function build(): Promise<Line> {
   const began = performance.now()
   const order = orderWith(false)
-  const runtime = await createRuntime({ actors: [order, riskProfileActor], path, limits: roomForAll })
+  const runtime = await createRuntime({
+    actors: [order, riskProfileActor],
+    services: instantServices,
+    path,
+    limits: roomForAll,
+  })
   const work = (n: number) => {
     const actor = runtime.actor(order, pendingKey(n))
     return Promise.all(pendingEvents(n, Date.now()).map(event => actor.send(event)))
@@ -51,7 +57,12 @@ async function recover(isPrompt: boolean): Promise<Line> {
   const order = orderWith(isPrompt)
   const loadedMs = sinceSpawn()
   const limits = isPrompt ? {} : roomForAll
-  const runtime = await createRuntime({ actors: [order, riskProfileActor], path, limits })
+  const runtime = await createRuntime({
+    actors: [order, riskProfileActor],
+    services: instantServices,
+    path,
+    limits,
+  })
   const { host, journal } = shardOf(runtime)
   const before = journal.position
   const openMs = sinceSpawn()

@@ -5,11 +5,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { orderV1 as order, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 import { generatePurchases } from '../../examples/orders/harness/verdict-time.js'
 import { packSegment } from '../../journal/segment/segment.js'
-import { activity, defineMachine, defineWorkflow, step } from '../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
+import { activity, defineMachine, defineWorkflow, type Services, step } from '../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { engineFixture } from '../support/engine-fixture.js'
 
@@ -92,15 +92,15 @@ test('a workflow of four inline steps', async () => {
 })
 
 test('an order of the demo', async () => {
-  const order = orderV1({
+  const services: Services = {
     charge: async ({ key }) => ({ receiptId: key }),
     refund: () => assert.fail('no order is refunded'),
     notify: async ({ key }) => ({ messageId: key }),
     askReviewer: async ({ key }) => ({ messageId: key }),
     book: async ({ key }) => ({ bookingId: key }),
     cancelBooking: () => assert.fail('no booking is canceled'),
-  })
-  await using rt = await engineFixture([order, riskProfileActor])
+  }
+  await using rt = new VirtualTimeRuntime({ actors: [order, riskProfileActor], services })
   const purchases = generatePurchases(10, 1)
   const at = rt.engine.service.clock.now()
   async function deliver(index: number): Promise<void> {

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { orderV1 as order, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 import { openExternalServices } from '../../examples/orders/harness/external-services.js'
 import type { CircuitName } from '../../examples/orders/harness/gateway/circuit-breaker.js'
 import { countLedger } from '../../examples/orders/harness/gateway/ledger.js'
@@ -34,9 +34,13 @@ it('orders survive a gateway outage, and few requests are sent during it', async
     },
     review: async () => {},
   })
-  const order = orderV1(fixture.services)
   const path = join(directory, 'journal')
-  const runtime = await createRuntime({ actors: [order, riskProfileActor], path, control: false })
+  const runtime = await createRuntime({
+    actors: [order, riskProfileActor],
+    services: fixture.services,
+    path,
+    control: false,
+  })
   const handles = Array.from({ length: 100 }, (_, nth) => ({
     nth,
     handle: runtime.actor(order, `o-${nth}`),

@@ -10,8 +10,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { idOf } from '../../actors/model/address.js'
-import { noServices } from '../../examples/orders/actors/order-activities.js'
-import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { orderV1 as definition, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 import type { OrderEvent } from '../../examples/orders/actors/order-events.js'
 import { countLedger } from '../../examples/orders/harness/gateway/ledger.js'
 import { type RunningGateway, startGateway } from '../../examples/orders/harness/gateway/start-gateway.js'
@@ -32,7 +31,6 @@ const KILLS = isSoak ? 6 : 3
 const AT_ONCE = isSoak ? 100 : 75
 /** On a busy machine late answers cause more retries, so an order may take minutes. */
 const TIMEOUT_MS = 480_000
-const definition = orderV1(noServices)
 
 interface PlannedOrder {
   readonly key: string

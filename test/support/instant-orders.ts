@@ -1,25 +1,33 @@
 /** The order of `examples/orders` from purchase to delivery, with services that respond at once. */
 import { hash } from 'node:crypto'
-import { noServices, type OrderServices } from '../../examples/orders/actors/order-activities.js'
-import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { orderMachine } from '../../examples/orders/actors/order.js'
+import type { OrderServices } from '../../examples/orders/actors/order-activities.js'
+import {
+  orderV1 as order,
+  orderOptions,
+  riskProfileActor,
+} from '../../examples/orders/actors/order-actors.js'
+import { instantServices } from '../../examples/orders/harness/instant-services.js'
 import type { Purchase } from '../../examples/orders/harness/verdict-time.js'
 import type * as Perdure from '../../runtime/index.js'
+import { defineMachine } from '../../runtime/index.js'
 
 /** The bundle, which the example's definitions import too. */
 export const bundle: typeof Perdure = await import(new URL('../../bundle/index.js', import.meta.url).href)
 
-const services: OrderServices = {
-  ...noServices,
+export const services: OrderServices = {
+  ...instantServices,
   charge: async ({ key }) => ({ receiptId: hash('md5', key) }),
   notify: async ({ key }) => ({ messageId: hash('md5', key) }),
   askReviewer: async ({ key }) => ({ messageId: hash('md5', key) }),
   book: async ({ key }) => ({ bookingId: hash('md5', key) }),
 }
 
-const order = orderV1(services)
-
 export function demoActors(exportEvents: boolean): Perdure.AnyDefinition[] {
-  return [orderV1(services, { exportEvents }), riskProfileActor]
+  return [
+    defineMachine({ ...orderOptions, machine: orderMachine, version: '1', exportEvents }),
+    riskProfileActor,
+  ]
 }
 
 /** Each event is sent when the one before is fully processed. The few doubtful orders are left to their reviewer. */

@@ -16,7 +16,8 @@ const fixture = openExternalServices({
   review: async () => {},
 })
 await createRuntime({
-  actors: [orderV1(fixture.services), riskProfileActor],
+  actors: [orderV1, riskProfileActor],
+  services: fixture.services,
   path: join(directory, 'journal'),
 })
 console.log('ready')

@@ -5,3 +5,4 @@ const fixture = new PipelineFixture()
 fixture.answerAll()
 
 export const order = fixture.definition
+export const { services } = fixture

@@ -1,9 +1,2 @@
-/**
- * Definitions of the demo's actors without services, for clients and for reading a journal: `perdure verify DIR --actors`
- * takes this module.
- */
-import { noServices } from './order-activities.js'
-import { orderV2, riskProfileActor } from './order-actors.js'
-
-export const order = orderV2(noServices)
-export const riskProfile = riskProfileActor
+/** The current definitions, for clients and for reading a journal: `perdure verify DIR --actors` takes this module. */
+export { orderV2 as order, riskProfileActor as riskProfile } from './order-actors.js'

@@ -2,10 +2,14 @@
  * The activities of an order, with their retry policies.
  *
  * An activity may run again after a crash, if its result was lost. So each request has a key, and a repeated request with
- * the same key has the same effect and the same answer. A compensation has the key of the request that it undoes, and does
- * nothing if that never took effect. Keys: `<order id>:charge:<nth>`, `:book:<seller>`, `:confirm`, `:retract`, `:review`.
+ * the same key has the same effect and the same answer.
+ *
+ * Most activities can pass on the `idempotencyKey` that Perdure gives them. An order makes keys of its own, because a compensation
+ * must name the request that it undoes, even if that request never got an answer. Perdure's key is known only within its call,
+ * whereas the order records its own before the call begins. The compensation does nothing if that request never took effect.
+ * Keys: `<order id>:charge:<nth>`, `:book:<seller>`, `:confirm`, `:retract`, `:review`.
  */
-import { activity, each } from 'perdure'
+import { type ActivityArguments, activity, each } from 'perdure'
 
 /** The charge of one payment instrument of an order. `amount` is in the shop's currency. */
 export interface ChargeRequest {
@@ -59,6 +63,11 @@ export interface OrderServices {
   cancelBooking(request: BookingRequest, signal: AbortSignal): Promise<{ readonly cancelled: boolean }>
 }
 
+// The runtime gets them as its option `services`, so the definitions stay at module level and need no connections.
+declare module 'perdure' {
+  interface Services extends OrderServices {}
+}
+
 /**
  * Retried for half an hour; then the order is cancelled. The limit is a time and not a number of attempts, since attempts
  * lost in a crash count too.
@@ -75,46 +84,32 @@ const compensationPolicy = {
   attemptMs: 10_000,
 }
 
-interface Call<Input> {
-  readonly input: Input
-  readonly signal: AbortSignal
-}
-
-/** The actors that the order machine invokes, using the given services. */
-export function orderActivities(services: OrderServices) {
-  return {
-    charge: activity(({ input, signal }: Call<ChargeRequest>) => services.charge(input, signal), policy),
-    notify: activity(({ input, signal }: Call<Notice>) => services.notify(input, signal), policy),
-    askReviewer: activity(
-      ({ input, signal }: Call<ReviewRequest>) => services.askReviewer(input, signal),
+/** The activities that the order machine invokes. */
+export const orderActivities = {
+  charge: activity(
+    ({ input, signal, services }: ActivityArguments<ChargeRequest>) => services.charge(input, signal),
+    policy,
+  ),
+  notify: activity(
+    ({ input, signal, services }: ActivityArguments<Notice>) => services.notify(input, signal),
+    policy,
+  ),
+  askReviewer: activity(
+    ({ input, signal, services }: ActivityArguments<ReviewRequest>) => services.askReviewer(input, signal),
+    policy,
+  ),
+  bookAll: each(
+    activity(
+      ({ input, signal, services }: ActivityArguments<BookingRequest>) => services.book(input, signal),
       policy,
     ),
-    bookAll: each(
-      activity(({ input, signal }: Call<BookingRequest>) => services.book(input, signal), policy),
-    ),
-    refund: activity(
-      ({ input, signal }: Call<RefundRequest>) => services.refund(input, signal),
-      compensationPolicy,
-    ),
-    cancelBooking: activity(
-      ({ input, signal }: Call<BookingRequest>) => services.cancelBooking(input, signal),
-      compensationPolicy,
-    ),
-  }
-}
-
-/** For definitions that are only used to read: every activity fails with an explanation. */
-export const noServices: OrderServices = {
-  charge: () => refuse('charge'),
-  refund: () => refuse('refund'),
-  notify: () => refuse('notify'),
-  askReviewer: () => refuse('askReviewer'),
-  book: () => refuse('book'),
-  cancelBooking: () => refuse('cancelBooking'),
-}
-
-function refuse(service: string): Promise<never> {
-  return Promise.reject(
-    new Error(`order: no service for '${service}': expected .provide({ actors: orderActivities(services) })`),
-  )
+  ),
+  refund: activity(
+    ({ input, signal, services }: ActivityArguments<RefundRequest>) => services.refund(input, signal),
+    compensationPolicy,
+  ),
+  cancelBooking: activity(
+    ({ input, signal, services }: ActivityArguments<BookingRequest>) => services.cancelBooking(input, signal),
+    compensationPolicy,
+  ),
 }

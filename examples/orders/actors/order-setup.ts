@@ -6,7 +6,7 @@
 import { asks } from 'perdure'
 import { assign, type ErrorActorEvent, type EventObject, emit, setup } from 'xstate'
 import { fraudAgent } from './fraud-agent.js'
-import { noServices, orderActivities } from './order-activities.js'
+import { orderActivities } from './order-activities.js'
 import type { OrderContext, OrderOutcome, OrderOutput } from './order-context.js'
 import type { OrderEntry, OrderEntryType, OrderEvent } from './order-events.js'
 import { cents, factOf, isEarly, isKnown, isNew, purchaseOf, shipmentOf } from './order-facts.js'
@@ -50,7 +50,7 @@ export const orderSetup = setup({
     tags: {} as 'waiting' | 'working' | 'overdue' | 'review' | 'unresolved',
   },
   actors: {
-    ...orderActivities(noServices),
+    ...orderActivities,
     askRiskProfile: asks<RiskProfileEvent, RiskFeatures>(riskProfileType, riskQuestion),
     fraudAgent,
   },

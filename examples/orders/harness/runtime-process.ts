@@ -25,12 +25,12 @@ const external = openExternalServices({
   },
   review,
 })
-const orders = orderV1(external.services)
 const runtime = await createRuntime({
   time: 'event',
   // Not needed: only the supervisor uses this runtime, and restarts are frequent.
   control: false,
-  actors: [orders, riskProfileActor],
+  actors: [orderV1, riskProfileActor],
+  services: external.services,
   path: journalDirectory(directory),
   limits: {
     // After a kill, the commands of a commit are stepped one by one. This limits them to those that can be in flight.
@@ -72,7 +72,7 @@ async function receive(message: ToRuntime): Promise<void> {
 async function apply(command: OrderCommand): Promise<void> {
   const { id, orderId, event } = command
   try {
-    const { handled } = await runtime.replay(orders, orderId, event as OrderEvent, { id, at: event.at })
+    const { handled } = await runtime.replay(orderV1, orderId, event as OrderEvent, { id, at: event.at })
     applied.push(id)
     if (!handled) unhandled.push(id)
     notice()
@@ -83,14 +83,14 @@ async function apply(command: OrderCommand): Promise<void> {
 }
 
 async function settle({ id, orderId }: Pick<OrderCommand, 'id' | 'orderId'>): Promise<void> {
-  await runtime.settled(orders, orderId)
+  await runtime.settled(orderV1, orderId)
   settled.push(id)
   notice()
 }
 
 /** Answers before the order continues: in event time, the hours that a person needs take no real time. */
 async function review(orderId: string): Promise<void> {
-  const order = runtime.actor(orders, orderId)
+  const order = runtime.actor(orderV1, orderId)
   const askedAt = (await order.getSnapshot())?.context.review?.askedAt
   const answer = askedAt === undefined ? undefined : reviewAnswer(orderId, askedAt)
   if (answer !== undefined) await order.send(answer, { id: reviewAnswerId(orderId) })

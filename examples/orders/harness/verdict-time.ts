@@ -9,9 +9,9 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type AnyDefinition, createRuntime, type Runtime } from 'perdure'
-import { noServices } from '../actors/order-activities.js'
-import { orderV1, riskProfileActor } from '../actors/order-actors.js'
+import { orderV1 as order, riskProfileActor } from '../actors/order-actors.js'
 import type { OrderFact } from '../actors/order-events.js'
+import { instantServices } from './instant-services.js'
 import { generateOrders } from './order-generator.js'
 import { commandOf } from './order-record.js'
 
@@ -37,7 +37,6 @@ const measuredSeconds = 3
 const inFlight = 64
 const deliveryMs = 14 * 24 * 3_600_000
 
-const order = orderV1({ ...noServices, askReviewer: async ({ key }) => ({ messageId: key }) })
 export const verdictActors: readonly AnyDefinition[] = [order, riskProfileActor]
 
 /** @param options.orders most purchases in each of the three phases: warm-up, full load and fixed rate. */
@@ -53,6 +52,7 @@ export async function measureVerdictTime(options: {
   const path = join(directory, 'verdicts')
   const runtime = await createRuntime({
     actors: verdictActors,
+    services: instantServices,
     path,
     metrics: true,
     control: false,

@@ -2,7 +2,7 @@
 import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import * as compiled from '../../../runtime/index.js'
-import { bundle, demoActors, runOrder } from '../../support/instant-orders.js'
+import { bundle, demoActors, runOrder, services } from '../../support/instant-orders.js'
 import { order, orderOf } from '../order-machine.js'
 import { answering } from './peer.js'
 
@@ -54,6 +54,7 @@ if (path === undefined) {
 } else {
   const member = await createRuntime({
     actors,
+    services,
     path,
     limits,
     cluster: { servers, shards, replicas: 3 },

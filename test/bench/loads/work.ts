@@ -4,13 +4,13 @@ import { setTimeout as delay } from 'node:timers/promises'
 import * as perdure from 'perdure'
 import { assign, setup } from 'xstate'
 import { orderMachine } from '../../../examples/orders/actors/order.js'
-import { orderActivities } from '../../../examples/orders/actors/order-activities.js'
 import { orderSchemas } from '../../../examples/orders/actors/order-schemas.js'
 import {
   riskProfileStore,
   riskProfileType,
   riskQuestion,
 } from '../../../examples/orders/actors/risk-profile.js'
+import { instantServices } from '../../../examples/orders/harness/instant-services.js'
 import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
 import { scattered } from '../scattered.js'
 import { services } from '../services.js'
@@ -177,16 +177,8 @@ async function jobs(setting: Setting): Promise<Work> {
 
 /** The demo's order with services that respond at once: up to its durable fraud verdict, or also paid, shipped and delivered. */
 async function orders(setting: Setting): Promise<Work> {
-  const actors = orderActivities({
-    charge: async ({ key }) => ({ receiptId: key }),
-    refund: async () => ({ refunded: true }),
-    notify: async ({ key }) => ({ messageId: key }),
-    askReviewer: async ({ key }) => ({ messageId: key }),
-    book: async ({ key }) => ({ bookingId: key }),
-    cancelBooking: async () => ({ cancelled: true }),
-  })
   const order = defineMachine({
-    machine: orderMachine.provide({ actors }),
+    machine: orderMachine,
     version: '1',
     exportEvents: true,
     create: (orderId: string) => ({ orderId }),
@@ -200,7 +192,7 @@ async function orders(setting: Setting): Promise<Work> {
     selectors: { [riskQuestion]: snapshot => snapshot.context.features },
   })
   const purchases = generatePurchases(setting.warmUp + setting.count, 1)
-  const runtime = await start(setting, { actors: [order, profile] })
+  const runtime = await start(setting, { actors: [order, profile], services: instantServices })
   return {
     async run(n) {
       const { orderId, event } = purchases[n]!
@@ -224,7 +216,7 @@ async function orders(setting: Setting): Promise<Work> {
 
 function start(
   { path, servers }: Setting,
-  options: Pick<perdure.RuntimeOptions, 'actors' | 'queues'>,
+  options: Pick<perdure.RuntimeOptions, 'actors' | 'queues' | 'services'>,
 ): Promise<perdure.Runtime> {
   return perdure.createRuntime({ ...options, path, ...(servers && { cluster: { servers } }) })
 }

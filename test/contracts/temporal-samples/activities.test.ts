@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { type ActivityArguments, activity, createWorker, workflow } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
+import { ownServices } from '../../support/own-services.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 
@@ -15,7 +16,7 @@ test("a queue for one worker's machine: a file is processed where it was downloa
   type Machine = { host: string; disk: Map<string, string> }
   const download = activity(
     async ({ input: url, services }: ActivityArguments<string>) => {
-      const { host, disk } = services as Machine
+      const { host, disk } = services as object as Machine
       disk.set(url, `bytes of ${url}`)
       return { host, file: url }
     },
@@ -23,7 +24,7 @@ test("a queue for one worker's machine: a file is processed where it was downloa
   )
   const read = activity(
     async ({ input, services }: ActivityArguments<{ host: string; file: string }>) =>
-      (services as Machine).disk.get(input.file),
+      (services as object as Machine).disk.get(input.file),
     { queue: input => input.host },
   )
   const job = workflow({
@@ -41,7 +42,12 @@ test("a queue for one worker's machine: a file is processed where it was downloa
   const runtime = await createRuntime({ ...common, actors: [job], queues: 'elsewhere' })
   const workers = await Promise.all(
     ['a', 'b'].flatMap(host => {
-      const own = { ...common, services: { host, disk: new Map() }, concurrency: 1, leaseMs: TIMEOUT_MS }
+      const own = {
+        ...common,
+        services: ownServices({ host, disk: new Map() }),
+        concurrency: 1,
+        leaseMs: TIMEOUT_MS,
+      }
       return [
         createWorker({ ...own, queue: 'downloads', activities: { download } }),
         createWorker({ ...own, queue: host, activities: { read } }),
@@ -60,7 +66,7 @@ test("a queue for one worker's machine: a file is processed where it was downloa
 })
 
 const greet = activity(async ({ input, services }: ActivityArguments<string>) =>
-  (services as { greeting(name: string): string }).greeting(input),
+  (services as object as { greeting(name: string): string }).greeting(input),
 )
 const greeter = workflow({
   type: 'greeter',
@@ -73,7 +79,7 @@ const greeter = workflow({
 
 test('dependency injection: one definition runs with the services of each runtime', async () => {
   for (const word of ['Hello', 'Hola']) {
-    const services = { greeting: (name: string) => `${word}, ${name}` }
+    const services = ownServices({ greeting: (name: string) => `${word}, ${name}` })
     await using runtime = await createTestRuntime({ actors: [greeter], services })
     await runtime.actor(greeter, 'g').start('Ann')
     assert.equal(await runtime.actor(greeter, 'g').output(), `${word}, Ann`)
@@ -84,7 +90,7 @@ test('an interceptor: each attempt runs in a context that deeper code can read',
   const current = new AsyncLocalStorage<string>()
   await using runtime = await createTestRuntime({
     actors: [greeter],
-    services: { greeting: (name: string) => `${name} in ${current.getStore()}` },
+    services: ownServices({ greeting: (name: string) => `${name} in ${current.getStore()}` }),
     aroundActivity: ({ actor, activity, attempt }, next) =>
       current.run(`${actor.id} ${activity} ${attempt}`, next),
   })

@@ -13,6 +13,7 @@ import {
 } from '../../../machines/agent/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { ChatPage } from '../../support/chat-page.js'
+import { ownServices } from '../../support/own-services.js'
 
 test('prepareCall chooses model, instructions and tools once for each answer', async () => {
   await using server = await startModelServer([callsTools(['who', {}]), says('Ann'), says('Hi')])
@@ -41,7 +42,7 @@ test('prepareCall chooses model, instructions and tools once for each answer', a
     },
     prepareStep: ({ actor, metadata, stepNumber }) => void log.push([stepNumber, actor.key, metadata]),
   })
-  await using runtime = await createTestRuntime({ actors: [clerk], services: { db: 'the db' } })
+  await using runtime = await createTestRuntime({ actors: [clerk], services: ownServices({ db: 'the db' }) })
   const chat = runtime.actor(clerk, 'ann')
   const metadata = { language: 'no' }
   const page = new ChatPage(request => chatResponse(chat, request, { options: { plan: 'premium' } }))

@@ -6,6 +6,7 @@ import { activity, connect, createWorker } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { between } from '../../support/faults/link.js'
+import { ownServices } from '../../support/own-services.js'
 import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 import { runningMember } from '../../support/running-member.js'
 import { memberLimits, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
@@ -25,7 +26,7 @@ test('members and workers pass their own services, and the owner reports each fa
   const reports: string[] = []
   const member = await runningMember(t, [local, remote], { ...cluster, shards: 2 }, 'elsewhere', {
     hooks: {
-      services: { on: 'member' },
+      services: ownServices({ on: 'member' }),
       onActorError: ({ kind, actor, error }) => reports.push(`${kind} ${actor.id} ${error.message}`),
     },
   })
@@ -33,7 +34,7 @@ test('members and workers pass their own services, and the owner reports each fa
     ...cluster,
     queue: 'mail',
     activities: { mail: activity(run) },
-    services: { on: 'worker' },
+    services: ownServices({ on: 'worker' }),
     aroundActivity: async (call, next) => [call.activity, await next()],
     leaseMs: TIMEOUT_MS,
     limits: { ...testLimits, queueRefreshMs: 100 },

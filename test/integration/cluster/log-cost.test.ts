@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
-import { bundle, demoActors, runOrder } from '../../support/instant-orders.js'
+import { bundle, demoActors, runOrder, services } from '../../support/instant-orders.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 
@@ -17,6 +17,7 @@ test("without exported events, the demo's order costs the log at most 5 KB and o
   const limits = { ...testLimits, leaseMs: TIMEOUT_MS, leaveMsMax: 100 }
   await using member = await bundle.createRuntime({
     actors,
+    services,
     path,
     limits,
     control: false,

@@ -8,13 +8,12 @@ import { syncBuiltinESMExports } from 'node:module'
 import { suite, type TestContext, test } from 'node:test'
 import timers from 'node:timers'
 import Database from 'better-sqlite3'
-import { noServices } from '../../../examples/orders/actors/order-activities.js'
-import { orderV1, riskProfileActor } from '../../../examples/orders/actors/order-actors.js'
+import { orderV1 as order, riskProfileActor } from '../../../examples/orders/actors/order-actors.js'
+import { instantServices } from '../../../examples/orders/harness/instant-services.js'
 import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
 import { type AnyDefinition, defineMachine, defineWorkflow, step } from '../../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
+import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../../support/engine-counter.js'
-import { engineFixture } from '../../support/engine-fixture.js'
 import { opened, touchHolder } from '../../support/journal-visitors.js'
 
 interface Calls {
@@ -85,7 +84,10 @@ async function callsOf(
   actors: AnyDefinition[],
   work: (rt: VirtualTimeRuntime, run: number) => Promise<unknown>,
 ): Promise<Calls> {
-  await using rt = await untouched(t, () => engineFixture(actors))
+  await using rt = await untouched(
+    t,
+    async () => new VirtualTimeRuntime({ actors, services: instantServices }),
+  )
   await rt.advance(0)
   touchHolder(rt.directory)
   await work(rt, 0)
@@ -122,12 +124,6 @@ suite('file calls', () => {
   })
 
   test('of one order', async t => {
-    const order = orderV1({
-      ...noServices,
-      charge: async () => ({ receiptId: 'r' }),
-      notify: async () => ({ messageId: 'm' }),
-      book: async () => ({ bookingId: 'b' }),
-    })
     const purchases = generatePurchases(2, 1)
     const calls = await callsOf(t, [order, riskProfileActor], async (rt, run) => {
       const { orderId, event } = purchases[run]!

@@ -18,6 +18,7 @@ import {
   machineLogic,
   ref,
 } from '../../../machines/index.js'
+import { ownServices } from '../../support/own-services.js'
 
 function sourceOf(logic: object): Source {
   const machine = setup({ actors: { it: logic as ReturnType<typeof fromPromise> } }).createMachine({})
@@ -40,7 +41,7 @@ function call(input: unknown): ActivityCall & { heard: unknown[] } {
     actor: { type: 'order', key: 'o-1', id: 'order/o-1' },
     activity: 'charge',
     log: childLogger({}, {}),
-    services: {},
+    services: ownServices({}),
     signal,
     attempt: 3,
     idempotencyKey: 'key',

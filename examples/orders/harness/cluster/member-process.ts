@@ -15,9 +15,9 @@ const minuteMs = 60_000
 
 const { directory, gatewayPort, answerMsMax, cluster } = JSON.parse(process.argv[2] ?? '{}') as MemberProgram
 const external = openExternalServices({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
-const orders = orderV1(external.services)
 const runtime = await createRuntime({
-  actors: [orders, riskProfileActor],
+  actors: [orderV1, riskProfileActor],
+  services: external.services,
   path: join(directory, 'journal'),
   cluster,
 }).catch(async (error: Error) => {
@@ -34,7 +34,7 @@ process.send?.(READY)
 
 /** Reviews that the demo's reviewer would not answer are approved, since their deadline is a day away in real time. */
 async function review(orderId: string): Promise<void> {
-  const order = runtime.actor(orders, orderId)
+  const order = runtime.actor(orderV1, orderId)
   const askedAt = (await order.getSnapshot())?.context.review?.askedAt
   if (askedAt === undefined) return
   const answer = reviewAnswer(orderId, askedAt) ?? { type: 'APPROVE', at: askedAt + minuteMs, by: 'bob' }

@@ -5,32 +5,26 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import { type OrderServices, orderActivities } from '../../../../examples/orders/actors/order-activities.js'
-import { orderV1, orderV2, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
+import {
+  riskProfileActor,
+  orderV1 as v1,
+  orderV2 as v2,
+} from '../../../../examples/orders/actors/order-actors.js'
+import { instantServices } from '../../../../examples/orders/harness/instant-services.js'
 import { openJournal } from '../../../../journal/index.js'
-import { type AnyDefinition, defineActor } from '../../../../machines/index.js'
+import { type AnyDefinition, defineActor, defineMachine } from '../../../../machines/index.js'
 import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../../../runtime/core/engine/verify/verify.js'
 import type { Runtime } from '../../../../runtime/index.js'
-import { runtimeFor } from '../../../support/retry-fixture.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 import { approved, delivered, handedOver, purchased } from './order-life.js'
-
-const done: OrderServices = {
-  charge: async ({ key }) => ({ receiptId: key }),
-  refund: async () => ({ refunded: true }),
-  notify: async ({ key }) => ({ messageId: key }),
-  askReviewer: async ({ key }) => ({ messageId: key }),
-  book: async ({ key }) => ({ bookingId: key }),
-  cancelBooking: async () => ({ cancelled: true }),
-}
 
 describe('a new fraud model, deployed as order@2 with orders in flight', () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))
   after(() => rmSync(path, { recursive: true }))
-  const v1 = orderV1(done)
-  const v2 = orderV2(done)
-  const deploy = (order: AnyDefinition) => createRuntime({ actors: [order, riskProfileActor], path })
+  const deploy = (order: AnyDefinition) =>
+    createRuntime({ actors: [order, riskProfileActor], services: instantServices, path })
 
   /** Orders by version and status, as `order@1 active: 3`. */
   function counts(): string[] {
@@ -86,28 +80,30 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
     }
   })
 
-  it('is refused when it changes the structure under the same version, and says what to do', async () => {
-    const changed = defineActor({
+  it('may change its structure under the same version, which the deprecated name refuses with advice', async () => {
+    const changed = {
       machine: orderMachine.provide({
-        actors: orderActivities(done),
         delays: { reviewTerm: 1_000 },
       }),
       version: '2',
-      create: key => ({ orderId: key }),
-    })
-    await assert.rejects(deploy(changed), {
+      create: (key: string) => ({ orderId: key }),
+    }
+    await assert.rejects(deploy(defineActor(changed)), {
       code: 'InvalidDefinition',
       message:
         /^order@2 has another structure than the one that .*active actor.* started on: .*delays\.reviewTerm changed from \d+ to 1000\. Give the changed definition a new version and list the old one under 'previous'/,
     })
+    await (await deploy(defineMachine(changed))).stop()
   })
 })
 
 it('refunds a paid order that an operator cancels', async t => {
-  const refund = t.mock.fn(done.refund)
-  const order = orderV1({ ...done, refund })
-  const runtime = runtimeFor(t, [order, riskProfileActor])
-  const handle = runtime.actor(order, 'o')
+  const refund = t.mock.fn(instantServices.refund)
+  await using runtime = await createTestRuntime({
+    actors: [v1, riskProfileActor],
+    services: { ...instantServices, refund },
+  })
+  const handle = runtime.actor(v1, 'o')
   for (const event of [purchased({ payments: { card: 50 } }), approved]) await handle.send(event)
   await runtime.advance('1m')
   await handle.cancel('the customer called')

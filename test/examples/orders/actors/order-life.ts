@@ -4,10 +4,11 @@
  */
 import { createActor, type EmittedFrom, fromPromise, SimulatedClock, type SnapshotFrom } from 'xstate'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import { type OrderServices, orderActivities } from '../../../../examples/orders/actors/order-activities.js'
+import type { OrderServices } from '../../../../examples/orders/actors/order-activities.js'
 import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
 import type { RiskFeatures } from '../../../../examples/orders/actors/risk-features.js'
 import { type RiskProfileEvent, riskProfileStore } from '../../../../examples/orders/actors/risk-profile.js'
+import { type ActivityArguments, activity, each } from '../../../../runtime/index.js'
 
 export const noon = Date.UTC(2018, 4, 17, 12)
 export const hourMs = 3600_000
@@ -54,9 +55,15 @@ export class OrderLife {
   readonly #actor
 
   constructor(orderId = 'o-1', profiles = new Map<string, ReturnType<typeof emptyProfile>>()) {
+    const services = this.#services()
     const machine = orderMachine.provide({
       actors: {
-        ...orderActivities(this.#services()),
+        charge: calling(services.charge),
+        refund: calling(services.refund),
+        notify: calling(services.notify),
+        askReviewer: calling(services.askReviewer),
+        bookAll: each(calling(services.book)),
+        cancelBooking: calling(services.cancelBooking),
         askRiskProfile: fromPromise<RiskFeatures, { key: string; event: RiskProfileEvent }>(
           async ({ input: { key, event } }) => {
             const [next] = riskProfileStore.transition(profiles.get(key) ?? emptyProfile(), event)
@@ -168,4 +175,9 @@ export async function doubtful(
 
 function emptyProfile() {
   return riskProfileStore.getInitialSnapshot()
+}
+
+/** Plain XState gives an activity no `services`. */
+function calling<Input, Output>(service: (input: Input, signal: AbortSignal) => Promise<Output>) {
+  return activity(({ input, signal }: ActivityArguments<Input>) => service(input, signal))
 }

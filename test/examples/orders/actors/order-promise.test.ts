@@ -14,6 +14,7 @@ async function withOrder(run: (order: Bought, runtime: TestRuntime) => Promise<v
   fixture.answerAll()
   await using runtime = await createTestRuntime({
     actors: [fixture.definition],
+    services: fixture.services,
     now: new Date(noon).toISOString(),
   })
   const handle = runtime.actor(fixture.definition, 'o-1')

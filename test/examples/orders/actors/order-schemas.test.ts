@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { noServices } from '../../../../examples/orders/actors/order-activities.js'
-import { orderV1, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
+import { orderV1 as order, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { approved, cancel, delivered, noon, purchased } from './order-life.js'
@@ -18,7 +17,6 @@ const bad: readonly [object, RegExp][] = [
 ]
 
 it('an event that violates the order schemas is refused, and nothing is stored', async () => {
-  const order = orderV1(noServices)
   await using runtime = await createTestRuntime({ actors: [order, riskProfileActor] })
   const handle = runtime.actor(order, 'o-1')
   for (const [event, message] of bad)

@@ -7,10 +7,10 @@ import { createAgent, type Thought } from '../../../../examples/orders/actors/ag
 import type { FraudVerdict } from '../../../../examples/orders/actors/fraud-scoring.js'
 import type { FraudCase } from '../../../../examples/orders/actors/fraud-signals.js'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import { type OrderServices, orderActivities } from '../../../../examples/orders/actors/order-activities.js'
+import type { OrderServices } from '../../../../examples/orders/actors/order-activities.js'
 import type { RiskFeatures } from '../../../../examples/orders/actors/risk-features.js'
 import type { RiskProfileEvent } from '../../../../examples/orders/actors/risk-profile.js'
-import { activity, defineActor } from '../../../../machines/index.js'
+import { activity, defineMachine } from '../../../../machines/index.js'
 import { answers, type Deed, type Reply } from './pipeline-moves.js'
 
 interface Asked {
@@ -45,10 +45,9 @@ export class PipelineFixture {
   }
 
   #define(version: string) {
-    return defineActor({
+    return defineMachine({
       machine: orderMachine.provide({
         actors: {
-          ...orderActivities(this.#services()),
           askRiskProfile: activity(
             ({
               input: { key },
@@ -76,6 +75,7 @@ export class PipelineFixture {
         },
       }),
       version,
+      unhandled: 'record',
       create: key => ({ orderId: key }),
     })
   }
@@ -129,7 +129,7 @@ export class PipelineFixture {
     })
   }
 
-  #services(): OrderServices {
+  get services(): OrderServices {
     return {
       charge: ({ key }) => this.#ask('charge', key, answers.charge),
       refund: ({ key, amount }) => this.#ask('refund', `${key} ${amount}`, answers.refund),

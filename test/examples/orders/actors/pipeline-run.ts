@@ -23,7 +23,13 @@ const turnsMax = 2_000
 /** The options of a runtime for paths. A call that no move answers never returns, so nothing waits for it. */
 export function optionsFor(fixture: PipelineFixture) {
   const logger = { warn() {}, error: console.error }
-  return { actors: [fixture.definition], now: new Date(noon).toISOString(), activityWaitMs: 0, logger }
+  return {
+    actors: [fixture.definition],
+    services: fixture.services,
+    now: new Date(noon).toISOString(),
+    activityWaitMs: 0,
+    logger,
+  }
 }
 
 /** Drives the order `key` along a path, with services that have done nothing yet. */

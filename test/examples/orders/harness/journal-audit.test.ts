@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, before, describe, it } from 'node:test'
 import type { OrderServices } from '../../../../examples/orders/actors/order-activities.js'
-import { orderV1, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
+import { orderV1 as orders, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
 import { auditJournal } from '../../../../examples/orders/harness/journal-audit.js'
 import type { OrderCommand } from '../../../../examples/orders/harness/order-record.js'
@@ -23,8 +23,7 @@ const services: OrderServices = {
 
 /** Runs 60 orders generated from a seed, and leaves their journal in `path`. */
 async function run(path: string, seed: number): Promise<GeneratedSource> {
-  const orders = orderV1(services)
-  const runtime = await createEventTimeRuntime({ actors: [orders, riskProfileActor], path })
+  const runtime = await createEventTimeRuntime({ actors: [orders, riskProfileActor], services, path })
   const source = new GeneratedSource(60, seed)
   const applied: Promise<unknown>[] = []
   for await (const { id, orderId, event } of source.commands())

@@ -17,7 +17,7 @@ import { TIMEOUT_MS } from '../../../support/timeouts.js'
 
 export class InspectedOrders implements AsyncDisposable {
   readonly runtime: Runtime
-  readonly order: ReturnType<typeof orderV1>
+  readonly order: typeof orderV1
   readonly #log: EventEmitter
   readonly warnings: string[] = []
   readonly #path: string
@@ -25,7 +25,7 @@ export class InspectedOrders implements AsyncDisposable {
 
   private constructor(
     runtime: Runtime,
-    order: ReturnType<typeof orderV1>,
+    order: typeof orderV1,
     rest: { path: string; held: Map<string, (() => void)[]>; log: EventEmitter },
   ) {
     this.runtime = runtime
@@ -49,24 +49,25 @@ export class InspectedOrders implements AsyncDisposable {
         await new Promise<void>(resolve => held.set(name, [...(held.get(name) ?? []), resolve]))
       return answer
     }
-    const order = orderV1({
+    const services = {
       charge: () => deed('charge', { receiptId: 'r-1' }),
       refund: () => deed('refund', { refunded: true }),
       notify: () => deed('notify', { messageId: 'm-1' }),
       askReviewer: () => deed('askReviewer', { messageId: 'm-2' }),
       book: () => deed('book', { bookingId: 'b-1' }),
       cancelBooking: () => deed('cancelBooking', { cancelled: true }),
-    })
+    }
     const logger = { warn: (_: object, message: string) => log.emit('warning', message), error: () => {} }
     try {
       const runtime = await createRuntime({
-        actors: [order, riskProfileActor],
+        actors: [orderV1, riskProfileActor],
+        services,
         path,
         inspect: { port: 0, ...inspect },
         limits,
         logger,
       })
-      return new InspectedOrders(runtime, order, { path, held, log })
+      return new InspectedOrders(runtime, orderV1, { path, held, log })
     } catch (error) {
       rmSync(path, { recursive: true, force: true })
       throw error

@@ -65,7 +65,7 @@ describe('the published events of an order', () => {
   }
 
   before(async () => {
-    const runtime = await createRuntime({ actors: [fixture.definition], path })
+    const runtime = await createRuntime({ actors: [fixture.definition], services: fixture.services, path })
     fixture.answerAll()
     for (const [key, events] of Object.entries(lives)) {
       const order = runtime.actor(fixture.definition, key)

@@ -17,6 +17,7 @@ import {
   VirtualTimeRuntime,
 } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, gate, listeningLogger } from '../../../../support/engine-fixture.js'
+import { ownServices } from '../../../../support/own-services.js'
 import { queuedJob, startJobs } from '../../../../support/queued-job.js'
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
@@ -46,14 +47,17 @@ test('an activity gets its actor, its name and the services, also in a child and
       return yield* child()
     },
   })
-  const handle = fixture(t, { actors: [order], services: { db: 'real' } }).actor(order, 'ö/1')
+  const handle = fixture(t, { actors: [order], services: ownServices({ db: 'real' }) }).actor(order, 'ö/1')
   await handle.start()
   const actor = { type: 'order', key: 'ö/1', id: 'order/%C3%B6%2F1/child' }
   assert.deepEqual(await handle.output(), [actor, 'look', { db: 'real' }, 'function'])
 })
 
 test('reading a service that nobody passed names the option', async t => {
-  const job = queuedJob({ retry: { attempts: 1 } }, async ({ services }) => (services as { db: unknown }).db)
+  const job = queuedJob(
+    { retry: { attempts: 1 } },
+    async ({ services }) => (services as object as { db: unknown }).db,
+  )
   const outputs = await startJobs(fixture(t, { actors: [job] }), job, 1)
   assert.match(String(await outputs()), /services\.db is missing: pass the option 'services'/)
 })
