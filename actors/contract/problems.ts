@@ -51,7 +51,7 @@ export const ProblemView = object(
   {
     /**
      * Name of the activity, or type of the dead letters' event. For failed actors the id of the invocation that failed, if one did,
-     * or `(task)` for workflows that still run after a background task has failed, or `(ticks)` for schedules that keep skipping.
+     * or `(task)` for workflows that still run after a background task has failed, `(undo)` after a compensation has, or `(ticks)` for schedules that keep skipping.
      */
     activity: string,
     /** The error's message with `*` for ids and numbers. Absent if the group has many different ones. */

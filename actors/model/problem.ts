@@ -20,6 +20,14 @@ export const BACKGROUND_TASK = '(task)'
 /** The name and code of the error in which a workflow ends if one of its compensations has failed. */
 export const COMPENSATION_FAILED = 'CompensationFailed'
 
+/** The `activity` of a `failed` group whose actors are still running, but have a saga with a failed compensation. */
+export const SAGA_COMPENSATION = '(undo)'
+
+/** For the `failedTask` of a record. The error that a task has got from a child has the same name, but also a code. */
+export function isOfCompensation(failure: Pick<ErrorValue, 'name' | 'code'> | undefined): boolean {
+  return failure?.name === COMPENSATION_FAILED && failure.code === undefined
+}
+
 /** The `activity` and the error name of a group of the kind `failed` whose members are schedules that keep skipping their ticks. */
 export const SCHEDULE_TICKS = '(ticks)'
 export const TICKS_SKIPPED = 'TicksSkipped'

@@ -13,7 +13,9 @@ import {
   causeOf,
   familyOf,
   isInProblem,
+  isOfCompensation,
   isOfTasks,
+  SAGA_COMPENSATION,
   SCHEDULE_TICKS,
   TICKS_SKIPPED,
 } from '../../actors/model/problem.js'
@@ -70,16 +72,16 @@ function suspendedOccurrences({ address, quarantine }: Work): CausedOccurrence[]
 /** Only an error that came as a result has an entry. */
 function taskOccurrence(address: Address, failure: TaskFailure, past: Past): CausedOccurrence {
   const { at } = failure
-  const cause = causeOf(
-    'failed',
-    address,
-    failure.name === TICKS_SKIPPED ? SCHEDULE_TICKS : BACKGROUND_TASK,
-    failure,
-  )
+  const source = isOfCompensation(failure) ? SAGA_COMPENSATION : BACKGROUND_TASK
+  const isCause = (error: ErrorValue | undefined) =>
+    source === SAGA_COMPENSATION && error
+      ? failure.message.endsWith(`: ${error.message}`)
+      : error?.message === failure.message
+  const cause = causeOf('failed', address, failure.name === TICKS_SKIPPED ? SCHEDULE_TICKS : source, failure)
   const seqIn = (entries: Iterable<JournalEntry>): number | undefined => {
     for (const entry of entries) {
       if (entry.at < at) return 0
-      if (entry.at === at && errorOfEntry(entry)?.message === failure.message) return entry.seq
+      if (entry.at === at && isCause(errorOfEntry(entry))) return entry.seq
     }
     return undefined
   }
@@ -146,7 +148,11 @@ function failedOccurrence(address: Address, at: number, past: Past): CausedOccur
   const recent = endingEntry(past.recent())
   const known = recent
     ? undefined
-    : past.known().find(({ cause }) => cause.kind === 'failed' && !isOfTasks(cause))
+    : past
+        .known()
+        .find(
+          ({ cause }) => cause.kind === 'failed' && !isOfTasks(cause) && cause.activity !== SAGA_COMPENSATION,
+        )
   if (known !== undefined) return known
   const { entry, step, error } = failureIn(recent ? [recent] : past.older())
   const cause = causeOf('failed', address, step, error)

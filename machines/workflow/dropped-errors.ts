@@ -1,6 +1,6 @@
 /**
  * Logs the errors that no code has received or finished handling when a stop, a restart or another error takes their place.
- * None of this changes what a workflow does.
+ * It also logs the compensations of failed branches that are dropped. None of this changes what a workflow does.
  */
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Branch } from './branch.js'
@@ -8,12 +8,26 @@ import { sourceOfGenerator } from './generator-source.js'
 import type { Recorder } from './recorder.js'
 import { WorkflowMistake } from './steps.js'
 import { contains } from './try-statements.js'
+import type { Undo, UndoBranch } from './undo-scope.js'
 import { type Frame, framesOf, type Resumption } from './unwinding.js'
 
 const UNSEEN_ERROR =
   'the error of a branch or task has reached no code that could act on it, since a stop or another error has replaced it'
 const INTERRUPTED =
   'a stop or continueAsNew has interrupted a catch or finally block, which discards any error that was passing through it'
+const DROPPED_UNDO =
+  'the compensations of a branch that failed or was stopped have not run, since the code around it has succeeded: to run them, put that branch into a saga of its own'
+
+/** For the compensations of a saga or a run that has succeeded. @param body its branch */
+export function logDroppedUndos(recorder: Recorder, undos: readonly Undo[], body: Branch): void {
+  if (!recorder.isReplay && undos.some(({ branch }) => isLost(branch, body)))
+    recorder.log({ level: 'warn', fields: {}, message: DROPPED_UNDO, isOnce: true })
+}
+
+/** Whether the branch, or one between it and `body`, has failed or was stopped. */
+function isLost(branch: UndoBranch, body: Branch): boolean {
+  return branch !== body && branch.parent !== undefined && (branch.isLost || isLost(branch.parent, body))
+}
 
 export function logReplaced(
   recorder: Recorder,

@@ -85,6 +85,10 @@ export class StepQueue<Call, Timer extends QueuedTimer> {
     return true
   }
 
+  countRunning(kind: CallKind, change: 1 | -1): void {
+    this.#running[kind] += change
+  }
+
   /** Takes the oldest queued call, if it may start. */
   nextCall(kind: CallKind): Call | undefined {
     const call = this.#firstCall(kind)

@@ -1,10 +1,26 @@
-/** The import `undo`. compensations.ts runs what it has added. */
+/** The imports `saga` and `undo`. sagas.ts and compensations.ts run them. */
 import { inspect, types } from 'node:util'
 import { runningMaker, WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
 
 /**
- * Adds a compensation to the running workflow. If the run fails or is canceled, its compensations run newest first, and no
+ * Runs a block that is either done as a whole or undone. If it throws or is stopped, the compensations that `undo` has added within it
+ * run, and then the error or the stop goes on. If it returns, they pass to the saga around it, or else are dropped.
+ *
+ * @example
+ * yield* saga(function* () {
+ *   yield* undo(() => step('release', () => stock.release(key)))
+ *   yield* step('reserve', () => stock.reserve(key, sku))
+ * })
+ *
+ * @param body a generator function, or the call of one
+ */
+export function saga<Result>(body: Step<Result> | (() => Step<Result>)): Step<Result> {
+  return runningMaker('saga').saga(body)
+}
+
+/**
+ * Adds a compensation to the enclosing `saga`, or else to the run. If that fails or is stopped, its compensations run newest first, and no
  * stop interrupts them. Add one before the step that it undoes, which may take effect and still fail or be canceled.
  *
  * @example

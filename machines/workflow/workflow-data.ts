@@ -135,10 +135,14 @@ const WaitingData = plainConstructor(function (
 export function dataOf(body: Body): WorkflowData {
   const { mailbox } = body
   const { pending: waits, ending } = body.waits
-  const { result } = body.scheduler
+  const { result, sagas } = body.scheduler
   const { receives } = waits
   const context = normalize(body.context)
-  if (result !== undefined) return endedData({ waits: waits.ids, receives, context }, mailbox.data, result)
+  if (result !== undefined) {
+    // After the retry of a failed compensation, the run may continue as new with its events.
+    const kept = sagas?.areUnfinished ? mailbox.data : finishedCallsIn(mailbox.data)
+    return endedData({ waits: waits.ids, receives, context }, kept, result)
+  }
   if (waits.size + mailbox.size >= LONG_LIST_ITEMS_MIN)
     return new LongData(
       { receives, context, ending: ending.length > 0 ? ending : undefined },
@@ -161,11 +165,10 @@ function endedData(
   mailbox: MailboxData,
   result: Settled,
 ): WorkflowData {
-  const calls = finishedCallsIn(mailbox)
   if (!result.ok)
-    return { status: 'error', waits, receives, context, error: toErrorValue(result.error), ...calls }
-  if (result.value === STOPPED) return { status: 'stopped', waits, receives, context, ...calls }
-  return { status: 'done', waits, receives, context, output: normalize(result.value), ...calls }
+    return { status: 'error', waits, receives, context, error: toErrorValue(result.error), ...mailbox }
+  if (result.value === STOPPED) return { status: 'stopped', waits, receives, context, ...mailbox }
+  return { status: 'done', waits, receives, context, output: normalize(result.value), ...mailbox }
 }
 
 /** @param mailbox that of `data`, with a further event */

@@ -69,7 +69,11 @@ const STEPS_MAX = 200
 const PAGE_ENTRIES = 64
 
 /** The steps up to the one that ended the actor, oldest first. They follow its last reset or upgrade, unless that has ended it. */
-export async function lastSteps(record: ActorRecord, history: History): Promise<readonly ReplayedStep[]> {
+export async function lastSteps(
+  record: ActorRecord,
+  history: History,
+  earlierMax: number = STEPS_MAX,
+): Promise<readonly ReplayedStep[]> {
   const { address, incarnation, seq } = record
   let [first, last] = [0, 0]
   for (const entry of entriesBackward(address, seq, history.journal)) {
@@ -78,7 +82,7 @@ export async function lastSteps(record: ActorRecord, history: History): Promise<
     if (last !== 0 && (replacesState(entry) || entry.upgrade !== undefined)) break
     last ||= entry.seq
     first = entry.seq
-    if (entry.position === incarnation || replacesState(entry) || last - first >= STEPS_MAX) break
+    if (entry.position === incarnation || replacesState(entry) || last - first >= earlierMax) break
   }
   if (last === 0) throw new NotResumable(address, 'the entry in which it ended is not kept here')
   const steps: ReplayedStep[] = []

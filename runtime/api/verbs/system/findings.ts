@@ -6,7 +6,12 @@ import type { ProblemsReply } from '../../../../actors/contract/problems.js'
 import type { Finding } from '../../../../actors/contract/system.js'
 import type { Pause, TypeView } from '../../../../actors/contract/views.js'
 import type { UnservedQueue } from '../../../../actors/contract/waits.js'
-import { isOfTasks, type ProblemGroup, SCHEDULE_TICKS } from '../../../../actors/model/problem.js'
+import {
+  isOfTasks,
+  type ProblemGroup,
+  SAGA_COMPENSATION,
+  SCHEDULE_TICKS,
+} from '../../../../actors/model/problem.js'
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../../actors/ports/journal.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
@@ -187,6 +192,11 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       'failed tasks',
       figures.problems.filter(isOfTasks),
       "these workflows still run, and have not seen the error: 'perdure problems' shows it",
+    ),
+    ...problemFindings(
+      'failed compensations',
+      figures.problems.filter(({ activity }) => activity === SAGA_COMPENSATION),
+      "these workflows still run: 'perdure problems' shows the error, and 'perdure retry' repeats the compensation",
     ),
     ...problemFindings(
       'skipping schedules',

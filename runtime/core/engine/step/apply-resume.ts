@@ -5,16 +5,23 @@
  * under their old idempotency keys. Children keep their epochs, and with them the references that others have to them.
  */
 
-import { decode } from '../../../../actors/codec/codec.js'
-import { NotStartedError, PerdureError } from '../../../../actors/errors/errors.js'
+import { decode, encode } from '../../../../actors/codec/codec.js'
+import { NotStartedError, PerdureError, UnavailableError } from '../../../../actors/errors/errors.js'
 import { typeOf } from '../../../../actors/model/address.js'
 import type { OperationOf } from '../../../../actors/model/command.js'
 import { originOf } from '../../../../actors/model/command-id.js'
 import { FORMAT_OF } from '../../../../actors/model/formats.js'
-import { type ActorRecord, endOf, type PlainInvocation, type Task } from '../../../../actors/model/record.js'
+import {
+  type ActorRecord,
+  endOf,
+  isOfActive,
+  type PlainInvocation,
+  type Task,
+} from '../../../../actors/model/record.js'
 import type { ResumePoint } from '../../../../actors/model/revision.js'
 import { appended } from '../../../../actors/util/appended.js'
 import { required } from '../../../../actors/util/invariant.js'
+import { itemsOf } from '../../../../actors/util/shared-list.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import { applyEffects, applyStep, resumeChild, startLogic } from './apply-effects.js'
 import { Draft } from './draft.js'
@@ -31,7 +38,37 @@ export function prepareResume(revision: Revision<OperationOf<'prepareResume'>>):
 }
 
 export function resumeRoot(revision: Revision<OperationOf<'reset'>>): Revised {
-  return resumeAt(revision.command.order.point, withSameEnd(revision).record, revision)
+  const actor = withSameEnd(revision)
+  const { point, end } = revision.command.order
+  // In a replay with changed code, an actor that had ended may be active. So the operation decides.
+  return isOfActive(end!) ? reopenCompensations(actor, revision) : resumeAt(point, actor.record, revision)
+}
+
+/** Adds the work of the point, which is that of failed compensations, to what an active workflow is doing. */
+function reopenCompensations(
+  actor: ActorInstance,
+  { command, deps, perform }: Revision<OperationOf<'reset'>>,
+): Revised {
+  const planned = decode(command.order.point) as ResumePoint
+  const point = deps.isReplay ? planned : upToDate(planned, actor)
+  const { state, failedTask } = point
+  const draft = new Draft(revive({ ...actor.record, state, failedTask }, actor.binding), command, deps)
+  draft.mayUse(FORMAT_OF.reopenedSagas)
+  continueWork(draft, point, perform)
+  draft.handled = true
+  return {
+    draft,
+    recorded: { ...command, order: { ...command.order, toSeq: point.seq, point: encode(point) } },
+  }
+}
+
+/** The point with the steps that the workflow has taken since it was planned. */
+function upToDate(point: ResumePoint, { record, binding, state }: ActorInstance): ResumePoint {
+  const planned = new Set([...point.invocations, ...point.children, ...point.timers].map(({ id }) => id))
+  const now = record.quarantine ? undefined : binding.logic.compensations?.reopened(state, record.address)
+  if (now?.waits.length !== planned.size || !now.waits.every(id => planned.has(id)))
+    throw new UnavailableError('it has changed while its history was being read: try again', record.address)
+  return { ...point, seq: record.seq, state: now.state, failedTask: now.failedTask }
 }
 
 /** Resumes a child or a started actor from its stored point. It will report its end under the operation's token. */
@@ -100,9 +137,12 @@ function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perfo
     point.commands.map(command => (command.kind === 'result' ? command.token.epoch : undefined)),
   )
   const timers = new Map(point.timers.map(timer => [timer.number, restoredTimer(draft, timer)]))
-  record.timers = [...timers.values()]
-  record.invocations = point.invocations.filter(({ epoch }) => hasResult.has(epoch))
-  record.children = point.children
+  record.timers = [...record.timers, ...timers.values()]
+  record.invocations = [
+    ...itemsOf(record.invocations),
+    ...point.invocations.filter(({ epoch }) => hasResult.has(epoch)),
+  ]
+  record.children = [...itemsOf(record.children), ...point.children]
   for (const invocation of point.invocations) {
     if (hasResult.has(invocation.epoch)) continue
     // An unfinished activity lacks its key only if its input was corrected.

@@ -27,23 +27,26 @@ import { type ResumedInvocation, resumedInvocation } from './unfinished-tasks.js
 
 const ONLY_FINISHES = 'its compensations have begun, so a retry can only finish them'
 
-/** Returns a `Plan`. @param end the point at which the actor is now. @throws NotResumable */
+/**
+ * Returns a `Plan` that adds the unfinished compensations to the work of a point.
+ * @param end the point at which the actor is now, or from which it is resumed. @throws NotResumable
+ */
 export async function planCompensations(
-  ended: ActorInstance,
+  actor: ActorInstance,
   end: ResumePoint,
   now: number,
   history: History,
 ) {
-  const { address } = ended.record
-  const { state, waits } = reopened(ended)
-  const steps = await lastResults(waits, ended.record, history)
+  const { address } = actor.record
+  const { state, waits, failedTask } = reopened(actor, end)
+  const steps = await lastResults(waits, actor.record, history)
   const resumed: ResumedInvocation[] = []
   const commands: Command[] = []
   const children: Child[] = []
   const timers: ResumePoint['timers'][number][] = []
   let { seq } = end
   for (const id of waits) {
-    const step = [...steps.values()].find(({ before }) => before !== undefined && isRunningIn(before, id))
+    const step = [steps.get(id), ...steps.values()].find(one => one?.before && isRunningIn(one.before, id))
     if (step?.before === undefined)
       throw new NotResumable(address, `${ONLY_FINISHES}, but '${id}' was being stopped or is not kept here`)
     const { record } = step.before
@@ -64,7 +67,17 @@ export async function planCompensations(
     if (child !== undefined || resumed.at(-1)?.started.length) seq = Math.min(seq, record.seq)
   }
   const invocations = plainInvocations(resumed.map(({ invocation }) => invocation))
-  const point: ResumePoint = { ...end, seq, status: 'active', state, timers, invocations, children, commands }
+  const point: ResumePoint = {
+    ...end,
+    seq,
+    status: 'active',
+    state,
+    failedTask,
+    timers: [...end.timers, ...timers],
+    invocations: [...end.invocations, ...invocations],
+    children: [...end.children, ...children],
+    commands: [...commands, ...end.commands],
+  }
   return {
     point,
     children: children.map(({ id }) => childAddress(address, id)),
@@ -74,10 +87,24 @@ export async function planCompensations(
   }
 }
 
-function reopened({ record: { address }, binding, state }: ActorInstance): Reopened {
+/** @param undone the steps that a retry would take back, up to `ended` */
+export function hasCompensatedIn(undone: readonly ReplayedStep[], ended: ActorInstance): boolean {
+  const lastBegun = (actor: ActorInstance | undefined) =>
+    actor?.binding.logic.compensations?.lastBegun(actor.state)
+  const { before } = undone[0]!
+  const known = lastBegun(before)
+  // Any call that began beside a running compensation may be its next step.
+  const hasCalled = before !== undefined && before.record.epoch < ended.record.epoch
+  if (hasCalled && before.binding.logic.compensations?.areRunning(before.state, before.record.address))
+    return true
+  // Changed code may replay without the compensation, and a run that has continued as new has forgotten it.
+  return [ended, ...undone.map(({ after }) => after)].some(actor => (lastBegun(actor) ?? known) !== known)
+}
+
+function reopened({ record: { address }, binding }: ActorInstance, { state }: ResumePoint): Reopened {
   let why = 'none has a failed call to repeat'
   try {
-    const result = binding.logic.compensations?.reopened(state, address)
+    const result = binding.logic.compensations?.reopened(binding.logic.decode(state), address)
     if (result !== undefined && result.waits.length > 0) return result
   } catch (error) {
     why = toErrorValue(error).message

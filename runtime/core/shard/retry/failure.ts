@@ -22,8 +22,9 @@ export function failingStep(
   steps: readonly ReplayedStep[],
   ended: ActorInstance,
   harmless: readonly string[],
+  error: ErrorValue = errorOfActor(ended),
 ): number {
-  const causes = causesOf(toErrorValue(ended.binding.logic.snapshot(ended.state).error))
+  const causes = causesOf(error)
   const isCause = ({ name, message }: ErrorValue) =>
     causes.some(cause => cause.name === name && cause.message === message)
   const matching = [...steps.keys()].filter(index => errorsGiven(steps, index).some(isCause))
@@ -64,6 +65,10 @@ function onlyBuffers({ entry, before, after }: ReplayedStep): boolean {
   const count = (actor: ActorInstance | undefined) =>
     actor?.binding.logic.reader?.mailbox(actor.record.state)?.length ?? 0
   return entry.command.kind === 'message' && after?.record.status === 'active' && count(after) > count(before)
+}
+
+export function errorOfActor({ binding, state }: ActorInstance): ErrorValue {
+  return toErrorValue(binding.logic.snapshot(state).error)
 }
 
 function causesOf(error: ErrorValue): ErrorValue[] {

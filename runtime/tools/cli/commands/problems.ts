@@ -10,6 +10,7 @@ import {
   isOfTasks,
   kindOfProblem,
   memberPositionOf,
+  SAGA_COMPENSATION,
   SCHEDULE_TICKS,
 } from '../../../../actors/model/problem.js'
 import { ownFramesFirst } from '../../../core/util/stack-frames.js'
@@ -152,9 +153,11 @@ function problemText(problem: ProblemView): string {
       'kind',
       isOfTasks(problem)
         ? 'failed task of a running workflow'
-        : activity === SCHEDULE_TICKS
-          ? 'skipping schedule'
-          : KINDS[kind],
+        : activity === SAGA_COMPENSATION
+          ? 'failed compensation of a running workflow'
+          : activity === SCHEDULE_TICKS
+            ? 'skipping schedule'
+            : KINDS[kind],
     ],
     ['type', type],
     [kind === 'deadLetter' ? 'event' : 'activity', activity],

@@ -44,5 +44,8 @@ export type Kind = keyof typeof KINDS
 /** As `BACKGROUND_TASK` in actors/model/problem.ts, which a browser cannot load. */
 export const hasFailedTasks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(task)'
 
+/** As `SAGA_COMPENSATION` there. */
+export const hasFailedUndos = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(undo)'
+
 /** As `SCHEDULE_TICKS` there. */
 export const skipsTicks = ({ kind, activity }: ProblemView) => kind === 'failed' && activity === '(ticks)'

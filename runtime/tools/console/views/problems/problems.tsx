@@ -15,7 +15,7 @@ import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
-import { hasFailedTasks, KINDS, type Kind, skipsTicks } from './kinds.js'
+import { hasFailedTasks, hasFailedUndos, KINDS, type Kind, skipsTicks } from './kinds.js'
 import { RetryAll } from './retry-all.js'
 
 export function ProblemsView() {
@@ -142,9 +142,11 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             <Badge tone={tone}>
               {hasFailedTasks(problem)
                 ? 'Task failed, still running'
-                : skipsTicks(problem)
-                  ? 'Skips its ticks'
-                  : badge}
+                : hasFailedUndos(problem)
+                  ? 'Compensation failed, still running'
+                  : skipsTicks(problem)
+                    ? 'Skips its ticks'
+                    : badge}
             </Badge>
             <span class="mono">
               <Text>{type}</Text>

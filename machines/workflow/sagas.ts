@@ -1,0 +1,139 @@
+/**
+ * The sagas of one run. The scheduler runs each as a join with one branch, whose end is held back here while it is compensated.
+ *
+ * Invariant: no code learns whether a compensation has failed. So none can hide that, and the run replays alike after a retry has
+ * taken the failure back (recorded-compensations.ts).
+ */
+import { toTracedError } from '../../actors/codec/codec.js'
+import type { TaskFailure } from '../../actors/model/logic.js'
+import { COMPENSATION_FAILED } from '../../actors/model/problem.js'
+import type { Branch, Turns } from './branch.js'
+import { Compensations, failureMessage } from './compensations.js'
+import { logDroppedUndos, logReplaced } from './dropped-errors.js'
+import type { Join } from './join.js'
+import { COMPENSATING, OF_SAGA } from './recorded-steps.js'
+import type { Recorder } from './recorder.js'
+import { type Compensation, type Undo, UndoScope } from './undo-scope.js'
+import { ENDED, type Settled } from './unwinding.js'
+
+const FAILED =
+  'a compensation of a saga has failed: the run goes on, and fails at its end unless the compensation succeeds in a retry'
+
+interface Undoing {
+  readonly scope: UndoScope
+  readonly compensations: Compensations
+  /** Lets the error or the stop go on. */
+  readonly passOn: () => void
+}
+
+export class Sagas {
+  /** The compensations that have failed, in that order. */
+  readonly failed: Compensation[] = []
+  /** The first of these, for the record. */
+  failure: TaskFailure | undefined
+  /** How many sagas have turned to their compensations. */
+  undoneCount = 0
+  readonly #running = new Set<UndoScope>()
+  readonly #undoing = new Set<Undoing>()
+  /** The compensations that are due or running, also those that a retry repeats after the end of their saga. */
+  #unendedCount = 0
+  readonly #runUndos: Undo[]
+  readonly #turns: Turns
+  readonly #recorder: Recorder
+
+  constructor(runUndos: Undo[], turns: Turns, recorder: Recorder) {
+    this.#runUndos = runUndos
+    this.#turns = turns
+    this.#recorder = recorder
+  }
+
+  get areCompensating(): boolean {
+    return this.#unendedCount > 0
+  }
+
+  /** Whether a compensation is due, runs or has failed. The run then neither returns nor continues as new. */
+  get areUnfinished(): boolean {
+    return this.areCompensating || this.failed.length > 0
+  }
+
+  /** The compensations that have not begun. */
+  get undoCount(): number {
+    let count = 0
+    for (const { undos } of this.#running) count += undos.length
+    for (const { compensations } of this.#undoing) count += compensations.leftCount
+    return count
+  }
+
+  /** Makes `body`, the new branch of that join, a saga. */
+  begin(body: Branch, caller: Branch, join: Join<Branch>): void {
+    const scope = new UndoScope(caller.scope)
+    const { ended } = body
+    this.#running.add(scope)
+    body.scope = scope
+    body.isShielded = caller.isShielded
+    body.lastEvent = caller.lastEvent
+    body.ended = (result, claims) => {
+      const wasStopped = join.isStopped
+      const hasReturned = result.ok && !wasStopped
+      this.#running.delete(scope)
+      caller.lastEvent = body.lastEvent
+      // A stopped saga has no result, not even that of a shield. The errors of its tasks are in `result` by now.
+      body.kept = undefined
+      body.tasks = undefined
+      if (hasReturned) this.#passOnUndos(scope, body)
+      if (hasReturned || scope.undos.length === 0)
+        return this.#turns.continueWith(() => ended(result, claims))
+      this.#undo(scope, () => {
+        const isReplaced = join.isStopped && !wasStopped
+        if (isReplaced) logReplaced(this.#recorder, result)
+        ended(isReplaced ? ENDED : result, claims)
+      })
+    }
+  }
+
+  /** Begins a compensation, or ends a saga after its last. Returns whether either was due. */
+  proceed(): boolean {
+    for (const undoing of this.#undoing) {
+      // A compensation must not overtake the attempt that it undoes.
+      if (undoing.scope.hasEnding || undoing.compensations.isBusy) continue
+      if (undoing.compensations.beginNext()) return true
+      this.#undoing.delete(undoing)
+      undoing.passOn()
+      return true
+    }
+    return false
+  }
+
+  /** From its first `undo` outside of any saga, the run itself is the outermost one. */
+  #passOnUndos({ outer, undos }: UndoScope, body: Branch): void {
+    if (outer === undefined && this.#runUndos.length === 0) logDroppedUndos(this.#recorder, undos, body)
+    else for (const undo of undos) (outer?.undos ?? this.#runUndos).push(undo)
+  }
+
+  #undo(scope: UndoScope, passOn: () => void): void {
+    this.#recorder.outcome({ id: COMPENSATING, output: OF_SAGA })
+    this.undoneCount++
+    this.#unendedCount += scope.undos.length
+    // The retry of a compensation must not go back behind a saga within it.
+    if (scope.compensation !== undefined) scope.compensation.failedCalls = undefined
+    const compensations = new Compensations(scope.undos, this.#turns, (one, result) => this.#end(one, result))
+    this.#undoing.add({ scope, compensations, passOn })
+  }
+
+  #end(compensation: Compensation, result: Settled): void {
+    this.#unendedCount--
+    if (result.ok) return
+    this.failed.push(compensation)
+    this.failure ??= {
+      name: COMPENSATION_FAILED,
+      message: failureMessage(result.error),
+      at: this.#recorder.at,
+    }
+    this.#recorder.log({
+      level: 'error',
+      fields: {},
+      message: FAILED,
+      taskError: toTracedError(result.error),
+    })
+  }
+}

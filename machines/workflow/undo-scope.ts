@@ -1,0 +1,69 @@
+/** The lists that `undo` adds to. Each saga has one. So has each compensation, but that list never runs. */
+import type { Outcome } from './recorded-steps.js'
+import type { Step } from './types.js'
+
+export type Compensate = () => Step<unknown>
+
+/** What `undo` needs of a branch. */
+export interface UndoBranch {
+  readonly parent: UndoBranch | undefined
+  readonly scope: UndoScope | undefined
+  readonly isLost: boolean
+}
+
+export interface Undo {
+  readonly compensate: Compensate
+  /** The branch that has added it. */
+  readonly branch: UndoBranch
+  /** Its place among all that the run has added. */
+  readonly number: number
+}
+
+export class UndoScope {
+  readonly outer: UndoScope | undefined
+  /** The compensation that it belongs to, at any depth. */
+  readonly compensation: Compensation | undefined
+  readonly undos: Undo[] = []
+  #endingCount = 0
+
+  constructor(outer: UndoScope | undefined, compensation: Compensation | undefined = outer?.compensation) {
+    this.outer = outer
+    this.compensation = compensation
+  }
+
+  /** Whether a call within it was stopped and has not ended. */
+  get hasEnding(): boolean {
+    return this.#endingCount > 0
+  }
+
+  countEnding(change: 1 | -1): void {
+    this.#endingCount += change
+    this.outer?.countEnding(change)
+  }
+}
+
+/** A compensation that has begun. */
+export class Compensation {
+  readonly scope: UndoScope = new UndoScope(undefined, this)
+  hasEnded = false
+  /** What it has thrown, if it has failed. */
+  error: unknown
+  /** Set where a retry has taken back its failure. What had followed the failure does not wait for it. */
+  isPostponed = false
+  /**
+   * After a replay, if its latest result is an error: the id of that call, then those of the stopped calls that have ended since.
+   * These are the outcomes that a retry takes back.
+   */
+  failedCalls: string[] | undefined
+
+  /** Whether the next one may begin. */
+  get isPassed(): boolean {
+    return this.isPostponed || (this.hasEnded && !this.scope.hasEnding)
+  }
+
+  /** Called by a replay before one of its waits gets an outcome. */
+  note(outcome: Outcome, isEnding: boolean): void {
+    if (isEnding) this.failedCalls?.push(outcome.id)
+    else this.failedCalls = 'error' in outcome ? [outcome.id] : undefined
+  }
+}
