@@ -1,0 +1,67 @@
+/** The kinds of work whose cost is bounded. */
+import { orderV1, riskProfileActor } from '../../../examples/orders/actors/order-actors.js'
+import { instantServices } from '../../../examples/orders/harness/instant-services.js'
+import {
+  activity,
+  createRuntime,
+  defineMachine,
+  defineWorkflow,
+  type Runtime,
+} from '../../../runtime/index.js'
+import { pendingEvents } from '../../bench/pending-orders.js'
+import { counterMachine } from '../../support/engine-counter.js'
+
+const checkout = defineWorkflow({
+  type: 'checkout',
+  version: '1',
+  actors: {
+    enrich: activity(async () => ({ segment: 'high', country: 'US' })),
+    score: activity(async () => 0.1),
+    charge: activity(async () => 'receipt'),
+    notify: activity(async () => true),
+  },
+  *run({ enrich, score, charge, notify }, order: { orderId: string; amount: number }) {
+    for (const call of [enrich, score, charge, notify]) yield* call(order)
+  },
+})
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+
+const WORK = {
+  workflow: {
+    warmUpWaves: 32,
+    async run(runtime: Runtime, n: number) {
+      const actor = runtime.actor(checkout, `c-${n}`)
+      await actor.start({ orderId: `c-${n}`, amount: 10 })
+      await actor.output()
+    },
+  },
+  event: {
+    warmUpWaves: 160,
+    run: (runtime: Runtime, n: number) => runtime.actor(counter, `c-${n % 128}`).send({ type: 'ADD', n: 1 }),
+  },
+  order: {
+    warmUpWaves: 12,
+    async run(runtime: Runtime, n: number) {
+      const [actor, at] = [runtime.actor(orderV1, `o-${n}`), Date.now()]
+      for (const event of pendingEvents(n, at)) await actor.send(event)
+      for (const type of ['HANDED_TO_CARRIER', 'DELIVERED'] as const) await actor.send({ type, at })
+      await actor.waitFor('delivered')
+    },
+  },
+}
+
+export type WorkName = keyof typeof WORK
+
+export async function start(name: WorkName, path: string) {
+  const actors = [checkout, counter, orderV1, riskProfileActor]
+  // The sampled verification replays actors at random moments.
+  const runtime = await createRuntime({
+    actors,
+    path,
+    services: instantServices,
+    verify: false,
+    limits: { askTimeoutMs: 600_000 },
+  })
+  const { run, warmUpWaves } = WORK[name]
+  return { run: (n: number) => run(runtime, n), warmUpWaves }
+}
