@@ -1,8 +1,10 @@
 /** Compares `--help` of each command with golden files. PERDURE_GOLDEN=write rewrites them. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { Command, CommanderError } from 'commander'
+import { perdureProgram } from '../../../runtime/tools/cli/program.js'
 import { assertGolden } from './golden.js'
-import { perdure, transcript } from './terminal.js'
+import { perdure, type Seen, transcript } from './terminal.js'
 
 const commands = [
   ...[
@@ -66,6 +68,25 @@ const commands = [
   'completion',
 ]
 
+/** Runs in this process, since a process for each command would take half a minute. */
+async function helpOf(name: string): Promise<Seen> {
+  const seen = { args: [...name.split(' '), '--help'], stdout: '', stderr: '' }
+  const capture = (command: Command) => {
+    command.configureOutput({
+      writeOut: text => (seen.stdout += text),
+      writeErr: text => (seen.stderr += text),
+    })
+    command.commands.forEach(capture)
+  }
+  const program = perdureProgram()
+  capture(program)
+  const code = await program.parseAsync(seen.args, { from: 'user' }).then(
+    () => assert.fail(`${name} has run`),
+    (error: CommanderError) => error.exitCode,
+  )
+  return { ...seen, code }
+}
+
 describe('perdure --help', () => {
   it('names every command, and no other', async () => {
     const seen = await perdure(undefined, '--help')
@@ -80,14 +101,12 @@ describe('perdure --help', () => {
   })
 
   it('of each command has examples and exit codes', async () => {
-    await Promise.all(
-      [...commands, 'create'].map(async name => {
-        const seen = await perdure(undefined, ...name.split(' '), '--help')
-        assert.equal(seen.code, 0)
-        assert.match(seen.stdout, /Exit codes: 0 done/, name)
-        assert.match(seen.stdout, /\n {2}\$ perdure /, name)
-        assertGolden(`help/${name.replace(' ', '-')}`, transcript(seen, {}))
-      }),
-    )
+    for (const name of [...commands, 'create']) {
+      const seen = await helpOf(name)
+      assert.equal(seen.code, 0)
+      assert.match(seen.stdout, /Exit codes: 0 done/, name)
+      assert.match(seen.stdout, /\n {2}\$ perdure /, name)
+      assertGolden(`help/${name.replace(' ', '-')}`, transcript(seen, {}))
+    }
   })
 })
