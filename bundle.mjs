@@ -23,6 +23,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
 import { compile } from './compile.mjs'
+import { requireMatchingSqlite } from './install/sqlite.mjs'
 
 const OUT = 'dist/bundle'
 const PROGRAMS = {
@@ -79,10 +80,13 @@ const NO_SOURCE =
   '\n//# sourceMappingURL=data:application/json,{"version":3,"sources":["thread"],"sourcesContent":[""],"mappings":"AAAA"}'
 
 process.chdir(dirname(fileURLToPath(import.meta.url)))
+const isForPackage = process.argv.includes('--types')
+// Any other build is about to be run here.
+if (!isForPackage) requireMatchingSqlite()
 writeScope()
 compile()
 if (!isFresh()) await bundle()
-if (process.argv.includes('--types')) await bundleTypes()
+if (isForPackage) await bundleTypes()
 
 /** Makes `perdure` resolve to the compiled files within `dist`, so that tests and examples load one copy. */
 function writeScope() {

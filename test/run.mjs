@@ -1,39 +1,28 @@
 /**
- * Builds what has changed, and runs tests: `node test/run.mjs [SUITE] [PATH…] [--repeat N] [--no-build] [FLAG…]`.
+ * Builds what has changed, and runs tests: `node test/run.mjs [SUITE] [PATH…] [--repeat N] [--no-build] [--rest] [--record] [FLAG…]`.
  *
  * The suites are in runner/suites.mjs. A PATH selects the files that begin with it. Without a suite and a path, `fast` runs.
+ * `--rest` leaves out what `fast` runs, and `--record` updates runner/times.json.
  * With any other flag, such as `--test-name-pattern`, `node --test` runs the files and reports on them.
  *
  * Test output and measurements go to `dist/test-output-<suite>.log`, and also to the terminal if a path is given.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { accessSync, constants, readFileSync, realpathSync, statfsSync, writeFileSync } from 'node:fs'
+import { accessSync, constants, realpathSync, statfsSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { requireMatchingSqlite } from '../install/sqlite.mjs'
 import { runFiles } from './runner/pool.mjs'
 import { inSources } from './runner/source-places.mjs'
 import { listTests, NAMED_FILES, needsTypes, programsOf, SUITES } from './runner/suites.mjs'
 import { Summary } from './runner/summary.mjs'
+import { longestFirst, recordTimes } from './runner/times.mjs'
 
 const SHARED_MEMORY_BYTES_MIN = 2 ** 30
 const PROCESS_BYTES_MAX = 600 * 2 ** 20
 const SILENCE_MS_MAX = 10 * 60_000
-/** Started first on a fresh checkout, which has no timings yet. The last is the longest. */
-const LONG = [
-  'runtime/',
-  'contracts/',
-  'ledger/',
-  'scenarios/',
-  'simulation/',
-  'integration/source/',
-  'integration/outbox/',
-  'integration/cluster/',
-  'integration/cluster/rolling-deploy',
-  'integration/cluster/journal-repair',
-  'integration/litestream',
-].map(start => `test/${start}`)
 /** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
 /** How `node --test` reports a file in which no test has run, in the formats `spec` and `tap`. */
@@ -50,12 +39,13 @@ try {
 }
 
 /** @returns whether the tests passed */
-async function main({ suite, prefixes, repeat, flags, isBuilt }) {
+async function main({ suite, prefixes, repeat, flags, isBuilt, isRest, isRecorded }) {
   const name = suite ?? (prefixes.length > 0 ? 'named' : 'fast')
-  const plan = SUITES[name] ?? NAMED_FILES
+  const plan = (SUITES[name] ?? NAMED_FILES).filter(({ effort }) => !isRest || effort !== 'short')
   const all = listTests()
   const inSuite = all.filter(path => plan.some(({ takes }) => takes(path)))
   const selected = select(inSuite, prefixes, suite)
+  requireMatchingSqlite()
   if (!isBuilt) build(selected.some(needsTypes))
   const skipped = await lackingPrograms(selected)
   const stages = plan
@@ -70,12 +60,13 @@ async function main({ suite, prefixes, repeat, flags, isBuilt }) {
     return runs.every(run => run.hasPassed)
   }
 
-  const timesPath = `dist/test-times-${name}.json`
-  const lastTimes = readTimes(timesPath)
   const summary = new Summary({ isWrittenShown: prefixes.length > 0, log: `dist/test-output-${name}.log` })
   for (const [source, why] of skipped) summary.take({ type: 'skipped', path: [source], why })
   for (const stage of stages) {
-    const jobs = longestFirst(repeated(stage.sources, repeat), lastTimes)
+    const jobs = longestFirst(repeated(stage.sources, repeat), stage.effort).map(source => ({
+      source,
+      compiled: compiledOf(source),
+    }))
     await runFiles({
       queues: stage.isAlone ? [jobs] : queuesOf(jobs),
       env: environmentOf(stage),
@@ -83,8 +74,8 @@ async function main({ suite, prefixes, repeat, flags, isBuilt }) {
       bytesMax: stage.effort === 'short' ? Infinity : PROCESS_BYTES_MAX,
       onResult: result => summary.take(result),
     })
+    if (isRecorded) recordTimes(stage.effort, summary.takeTimes(), all)
   }
-  writeFileSync(timesPath, JSON.stringify({ ...lastTimes, ...summary.times }, null, 1))
   return summary.end(name === 'fast' ? leftOut(all.length - inSuite.length) : undefined)
 }
 
@@ -94,6 +85,8 @@ function readArguments(words) {
   while (words.length > 0) {
     const word = words.shift()
     if (word === '--no-build') read.isBuilt = true
+    else if (word === '--rest') read.isRest = true
+    else if (word === '--record') read.isRecorded = true
     else if (/^--repeat(=|$)/.test(word)) {
       const times = word.split('=')[1] ?? words.shift()
       if (!/^[1-9]\d*$/.test(times)) throw new Error(`--repeat: expected how many times, found '${times}'`)
@@ -177,15 +170,6 @@ async function runInNode(stage, flags) {
   return { hasPassed: code === 0, isEmpty: emptyFiles === stage.sources.length }
 }
 
-/** Sorts by the times of the last run, so that no long file is left for the end. A file without a time counts as long. */
-function longestFirst(sources, times) {
-  const time = source => times[source] ?? Infinity
-  const rank = source => LONG.findLastIndex(start => source.startsWith(start))
-  return sources
-    .toSorted((a, b) => time(b) - time(a) || rank(b) - rank(a))
-    .map(source => ({ source, compiled: compiledOf(source) }))
-}
-
 /**
  * Uses more processes than cores, because many files mostly wait. Every second process takes those files first and
  * the others take them last, which evens out the CPU load.
@@ -222,14 +206,5 @@ function inMemory() {
     return bavail * bsize >= SHARED_MEMORY_BYTES_MIN ? path : tmpdir()
   } catch {
     return tmpdir()
-  }
-}
-
-/** Milliseconds by source file. */
-function readTimes(path) {
-  try {
-    return JSON.parse(readFileSync(path, 'utf8'))
-  } catch {
-    return {}
   }
 }

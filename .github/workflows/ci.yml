@@ -11,17 +11,27 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24, 26]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
-      # .ci/run installs missing programs with apt and conda.
-      - run: sudo apt-get update
-      - run: .ci/run
+          node-version: ${{ matrix.node }}
+      - run: npm ci && npm start
+      - run: npm test
+      # Missing programs are installed with apt and conda.
+      - if: matrix.node != 20
+        run: sudo apt-get update && npm run test:install
+      - if: matrix.node == 22 || matrix.node == 24
+        run: npm test -- platform --rest --no-build
+      - if: matrix.node == 26
+        run: npm run lint && npm test -- all --rest --no-build
 
   macos:
     runs-on: macos-15

@@ -36,7 +36,7 @@ console.log(`The shop is open at ${url} until you press Ctrl+C.`)
 
 function startServer(onPort: string): ChildProcess {
   const child = fork(join(import.meta.dirname, 'server.ts'), [SHOP_PATH, onPort, outsideUrl], {
-    execArgv: [],
+    execArgv: ['--import', import.meta.resolve('tsx')],
   })
   return child.on('exit', async (code, signal) => {
     if (signal !== 'SIGKILL') process.exit(code ?? 1)

@@ -13,6 +13,8 @@ interface Result {
   readonly path?: readonly string[]
   readonly why?: string
   readonly line?: string
+  readonly source?: string
+  readonly cpuMs?: number
 }
 
 interface Job {
@@ -78,6 +80,7 @@ test('a file that fails, exits, hangs or cannot load is reported, and the other 
     ['its process ended with code 7', 'has made no progress for 10 s'],
   )
   assert.ok(results.some(one => one.line === 'said'))
+  assert.ok(results.some(({ source, cpuMs = 0 }) => source === 'passes' && cpuMs > 0))
 })
 
 test('a named file of any suite runs with the flags of node --test', () => {
@@ -107,7 +110,7 @@ test('a file can be named from its folder, and a pattern that matches none of it
 test('a test file that is in no suite fails the run', t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-suites-'))
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
-  for (const name of ['test/run.mjs', 'test/runner'])
+  for (const name of ['test/run.mjs', 'test/runner', 'install'])
     cpSync(join(root, name), join(folder, name), { recursive: true })
   for (const name of ['actors', 'machines', 'journal', 'cluster', 'runtime', 'test/journal', 'test/other'])
     mkdirSync(join(folder, name))

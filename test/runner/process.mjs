@@ -3,6 +3,7 @@
  * to scope its hooks.
  */
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import nodeModule from 'node:module'
 import { mock, suite, test } from 'node:test'
 import './property-defaults.mjs'
@@ -22,13 +23,25 @@ const globalsAtStart = globals()
 const left = []
 for (let file = await next(); file !== undefined; file = await next()) {
   const env = { ...process.env }
+  const before = cpuMs()
   await run(file)
+  process.send({ type: 'used', cpuMs: cpuMs() - before })
   // Restore the environment, so that one file's changes do not affect the next.
   for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name]
   Object.assign(process.env, env)
   left.push({ source: file.source, open: process.getActiveResourcesInfo().length })
 }
 setTimeout(() => process.send({ type: 'open', sources: leaving() }), END_MS_MAX).unref()
+
+/** The CPU time of this process. Only Linux also tells that of the child processes that have ended. */
+function cpuMs() {
+  const { user, system } = process.cpuUsage()
+  const own = (user + system) / 1_000
+  if (process.platform !== 'linux') return own
+  // The fields `cutime` and `cstime` of proc_pid_stat(5), in hundredths of a second.
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ')
+  return own + 10 * (Number(fields[13]) + Number(fields[14]))
+}
 
 /** The files after which the number of active resources never fell to its previous level. */
 function leaving() {

@@ -46,6 +46,25 @@ const GROUPS = {
   servers: ['test/integration/', 'test/scenarios/'],
 }
 
+/** These touch what differs between versions of Node.js: files, sockets, threads, signals, built-ins and the loading of modules. */
+const PLATFORM = [
+  'actors/codec/',
+  'actors/errors/',
+  'journal/',
+  'machines/common/',
+  'runtime/api/control/',
+  'runtime/api/http/',
+  'runtime/hosts/embedded/',
+  'integration/cluster/activity-hooks.test.ts',
+  'integration/embedded-alone.test.ts',
+  'integration/host-process.test.ts',
+  'integration/journal-killed.test.ts',
+  'scenarios/bundled.test.ts',
+  'scenarios/cli/modules.test.ts',
+  'scenarios/package.test.ts',
+  'scenarios/shared-directory.test.ts',
+].map(start => `test/${start}`)
+
 /** A file needs a program of test/support/programs.ts if it or one of its helpers has this text. */
 const USES_PROGRAM = {
   'nats-server': /\bstartNatsServer\(|\bfindNatsServer\(\)|\/start-server\.js/,
@@ -63,24 +82,31 @@ const READS_EFFORT = /(?<!\{ isSoak \}) from '[\w./]+\/effort\.js'|'fast-check'/
 const isIn = group => path => groupOf(path) === group
 const isFast = isIn('fast')
 const SHORT = { takes: isFast, effort: 'short' }
-const MAIN = { takes: path => isFast(path) || groupOf(path) === 'servers', effort: 'full' }
+const SERVERS = { takes: isIn('servers'), effort: 'full' }
+/** A fast file gets full effort only if that makes it do more. */
+const MAIN = [
+  { takes: path => isFast(path) && !growsWithEffort(path), effort: 'short' },
+  { takes: path => (isFast(path) ? growsWithEffort(path) : SERVERS.takes(path)), effort: 'full' },
+]
 const FAULTS = [
   { takes: isIn('faults'), effort: 'full' },
   { takes: isIn('leases'), effort: 'full', isAlone: true },
 ]
 
-/** The stages of each suite, which run one after another. */
+/** For files that are named without a suite: each runs as in `fast` if it is there, and otherwise as in `all`. */
+export const NAMED_FILES = [SHORT, SERVERS, ...FAULTS]
+
+/** The stages of each suite, which run one after another. No file is in two stages of a suite. */
 export const SUITES = {
   fast: [SHORT],
-  main: [MAIN],
+  main: MAIN,
   faults: FAULTS,
-  all: [MAIN, ...FAULTS],
-  /** What `all` adds to `fast`. */
-  rest: [{ ...MAIN, takes: path => (isFast(path) ? growsWithEffort(path) : MAIN.takes(path)) }, ...FAULTS],
+  all: [...MAIN, ...FAULTS],
+  platform: NAMED_FILES.map(stage => ({
+    ...stage,
+    takes: path => stage.takes(path) && PLATFORM.some(start => path.startsWith(start)),
+  })),
 }
-
-/** For files that are named without a suite: each runs as in `fast` if it is there, and otherwise as in `all`. */
-export const NAMED_FILES = [SHORT, { ...MAIN, takes: isIn('servers') }, ...FAULTS]
 
 /** @throws if a test file is in no suite, or a suite lists a file that does not exist */
 export function listTests() {
@@ -89,7 +115,7 @@ export function listTests() {
       readdirSync(folder, { recursive: true }).map(name => posix.join(folder, name.replaceAll('\\', '/'))),
     )
     .filter(path => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path))
-  const listed = Object.values(GROUPS).flat()
+  const listed = [...Object.values(GROUPS).flat(), ...PLATFORM]
   const problems = [
     ...files.filter(path => groupOf(path) === undefined).map(path => `${path} is in no suite`),
     ...listed.filter(path => !existsSync(path)).map(path => `${path} is listed, but does not exist`),

@@ -1,5 +1,5 @@
 /**
- * Prints the results of a run: the name of each failure as it happens, then the output of the failed files, all failures
+ * Prints the results of a run: each file's CPU time and each failure's name as they come, then the output of the failed files, all failures
  * with location and reason, and finally the counts. The failures come last, because CI may keep only the end.
  */
 import { openSync, writeSync } from 'node:fs'
@@ -17,7 +17,8 @@ const NOT_RUN_LINES_MAX = 10
 
 export class Summary {
   /** Milliseconds by file. */
-  times = {}
+  #times = {}
+  #cpuMs = 0
   #counts = { passed: 0, failed: 0, skipped: 0, todo: 0 }
   #failures = []
   #notRun = []
@@ -40,12 +41,13 @@ export class Summary {
   /** Records the result of a test or suite. */
   take(result) {
     if (result.type === 'written') return this.#write(result)
+    if (result.type === 'used') return this.#printUse(result)
     const { type, path, isSuite = false, ms } = result
     const [source] = path
     const tests = this.#files.get(source) ?? 0
     if (!isSuite) this.#files.set(source, tests + 1)
     else if (path.length === 1) {
-      this.times[source] = ms
+      this.#times[source] = ms
       if (tests === 0 && type === 'passed') this.#fail({ path, why: 'has no test' })
     }
     if (type === 'failed') this.#fail(result)
@@ -53,6 +55,13 @@ export class Summary {
       this.#counts[type] += 1
       if (type !== 'passed') this.#notRun.push(result)
     }
+  }
+
+  /** Milliseconds by file, for the files since the last call. */
+  takeTimes() {
+    const times = this.#times
+    this.#times = {}
+    return times
   }
 
   /**
@@ -80,7 +89,7 @@ export class Summary {
       this.#counts.failed === 0 ? `${count(passed)} passed` : `${count(this.#counts.failed)} failed`
     const notRun = skipped > 0 ? `, ${count(skipped)} skipped` : ''
     console.log(
-      `\n${count(all)} tests in ${count(this.#files.size)} files, ${outcome}${notRun}, in ${this.#time()}`,
+      `\n${count(all)} tests in ${count(this.#files.size)} files, ${outcome}${notRun}, in ${this.#time()} (${seconds(this.#cpuMs)} of CPU)`,
     )
     console.log(`# tests ${all}\n# pass ${passed}\n# fail ${this.#counts.failed}\n# skipped ${skipped}`)
     return this.#failures.length === 0
@@ -111,6 +120,11 @@ export class Summary {
     this.#failures.push(failure)
     console.log(cross(failure.path))
     writeSync(this.#log, `${accountOf(failure)}\n`)
+  }
+
+  #printUse({ source, cpuMs }) {
+    this.#cpuMs += cpuMs
+    console.log(`${(cpuMs / 1_000).toFixed(1).padStart(6)} s of CPU  ${source}`)
   }
 
   #printProgress() {

@@ -1,4 +1,4 @@
-/** pnpm and workspaces link their packages. These tests meet the bug described in journal/files/sockets.ts only in `npm run test:node20`. */
+/** pnpm and workspaces link their packages. These tests meet the bug described in journal/files/sockets.ts only on Node.js 20, 22 and early 24. */
 import assert from 'node:assert/strict'
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'

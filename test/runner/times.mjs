@@ -1,0 +1,26 @@
+/** The table of how long each file takes, by which the longest start first. `--record` writes the times of a run into it. */
+import { readFileSync, writeFileSync } from 'node:fs'
+
+const TABLE = new URL('times.json', import.meta.url)
+/** Whole seconds by effort and file. */
+const recorded = JSON.parse(readFileSync(TABLE, 'utf8'))
+/** Shorter files are not recorded, since their order hardly matters. */
+const SECONDS_MIN = 3
+
+export function longestFirst(sources, effort) {
+  const seconds = source => recorded[effort][source] ?? 0
+  return sources.toSorted((a, b) => seconds(b) - seconds(a))
+}
+
+/**
+ * @param times milliseconds by file; files without one keep their rows
+ * @param sources all test files that exist
+ */
+export function recordTimes(effort, times, sources) {
+  const rows = sources.map(source => [
+    source,
+    source in times ? Math.round(times[source] / 1_000) : recorded[effort][source],
+  ])
+  recorded[effort] = Object.fromEntries(rows.filter(([, seconds]) => seconds >= SECONDS_MIN))
+  writeFileSync(TABLE, `${JSON.stringify(recorded, null, 2)}\n`)
+}
