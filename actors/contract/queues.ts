@@ -124,6 +124,7 @@ export const LeasedTask = object(
   },
   {
     edition: described(integer, "For Perdure's own workers."),
+    format: described(integer, "For Perdure's own workers."),
     lastHeartbeat: anything,
     traceparent: string,
     tracestate: string,

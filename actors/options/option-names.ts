@@ -168,6 +168,7 @@ const WARNINGS_MAX = 256
 const TOPICS = {
   options: topicWith('further unknown options are ignored without a warning'),
   queries: topicWith('further warnings about queries are not logged'),
+  results: topicWith('further results that cannot be stored are not logged'),
   usage: topicWith('further warnings of this kind are not logged'),
 }
 
@@ -193,7 +194,7 @@ export function warnOnce(
   message: string,
   fields: object,
   logger = processWarnings,
-  topic: 'options' | 'queries' | 'usage' = 'usage',
+  topic: 'options' | 'queries' | 'results' | 'usage' = 'usage',
 ): void {
   const { warned, lastWords } = TOPICS[topic]
   const keys = warned.get(logger) ?? new Set()

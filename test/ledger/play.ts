@@ -1,8 +1,10 @@
 /** Plays a plan. Then it repairs what the plan broke, lets everything finish, and asks the judge. */
+
 import type pg from 'pg'
 import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
 import { ACCOUNT } from './actors/parts.js'
 import { emptyDatabase } from './database.js'
+import { dropFullRuns } from './full-records.js'
 import { ClusterHost, DirectoryHost, VirtualHost } from './hosts.js'
 import { deadLettersOf, outcomeOf, retryAll } from './operator.js'
 import { clientContext, Outside } from './outside.js'
@@ -115,6 +117,7 @@ async function attend(scene: Scene, tried: Set<string>, lines: string[]): Promis
   const { client } = scene.host
   const triedBefore = tried.size
   const isNew = (what: string) => !tried.has(what) && Boolean(tried.add(what))
+  await dropFullRuns(scene, isNew)
   // A command that its record had no room for leaves a suspended actor to the operator.
   if (scene.host.setup.limits.heldCommandsMax !== undefined) await retryAll(scene, 'suspended')
   for (const { id } of await deadLettersOf(scene))

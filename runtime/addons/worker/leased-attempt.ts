@@ -197,6 +197,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
 /** A class, since V8 would allocate the literals of a worker's first attempts, and so of all later ones, in the old generation. */
 class LeasedRequest implements AttemptRequest {
   readonly edition: Edition
+  readonly format: number | undefined
   readonly token: InvocationToken
   readonly task: Task
   readonly idempotencyKey: string
@@ -221,6 +222,7 @@ class LeasedRequest implements AttemptRequest {
     this.source = { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } }
     this.idempotencyKey = task.idempotencyKey
     this.edition = task.edition === 2 ? 2 : 1
+    this.format = task.format
     this.src = task.activity
     this.trace = joinTrace(task)
   }

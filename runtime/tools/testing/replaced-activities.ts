@@ -7,7 +7,13 @@ import { type Behavior, behavior, type Definition } from '../../../actors/model/
 import type { ActivityCall, ActivitySource, ActorLogic, Source } from '../../../actors/model/logic.js'
 import { nearMiss } from '../../../actors/util/similar-names.js'
 import { wrapLogic } from '../../../machines/statechart/machine-of.js'
-import { activitiesOf, behaviorsOf, expectedOneOf, hasUndeclaredSteps } from '../../core/engine/index.js'
+import {
+  activitiesOf,
+  behaviorsOf,
+  expectedOneOf,
+  hasUndeclaredSteps,
+  otherSourceNames,
+} from '../../core/engine/index.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<
@@ -19,6 +25,12 @@ export type ActivityReplacements = Readonly<
 
 export function activityNames(definitions: readonly Definition[]): ReadonlySet<string> {
   return new Set(activitiesOf(behaviorsOf(definitions)).map(([name]) => name))
+}
+
+/** The replacements that are named after a child or another actor, and after no activity. */
+export function namedActors(activities: ActivityReplacements, definitions: readonly Definition[]): string[] {
+  const [names, others] = [activityNames(definitions), otherSourceNames(behaviorsOf(definitions))]
+  return Object.keys(activities).filter(name => others.includes(name) && !names.has(name))
 }
 
 /** A replacement that replaces nothing would let the real activity run. @throws SetupError `InvalidDefinition` */

@@ -45,6 +45,7 @@ import {
   type ActivityReplacements,
   activityNames,
   assertReplaceable,
+  namedActors,
   withActivities,
   withReplacement,
 } from './replaced-activities.js'
@@ -131,6 +132,12 @@ export function assertTestOptions(options: TestRuntimeOptions): void {
     refuseOption('skipTime', 'true or false', options.skipTime)
   warnOfIgnoredOptions(options.actors, options.queues, logger)
   assertReplaceable(options.activities ?? {}, options.actors)
+  // An inline step of another workflow may have the same name, so this is no error.
+  for (const activity of namedActors(options.activities ?? {}, options.actors))
+    logger.warn(
+      { activity },
+      `activities.${activity} does not replace the actor '${activity}', which runs for real: replace its activities and steps, or its model`,
+    )
 }
 
 /** Additional options for the engine's own tests. */
@@ -202,7 +209,11 @@ export class VirtualTimeRuntime implements TestRuntime {
     const limits = limitsWith(options.limits, logger)
     this.#logger = logger
     this.#activityNames = new Set(activityNames(options.actors))
-    this.#replacedNames = instruments === undefined ? Object.keys(options.activities ?? {}) : []
+    const warned = namedActors(options.activities ?? {}, options.actors)
+    this.#replacedNames =
+      instruments === undefined
+        ? Object.keys(options.activities ?? {}).filter(name => !warned.includes(name))
+        : []
     this.#hasUndeclaredSteps = hasUndeclaredSteps(behaviorsOf(options.actors))
     const replaced = (source: ActivitySource, name: string) => {
       const own = withReplacement(source, options.activities?.[name])

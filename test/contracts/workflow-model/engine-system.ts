@@ -166,7 +166,9 @@ export class EngineSystem implements System {
     const { address } = this.#record(actor)
     const command = this.#overflows.get(address)!
     this.#overflows.delete(address)
-    this.#handle(command)
+    // Such a run would be suspended. It gets the operation with which an operator gives it up.
+    const isDropped = this.#program.edition === 2 && this.format >= 8
+    this.#handle(isDropped ? { ...command, order: { ...Object(command).order, type: 'fail' } } : command)
   }
 
   deploy(changed: string): void {

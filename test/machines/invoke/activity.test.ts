@@ -66,7 +66,12 @@ test('an activity carries its policy, completed from the defaults', () => {
     heartbeatMs: 0,
     once: false,
     queue: undefined,
-    edition2: { attempts: Number.POSITIVE_INFINITY, maxMs: 300_000, overallMs: Number.POSITIVE_INFINITY },
+    edition2: {
+      attempts: Number.POSITIVE_INFINITY,
+      maxMs: 300_000,
+      overallMs: Number.POSITIVE_INFINITY,
+      mayTakeLonger: true,
+    },
   })
   const options = {
     retry: { attempts: 3, initialMs: 5, factor: 1, maxMs: 10, nonRetryable: ['CardDeclined'] },

@@ -24,6 +24,13 @@ export function activitiesOf(types: readonly Behavior[]): Named[] {
   return found
 }
 
+/** The names under which these types and their children run anything but an activity, such as a child or an ask. */
+export function otherSourceNames(types: readonly Behavior[]): string[] {
+  return allLogicsOf(types).flatMap(logic =>
+    (logic.sourceNames ?? []).filter(name => taskSource(logic.source(name))?.kind !== 'activity'),
+  )
+}
+
 /** Skips values that are not definitions; `Bindings` reports them. */
 export function behaviorsOf(actors: readonly Definition[]): Behavior[] {
   return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behavior] ?? []) : []

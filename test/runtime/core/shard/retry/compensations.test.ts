@@ -153,6 +153,8 @@ test('a full record begins the compensations, and a retry finishes those that di
   const runtime = runtimeFor(t, [hoard], { limits: { recordBytesMax: 1_000_000 } })
   await runtime.actor(hoard, 'h').start()
   await runtime.advance('1h')
+  await runtime.actor(hoard, 'h').release({ drop: true })
+  await runtime.advance('1h')
   assert.ok(returned.length > 0 && returned.length < taken.length - 1)
   Object.assign(runtime.engine.service.limits, { recordBytesMax: 4_000_000 })
   assert.equal((await retryAll(runtime, hoard)).reason, undefined)

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { activity, defineWorkflow, each, step, undo } from '../../../../../runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture } from '../../../../support/engine-fixture.js'
+
+const BYTES_MAX = 1_000_000
+const PAGES = Array.from({ length: 14 }, (_, page) => page)
+const SHAPES = ['a loop', 'all', 'each'] as const
+
+/** An import that is suspended, since its pages take 1.4 times its record. */
+async function fullImport(shape: (typeof SHAPES)[number]) {
+  const done: unknown[] = []
+  const read = activity(async ({ input }: { input: number }) => String(done.push(input)).padEnd(100_000))
+  const job = defineWorkflow({
+    type: 'import',
+    version: '1',
+    actors: { read, readEach: each(read, { concurrency: 2 }) },
+    *run({ read, readEach, all, receive }) {
+      yield* undo(() => step('rollBack', () => void done.push('rollBack')))
+      if (shape === 'all') yield* all(PAGES.map(page => read(page)))
+      else for (const page of shape === 'each' ? PAGES.slice(0, -5) : PAGES) yield* read(page)
+      if (shape === 'each') yield* readEach(PAGES.slice(-5))
+      yield* receive('CONFIRM')
+    },
+  })
+  const rt = await engineFixture([job], { recordBytesMax: BYTES_MAX })
+  const actor = rt.actor(job, 'j')
+  await actor.start()
+  await rt.advance('1h')
+  return { rt, actor, done, [Symbol.asyncDispose]: () => rt.stop() }
+}
+
+for (const shape of SHAPES) {
+  test(`a run that fills its record in ${shape} waits for a higher limit, and repeats no call`, async () => {
+    await using fixture = await fullImport(shape)
+    const { rt, actor, done } = fixture
+    await actor
+      .send({ type: 'CONFIRM' })
+      .catch(error => assert.deepEqual([shape, error.code], ['all', 'Unavailable']))
+    await rt.crash()
+    await assert.rejects(actor.retry(), /RecordFull.*raise limits.recordBytesMax/)
+    Object.assign(rt.engine.service.limits, { recordBytesMax: 2 * BYTES_MAX })
+    await rt.crash()
+    await rt.advance('1h')
+    // The results have left no room for the event.
+    if (shape === 'all') await actor.send({ type: 'CONFIRM' })
+    assert.equal((await actor.getSnapshot())?.status, 'done')
+    assert.deepEqual(done, PAGES)
+    assert.deepEqual(deadLetters(rt), [])
+    assertRefolds(rt)
+  })
+
+  test(`a run that fills its record in ${shape} compensates only when an operator gives it up`, async () => {
+    await using fixture = await fullImport(shape)
+    const { rt, actor, done } = fixture
+    assert.ok(!done.includes('rollBack'))
+    await actor.release({ drop: true })
+    await rt.advance('1h')
+    const snapshot = await actor.getSnapshot()
+    assert.match(Object(snapshot?.error).message, /its record/)
+    assert.equal(done.indexOf('rollBack'), done.length - 1)
+    assertRefolds(rt)
+  })
+}
