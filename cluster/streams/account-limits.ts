@@ -40,10 +40,10 @@ export async function accountCapacity(jsm: JetStreamManager, replicas: number): 
   const { max_storage: max = -1 } = limits
   const most = (limit: number | undefined) =>
     limit !== undefined && limit > 0 ? limit : Number.POSITIVE_INFINITY
+  // The limit of a tier counts each byte once; that of an account counts it in every replica. Both report their usage with replicas.
+  const free = tier ? freeBytes(max, used / replicas, reserved, 1) : freeBytes(max, used, reserved, replicas)
   return {
-    // The limit of a tier counts each byte once; that of an account counts it in every replica.
-    bytes:
-      max < 0 ? Number.POSITIVE_INFINITY : freeBytes(max, used, reserved, tier === undefined ? replicas : 1),
+    bytes: max < 0 ? Number.POSITIVE_INFINITY : free,
     tiers: Object.keys(account.tiers ?? {}),
     streamBytesMax: most(limits.storage_max_stream_bytes),
     mustBound: limits.max_bytes_required === true,

@@ -26,3 +26,8 @@ test('an account with tiers has space only for their numbers of replicas', async
   const single = await capacityOf(account, 1)
   assert.throws(() => assertSpace(single, 1), { code: 'ServerUnfit', message: /found R3: set --replicas/ })
 })
+
+test('a tier reports its usage with replicas, and its limit without them', async () => {
+  const account = { ...usage(0, 0), tiers: { R3: usage(100, 0, 3 * 35) } }
+  assert.equal((await capacityOf(account, 3)).bytes, 65 * GIB)
+})
