@@ -132,3 +132,27 @@ for (const [index, [name, open]] of Object.entries(LIBRARIES).entries())
       texts,
     )
   })
+
+test("objects like TypeORM's are accepted, with one warning if they are outside a transaction", async t => {
+  const lines: string[] = []
+  t.mock.method(process.stderr, 'write', (line: unknown) => lines.push(String(line)))
+  const query = async (text: string, values?: unknown[]) => (await server.pool.query(text, values)).rows
+  const dataSource = { query, getRepository() {} }
+  for (const [given, warnings] of [
+    [dataSource, 1],
+    [{ ...dataSource, queryRunner: { isTransactionActive: false } }, 1],
+    [{ ...dataSource, queryRunner: { isTransactionActive: true } }, 0],
+    [{ query }, 0],
+  ] as const) {
+    const outbox = await postgresOutbox(server.pool, { table: 'outbox_typeorm' })
+    for (const item of [1, new Blob(['a'])]) {
+      const sent = outbox
+        .in(given as never)
+        .actor(list, 'a')
+        .send(add(item))
+      // A row with a blob takes two statements, which need a transaction.
+      await (item === 1 ? sent : assert.rejects(sent, /transaction/))
+    }
+    assert.equal(lines.splice(0).filter(line => line.includes('survive a rollback')).length, warnings)
+  }
+})

@@ -51,6 +51,12 @@ interface PostgresJs {
   readonly release?: unknown
 }
 
+/** A `DataSource`, or an `EntityManager`, which has a query runner within a transaction. */
+interface TypeOrm {
+  getRepository(target: unknown): unknown
+  readonly queryRunner?: { readonly isTransactionActive: boolean }
+}
+
 const PARAMETER = /\$\d+/g
 
 /** Undefined for anything but a pool. On a connection that the application also uses, a relay would see rows that are not committed. */
@@ -78,7 +84,8 @@ export function asTransaction(tx: unknown): Queryable | undefined {
       ),
     )
   }
-  if (has<Queryable>(tx, 'query')) return 'idleCount' in tx ? undefined : tx
+  if (has<Queryable>(tx, 'query'))
+    return 'idleCount' in tx ? undefined : queryable((text, values) => tx.query(text, values))
   if (has<Prisma7>(tx, '$queryRawUnsafe') && tx.$connect === undefined)
     return queryable((text, values) => tx.$queryRawUnsafe(text, ...values))
   if (has<Kysely>(tx, 'executeQuery') && tx.isTransaction)
@@ -93,6 +100,11 @@ export function asTransaction(tx: unknown): Queryable | undefined {
   if (has<Drizzle>(tx, 'execute') && tx.rollback !== undefined)
     return queryable((sql, params) => tx.execute({ getSQL: () => ({ toQuery: () => ({ sql, params }) }) }))
   return undefined
+}
+
+/** It is no reason for a refusal, since some libraries redirect the queries of these objects to a transaction. */
+export function isTypeOrmWithoutTransaction(tx: unknown): boolean {
+  return has<TypeOrm>(tx, 'getRepository') && tx.queryRunner?.isTransactionActive !== true
 }
 
 function has<Library>(value: unknown, method: keyof Library): value is Library {

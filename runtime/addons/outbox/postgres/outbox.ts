@@ -25,7 +25,13 @@ import { mintLastingId } from '../../../core/util/command-id.js'
 import { quietLogger } from '../../../core/util/default-logger.js'
 import { encodeCommand } from '../encoding.js'
 import { type Outbox, type OutboxStatus, outboxStore } from '../store.js'
-import { asPool, asTransaction, type OutboxTransaction, type Queryable } from './drivers.js'
+import {
+  asPool,
+  asTransaction,
+  isTypeOrmWithoutTransaction,
+  type OutboxTransaction,
+  type Queryable,
+} from './drivers.js'
 import { DEFAULT_TABLE, OutboxTable } from './table.js'
 
 export interface PostgresOutboxOptions {
@@ -130,6 +136,7 @@ export async function postgresOutbox(
       refuse(`the table ${name} does not exist: run the statements of outboxSchema() in a migration`)
     await table.create()
   }
+  let hasWarned = false
   return {
     [outboxStore]: table,
     in(transaction) {
@@ -138,6 +145,13 @@ export async function postgresOutbox(
         refuse(
           'outbox.in takes the client of a transaction, as from pool.connect(), or a transaction of Drizzle, Kysely, Knex, Prisma or postgres.js; a pool would commit the row by itself',
         )
+      if (!hasWarned && isTypeOrmWithoutTransaction(transaction)) {
+        hasWarned = true
+        logger.warn(
+          { table: name },
+          "outbox.in got TypeORM's DataSource, or a manager outside a transaction, so its rows survive a rollback: pass the manager that dataSource.transaction() gives you",
+        )
+      }
       return {
         actor: (definition, key) =>
           handleOn(
