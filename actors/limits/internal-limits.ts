@@ -47,6 +47,8 @@ export const internalLimits = {
   replicaSyncMs: 1_000,
   /** Time between two checks that its replica has all files. */
   replicaCheckMs: 300_000,
+  /** Time without a finished upload after which it is restarted. Each such restart doubles it. */
+  replicaUploadMsMax: 600_000,
   /** Longest time for which the process stands still while Litestream opens the journal, which takes milliseconds. */
   replicaOpenMsMax: 2_000,
   /** Commits after which the high-water mark is synced. */

@@ -29,6 +29,8 @@ const GATE_MS_MAX = 1_000
 const READERS_MS_MAX = 2_000
 const RETRY_MS_MAX = 60_000
 const LAG_MS_MAX = 60_000
+/** How long Litestream itself waits for an upload that gets no answer. */
+const UPLOAD_MS_MAX = 24 * 3_600_000
 /** Longest time for which the start or the stop of a runtime waits for the check of its replica, or for a snapshot. */
 const GUARD_MS_MAX = 5_000
 /** Syncs after which a replica that was incomplete at the start is checked again. */
@@ -81,6 +83,8 @@ export class Replication {
   /** The result of the last periodic check. */
   #hasFoundGaps: boolean | undefined
   #checkTimer: NodeJS.Timeout | undefined
+  #uploadTimer: NodeJS.Timeout | undefined
+  #abortedUploads = 0
   #isEnded = false
   /** Starts and stops follow each other. */
   #changes: Promise<unknown> = Promise.resolve()
@@ -287,6 +291,7 @@ export class Replication {
     const [litestream, { limits, onError }] = [this.#litestream, this.#deps]
     const before = litestream.newestSnapshot
     this.#baseSnapshot = 0
+    this.#watchUpload()
     let ended: Promise<boolean> | undefined
     const open = (): void => {
       ended = litestream.snapshot(limits.replicaOpenMsMax)
@@ -310,6 +315,7 @@ export class Replication {
   }
 
   async #startDaemon(): Promise<void> {
+    this.#watchUpload()
     await this.#litestream.start()
     const open = await this.#litestream.prepareOpen(this.#deps.limits.replicaOpenMsMax)
     await this.#afterReaders(() => this.#whileWriterWaits(open))
@@ -342,6 +348,7 @@ export class Replication {
       await this.#snapshotting
     }
     this.#stops++
+    clearTimeout(this.#uploadTimer)
     clearTimeout(this.#timer)
     try {
       this.openGate()
@@ -391,6 +398,27 @@ export class Replication {
     await this.#restart()
   }
 
+  /**
+   * Restarts Litestream unless an upload ends in time; with nothing to upload, it reports an end at each sync. The time doubles with each
+   * restart, so that an upload which is only long ends at last.
+   */
+  #watchUpload(): void {
+    const ms = Math.min(UPLOAD_MS_MAX, this.#deps.limits.replicaUploadMsMax * 2 ** this.#abortedUploads)
+    const stops = this.#stops
+    clearTimeout(this.#uploadTimer)
+    const timer = setTimeout(async () => {
+      // During an outage a restart cannot succeed, and only the running daemon keeps the log short.
+      const replica = await this.#litestream.replica().catch(() => undefined)
+      if (timer !== this.#uploadTimer || stops !== this.#stops || this.#isEnded) return
+      if (replica === undefined) return this.#watchUpload()
+      this.#abortedUploads++
+      this.#report(`no upload has ended within ${ms} ms, so it is restarted`)
+      if (this.#snapshotting === undefined) await this.#restart()
+      else this.#litestream.abortSnapshot()
+    }, ms).unref()
+    this.#uploadTimer = timer
+  }
+
   #retryLater({ message }: Error): void {
     this.#report(message)
     this.#restartLater()
@@ -431,7 +459,9 @@ export class Replication {
     // A checkpoint copies up to the pin. So this sync does most of the copying, while commits continue.
     this.#movePin()
     await litestream.sync()
-    this.#uploadedAt = (await litestream.uploadedAt()) ?? this.#uploadedAt
+    const uploadedAt = (await litestream.uploadedAt()) ?? this.#uploadedAt
+    if (uploadedAt !== this.#uploadedAt && isCurrent()) this.#watchUpload()
+    this.#uploadedAt = uploadedAt
     this.#failures = 0
     if (isCurrent()) await this.#guard.noteWrite(this.#deps.onError)
     if (!isCurrent() || !this.#isLogLong()) return

@@ -699,3 +699,41 @@ test("the service's LOG_LEVEL does not reach Litestream, and an unwritable TMPDI
   await fixture.stopAll()
   assert.deepEqual(fixture.errors, [])
 })
+
+test('by default, a snapshot outlives the next one', async t => {
+  const { fixture, options } = await setUp(t)
+  const retentionWith = async (snapshot: object) => {
+    const runtime = await fixture.start('data', {
+      ...options,
+      litestream: { ...options.litestream, config: { snapshot } },
+    })
+    await uploadOf(runtime)
+    const folder = dirname(readFileSync(fixture.path('pid.config'), 'utf8').trim())
+    const { retention } = JSON.parse(readFileSync(`${folder}/command.yml`, 'utf8')).snapshot
+    await fixture.stopAll()
+    return retention
+  }
+  assert.equal(await retentionWith({}), `${36 * 3_600_000}ms`)
+  assert.equal(await retentionWith({ interval: '1h' }), `${24 * 3_600_000}ms`)
+  assert.equal(await retentionWith({ retention: '2h' }), '2h')
+})
+
+test('a snapshot or a daemon that hangs is restarted, each time after twice as long', async t => {
+  const { fixture, options, pid, beforeSnapshot, download } = await setUp(t)
+  const waits: number[] = []
+  const log = (fields: object, message: string) => {
+    const ms = /no upload has ended within (\d+)/.exec(message + JSON.stringify(fields))?.[1]
+    if (ms !== undefined) waits.push(Number(ms))
+  }
+  beforeSnapshot(`mkdir '${fixture.path('hung')}' 2>/dev/null && kill -STOP $$`)
+  const limits = { ...LIMITS, replicaOpenMsMax: 1_000, replicaUploadMsMax: 2_000 }
+  const runtime = await fixture.start('data', { ...options, limits, logger: { warn: log, error: log } })
+  await uploadOf(runtime)
+  process.kill(pid(), 'SIGSTOP')
+  await note(runtime, 'written-while-it-hangs', 'text')
+  await until(async () => {
+    const file = await download().catch(() => undefined)
+    return (file !== undefined && readFileSync(file).includes('written-while-it-hangs')) || undefined
+  })
+  assert.deepEqual(waits.slice(0, 2), [2_000, 4_000])
+})

@@ -34,6 +34,7 @@ export type JournalLimits = Pick<
   | 'auditRetainMs'
   | 'replicaSyncMs'
   | 'replicaCheckMs'
+  | 'replicaUploadMsMax'
   | 'replicaOpenMsMax'
 >
 
