@@ -184,6 +184,31 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureReplicaBehind"}', value: 1 }],
         }
+  - name: PerdureDown
+    interval: 1m
+    input_series:
+      - { series: 'perdure_journal_position{job="down"}', values: 7x10 stale }
+      - { series: 'perdure_journal_position{job="deployed",instance="old"}', values: 7x10 stale }
+      - { series: 'perdure_journal_position{job="deployed",instance="new"}', values: _x11 7x20 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureDown"}', value: 1 }],
+        }
+  - name: PerdureSourceMissedMessages
+    interval: 1m
+    input_series:
+      - { series: 'perdure_source_missed_messages{source="now",instance="old"}', values: 2x10 stale }
+      - { series: 'perdure_source_missed_messages{source="now",instance="new"}', values: _x90 5x20 }
+      - { series: 'perdure_source_missed_messages{source="long-ago"}', values: 3x110 }
+      - { series: 'perdure_source_missed_messages{source="never"}', values: 0x110 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 100m,
+          exp_samples: [{ labels: '{alertname="PerdureSourceMissedMessages"}', value: 1 }],
+        }
   - name: healthy
     interval: 1m
     input_series:

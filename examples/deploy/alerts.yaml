@@ -2,6 +2,13 @@
 groups:
   - name: perdure
     rules:
+      # The other rules are silent without metrics. This one knows a job for a day after its last response.
+      - alert: PerdureDown
+        expr: count by (job) (last_over_time(perdure_journal_position[1d])) unless count by (job) (perdure_journal_position)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No process of {{ $labels.job }} responds, so no timer fires and no input is read."
       - alert: PerdureStorageFailing
         expr: perdure_storage_failing > 0
         for: 1m
@@ -84,6 +91,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A source waits, or is five minutes behind its stream. Run 'perdure doctor'."
+      # The count is stored, and usually rises while the service is down. So it is compared with its last value before this hour.
+      - alert: PerdureSourceMissedMessages
+        expr: max by (job, source) (perdure_source_missed_messages) > 0 unless max by (job, source) (perdure_source_missed_messages) == max by (job, source) (last_over_time(perdure_source_missed_messages[1d] offset 1h))
+        labels: { severity: critical }
+        annotations:
+          summary: "The stream of the source {{ $labels.source }} has removed unread messages. Run 'perdure doctor'."
       - alert: PerdureOutboxStalled
         expr: perdure_outbox_poll_age_seconds > 60 or perdure_outbox_oldest_seconds > 300
         for: 2m
