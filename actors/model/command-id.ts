@@ -57,6 +57,15 @@ export function implicitStartIdOf(commandId: string): string {
   return commandId + START_SUFFIX
 }
 
+/** The id with which a schedule starts the actors of ticks. @param call a digest that names the call of its activity */
+export function tickStartIdOf(call: string): string {
+  return `schedule.${call}`
+}
+
+export function isTickStartId(id: string): boolean {
+  return /^schedule\.[0-9a-f]{32}$/.test(id)
+}
+
 /** The number of command ids that a record holds, unless `recentCommandsMax` is set. */
 const RECORD_IDS = 64
 

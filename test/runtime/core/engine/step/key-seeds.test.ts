@@ -154,3 +154,19 @@ test('a step that is repeated without input and reads its key gets one warning',
   }
   assert.deepEqual(warnings, [{ actor: 'payout/a', step: 'pay' }])
 })
+
+test('each tick of a schedule keeps its keys, also at another position in the journal', async () => {
+  async function keysOfTicks(isShifted: boolean): Promise<string[]> {
+    await using rt = new VirtualTimeRuntime({ actors: [parcel] })
+    if (isShifted) await rt.actor(parcel, 'shifts-the-positions').start()
+    await rt.advance(0)
+    keys = []
+    await rt.schedule('often', { cron: '*/10 * * * * *', start: parcel, overlap: 'allow' })
+    await rt.advance('25s')
+    assertRefolds(rt)
+    return keys
+  }
+  const first = await keysOfTicks(false)
+  assert.equal(new Set(first).size, 2)
+  assert.deepEqual(await keysOfTicks(true), first)
+})
