@@ -204,6 +204,8 @@ export interface StreamPosition {
   readonly sequence: number
   /** When the message was stored, in nanoseconds since 1970. */
   readonly time: string
+  /** Equals `sequence` if `time` was read from that message. Otherwise `time` may be later than the message's. */
+  readonly timedSequence?: number | undefined
 }
 
 /** Names a command of a source by its message, and its number among the commands of that message. */
@@ -218,6 +220,8 @@ export interface SourceOffset {
 export interface SourceMark extends SourceOffset {
   /** The mark's time when the stream was last found truncated, or '0'. */
   readonly truncatedAt: string
+  /** Its sequence then. Marks from before format 8 lack it. */
+  readonly truncatedSequence?: number | undefined
 }
 
 /** How far a source has been read. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { InboxPosition } from '../../../actors/model/commit.js'
-import { isAfter, markAfter, markIn, markPosition } from '../../../actors/model/source.js'
+import { isAfter, LETTER_INDEX, markAfter, markIn, markPosition } from '../../../actors/model/source.js'
 
 /** Returns a function that offers messages, written as `sequence@time`, to a new shard, and returns those that were taken. */
 function shard(): (messages: string, generation?: number) => string {
@@ -41,4 +41,19 @@ test('a new generation begins again, and shuts out the readers of the former', (
   offer('1@10 2@20')
   assert.equal(offer('1@10', 2), '1@10')
   assert.equal(offer('3@30'), '')
+})
+
+test('after a truncation, a clock that goes back hides no new message', () => {
+  const offer = shard()
+  offer('1@10 2@20 3@30')
+  assert.equal(offer('2@50 3@51 4@25 5@26'), '2@50 3@51 4@25 5@26')
+  assert.equal(offer('3@30 2@50 3@51 4@25 5@26'), '')
+})
+
+test("a shard's last command of a message marks all its commands, but not its dead letter", () => {
+  const first = { sequence: 1, index: 0, time: '1'.repeat(19) }
+  const after = (isLast: boolean) => markAfter({ ...first, isLast }, markIn([], 'orders', 1))
+  assert.equal(isAfter({ ...first, index: 1 }, after(false)), true)
+  assert.equal(isAfter({ ...first, index: 1 }, after(true)), false)
+  assert.equal(isAfter({ ...first, index: LETTER_INDEX }, after(true)), true)
 })

@@ -23,6 +23,7 @@ import {
   sleep,
 } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
+import { listeningLogger } from '../../support/engine-fixture.js'
 import { between } from '../../support/faults/link.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { reconnected, serverFor } from '../../support/nats/nats-fixture.js'
@@ -549,4 +550,71 @@ test('the example feeds orders from a stream, and reads their events with a plai
   const { stdout } = await promisify(execFile)(process.execPath, [program])
   assert.deepEqual(stdout.match(/(?<=event\.order\.o-2\.)\w+/g), ['paid', 'completed'])
   assert.match(stdout, /dead letter: .*SyntaxError/)
+})
+
+test('a route with one more send repeats no command of a message that a shard has taken', async t => {
+  const { start, publish } = await fixture(t)
+  const first = await start()
+  const { host, journal } = (first as EmbeddedRuntime).shard
+  await sourceIs(first, { sequence: await publish(['1']) })
+  await host.sourceIntake.whenSaved('orders')
+  const position = sourcesIn(journal.taken()).get('orders')!
+  await sourceIs(first, { sequence: await publish(['2']) })
+  host.sourceIntake.save('orders', position)
+  await first.stop()
+  const second = await start({
+    route(message, to) {
+      to.actor(list, 'b').send(add(message.json()), { start: OWNER })
+      toA(message, to)
+    },
+  })
+  await sourceIs(second, { sequence: await publish(['3']) })
+  assert.deepEqual(await itemsOf(second, 'a'), [1, 2, 3])
+})
+
+test('a message with an earlier time in place of the one that was read makes the source wait', async t => {
+  const { start, publish } = await fixture(t)
+  const first = await start()
+  const { host, journal } = (first as EmbeddedRuntime).shard
+  await sourceIs(first, { sequence: await publish(['1']) })
+  await host.sourceIntake.whenSaved('orders')
+  const position = sourcesIn(journal.taken()).get('orders')!
+  host.sourceIntake.save('orders', { ...position, time: String(BigInt(position.time) + 1n) })
+  await first.stop()
+  assert.match((await sourceIs(await start(), { state: 'waiting' })).problem!, /has lost messages/)
+})
+
+test('only a source with a filter warns of a limit per subject', async t => {
+  const { start, publish } = await fixture(t, { max_msgs_per_subject: 5 })
+  for (const [subject, count] of [
+    ['orders.>', 0],
+    ['orders.raw', 1],
+  ] as const) {
+    const logger = listeningLogger()
+    const runtime = await start({ subjects: [subject] }, { logger })
+    await sourceIs(runtime, { sequence: await publish(['1']) })
+    await runtime.stop()
+    assert.equal(logger.logged.filter(line => line.includes('max_msgs_per_subject')).length, count)
+  }
+})
+
+test("with onBug: 'wait', a bug stops the source until a resume or a deploy, and unreadable bytes do not", async t => {
+  const { start, publish } = await fixture(t)
+  const route: Route = (message, to) => {
+    if (message.json<number>() % 2 === 0) throw new TypeError('a bug')
+    toA(message, to)
+  }
+  await assert.rejects(start({ onBug: 'stop' as never }), /onBug/)
+  const sequence = await publish(['<html>', Uint8Array.of(255), '3', '4', '5', '6', '7'])
+  const broken = await start({ route, onBug: 'wait' }, { metrics: true })
+  await sourceIs(broken, { state: 'waiting', sequence: 3 })
+  assert.match(await findingsOf(broken), /^bad: .*route has a bug at message 4/)
+  assert.match(await broken.metrics(), /^perdure_source_stalled\S* 1$/m)
+  await apiOf(broken).resumeSource({ name: 'orders' })
+  await sourceIs(broken, { state: 'waiting', sequence: 5 })
+  await broken.stop()
+  const fixed = await start({ onBug: 'wait' })
+  await sourceIs(fixed, { state: 'reading', sequence })
+  assert.deepEqual(await itemsOf(fixed, 'a'), [3, 5, 6, 7])
+  assert.equal((await lettersOf(fixed)).length, 3)
 })
