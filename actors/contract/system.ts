@@ -180,3 +180,12 @@ export const Finding = object(
   { advice: string },
 )
 export type Finding = Described<typeof Finding>
+
+/** A shard whose timers wait until it has read its stored input. */
+export interface CatchUpView {
+  readonly since: number
+  /** What is not read yet: `cluster` for the shard's own streams, `outbox`, or `source:` and a name. */
+  readonly inputs: readonly string[]
+  /** When the timers fire at the latest. Absent while a source waits for a fix. */
+  readonly until?: number
+}

@@ -2,7 +2,7 @@
  * Collects what a body does in the present entry. During a replay it collects nothing, since all of that was done before, and
  * compares the inputs of steps with those that were recorded.
  */
-import type { Edition, FormatGate } from '../../actors/model/formats.js'
+import { type Edition, type FormatGate, OVERDUE_RECEIVE } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { appended } from '../../actors/util/appended.js'
 import { stepId } from './pending-waits.js'
@@ -89,6 +89,14 @@ export class Recorder {
     this.#decided = (this.#decided ?? new Map<string, boolean>()).set(change, isAdopted)
     if (isAdopted) this.patches = [...this.patches, change]
     return isAdopted
+  }
+
+  /** Whether the `receive` with that id waits although its `until` has passed. */
+  waitsOverdue(id: string): boolean {
+    const change = OVERDUE_RECEIVE + id
+    if (this.adopter?.adoptsChange(change) !== true) return false
+    if (!this.isReplay) this.patches = [...this.patches, change]
+    return true
   }
 
   /** Forgets what was collected. */

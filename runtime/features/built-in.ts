@@ -10,18 +10,19 @@ import { Bindings, type ShardFeatures } from '../core/engine/index.js'
 import { lazyBehavior, noRuntime } from '../core/handle/lazy-behavior.js'
 import type { ActorService } from '../core/handle/service.js'
 import type { OfflineFeatures } from '../core/shard/offline-operations.js'
-import { type BatchInput, batchActor } from './batches/batch-workflow.js'
+import { BATCH_TYPE, type BatchInput, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
 import { childEventWarning } from './consumer-groups/child-events.js'
 import { eraseEvents } from './consumer-groups/erased-events.js'
-import { groupActor } from './consumer-groups/group-actor.js'
+import { GROUP_TYPE, groupActor } from './consumer-groups/group-actor.js'
 import { firstUnread } from './consumer-groups/unread-events.js'
 import { pauseRules } from './pause-rules.js'
 import { ShardQueues } from './queues/shard-queues.js'
 import { admitPlans, scheduleAccess, scheduleBehavior } from './schedules/client.js'
-import { scheduleActor } from './schedules/schedule-actor.js'
+import { SCHEDULE_TYPE, scheduleActor } from './schedules/schedule-actor.js'
 
 export const shardFeatures: ShardFeatures = {
+  builtInTypes: [SCHEDULE_TYPE, BATCH_TYPE, GROUP_TYPE],
   createQueues: (options, host) => new ShardQueues(options, host),
   inPause: pauseRules,
   childEventWarning,

@@ -7,6 +7,7 @@ import type { ErrorValue, PerdureError } from '../../../../actors/errors/errors.
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { Commit } from '../../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../../actors/model/record.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
 import { invariant } from '../../../../actors/util/invariant.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
@@ -27,6 +28,8 @@ export interface Extension {
   hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
   /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
   release?(heldAs: string, open: OpenCommit): boolean
+  /** If timers of the target may be waiting: when the command was stored. Those that were due by then are stepped before it. */
+  storedTime?(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined
   /**
    * May handle a command instead of its step, and then returns true. It is called only for operations and for
    * commands with `onlyIf` or `until`.
@@ -36,6 +39,8 @@ export interface Extension {
   beforeStep?(command: Command, open: OpenCommit): Command | undefined
   /** May refuse to create the command's actor. No dead letter is added, since one must exist already. */
   refuseStart?(command: Command): PerdureError | undefined
+  /** Called with the record of a step whose command has a stored time, while the commit still has the record before it. */
+  stepped?(record: ActorRecord, open: OpenCommit): void
   /**
    * Called after an operation, an approval or a command with a caller took effect. `seq` is its entry, if
    * any.
@@ -80,9 +85,11 @@ export function byMember(extensions: readonly Extension[]): ExtensionsWith {
     chooser: having('chooser'),
     hold: having('hold'),
     release: having('release'),
+    storedTime: having('storedTime'),
     intercept: having('intercept'),
     beforeStep: having('beforeStep'),
     refuseStart: having('refuseStart'),
+    stepped: having('stepped'),
     tookEffect: having('tookEffect'),
     afterSteps: having('afterSteps'),
     wantsCommit: having('wantsCommit'),
@@ -118,6 +125,7 @@ export interface Steps {
   forward(taken: Taken): boolean
   take(command: Command, delivery?: Delivery): void
   hold(command: Command, delivery: Delivery | undefined): boolean
+  storedTime(command: Command, delivery: Delivery | undefined): number | undefined
   reject(delivery: Delivery, error: PerdureError): void
   abandon(command: Command, error: ErrorValue): void
   prepare(command: Command): void

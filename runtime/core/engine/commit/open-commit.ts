@@ -88,6 +88,8 @@ export class OpenCommit {
   /** The time, and the newest format that may be written. The loop updates both at each turn. */
   now: number
   format: number
+  /** While timers wait for stored input: when the command that is being stepped was stored. What it sends inherits that time. */
+  storedAt: number | undefined
   /** Finds a command that is no longer in its actor's record. */
   readonly olderId: OlderIds
 
@@ -200,6 +202,7 @@ export class OpenCommit {
       olderId: this.olderId,
       storeId,
       isJustStarted: started !== undefined,
+      isCatchingUp: this.storedAt !== undefined,
       sendsMax: limits.pendingCommandsMax - this.pending.size - (started?.sends.length ?? 0),
       sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.outgoingBytes ?? 0),
     }
@@ -255,7 +258,8 @@ export class OpenCommit {
   }
 
   /** Makes a command pending, or sends it to its shard. */
-  send(command: Command): void {
+  send(given: Command): void {
+    const command = this.storedAt === undefined ? given : this.withStoredTime(given, this.storedAt)
     const { isHere, bindings, deploy } = this.options
     if (isHere?.(command.target) !== false) return this.pending.pushSent(command)
     // The owner of the other shard may start actors on another version.
@@ -264,6 +268,11 @@ export class OpenCommit {
         ? callerVersionFor(command, bindings, deploy)
         : undefined
     this.#sent.push(callerVersion === undefined ? command : { callerVersion, ...command })
+  }
+
+  /** For a command that will wait in the journal, where it has no delivery. */
+  withStoredTime(command: Command, storedAt: number | undefined): Command {
+    return storedAt === undefined || this.format < FORMAT_OF.storedTimes ? command : { storedAt, ...command }
   }
 
   reply(delivery: Delivery | undefined, outcome: CommandOutcome, repeatOf?: DueReply['repeatOf']): void {

@@ -157,7 +157,8 @@ export class PoisonDetector implements Extension, Chooser {
       if (delivery?.refusal !== undefined) continue
       // Note in the command that nobody waits, since another process may step it without the delivery.
       const stored = delivery?.wantsNoReply === true ? { ...command, unheard: true as const } : command
-      commands.push(this.#mark(stored, delivery && withoutOffset(delivery)))
+      const timed = open.withStoredTime(stored, stepper.storedTime(command, delivery))
+      commands.push(this.#mark(timed, delivery && withoutOffset(delivery)))
     }
     const [head] = commands
     if (head !== undefined && commands.length <= soloCommandsMax) {
