@@ -155,4 +155,10 @@ export interface Verb {
   readonly servedBy?: 'owner' | 'shards' | 'inbox'
   /** It changes nothing and does not wait, so it may be repeated, also at the next owner. */
   readonly isRead?: true
+  /** It is neither a read nor a command, but a repetition changes nothing more. So it is repeated while a runtime is away. */
+  readonly isIdempotent?: true
+  /** It submits an operation. A remote client sends it after its earlier commands to that actor, which it would otherwise overtake. */
+  readonly followsCommands?: true
+  /** It can only stop work, so on a schedule or a batch it needs no permission for the actors that these affect. */
+  readonly onlyStops?: true
 }

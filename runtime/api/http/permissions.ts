@@ -96,13 +96,6 @@ async function* onQueue(asked: Permission, deps: PermissionDeps): AsyncGenerator
 }
 
 const ANYTHING: IndirectEffect = { verb: 'terminate', role: 'operate' }
-const STOPPING: ReadonlySet<VerbName> = new Set([
-  'cancel',
-  'terminate',
-  'quarantine',
-  'erase',
-  'dropDeadLetter',
-])
 
 async function* onActor(
   name: VerbName,
@@ -110,10 +103,10 @@ async function* onActor(
   input: Fields,
   deps: PermissionDeps,
 ): AsyncGenerator<Permission> {
-  const { role } = verbOf(name)
+  const { role, onlyStops } = verbOf(name)
   const own = { verb: name, role, ...idOf(rootOf(address)) }
   const builtIn = BUILT_IN_TYPES.get(own.type)
-  if (builtIn === undefined || STOPPING.has(name)) return yield own
+  if (builtIn === undefined || onlyStops) return yield own
   if (role === 'view') {
     yield own
     for (const type of await builtIn.subjectsOf(rootOf(address), deps.api))

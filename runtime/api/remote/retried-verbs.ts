@@ -22,27 +22,14 @@ interface RetryingDeps {
 
 type StreamInput = Partial<Input<'events'>>
 
-/** Verbs besides reads and commands whose repetition changes nothing more. */
-const IDEMPOTENT: ReadonlySet<VerbName> = new Set([
-  'complete',
-  'beat',
-  'poll',
-  'report',
-  'compact',
-  'pause',
-  'resume',
-  'applyIf',
-  'prepareResume',
-])
-
 /** Calls a verb. @param onFailed called when a command has failed, and may be sent again */
 export function retried(deps: RetryingDeps, name: VerbName, input: object, onFailed?: () => void): unknown {
   const { transport, reconnecting } = deps
-  const { stream, isRead, isCommand } = verbOf(name)
+  const { stream, isRead, isCommand, isIdempotent } = verbOf(name)
   if (stream !== undefined) return resumed(deps, name, input)
   const command = isCommand ? withId(input as Input<'upgrade'>, deps) : undefined
   const request = () => callByName(transport, name, command ?? input) as Promise<unknown>
-  const mayRepeat = isRead || isCommand || IDEMPOTENT.has(name)
+  const mayRepeat = isRead || isCommand || isIdempotent
   if (!mayRepeat && transport.mayHaveArrived === undefined) return request()
   const { waitOut } = reconnecting.outage()
   const sentAt = reconnecting.clock.elapsed()
