@@ -3,7 +3,7 @@
 import type { TracedErrorValue } from '../errors/errors.js'
 import { array, boolean, type Described, integer, number, object, oneOf, string, typed } from './schema.js'
 import { SourceView } from './system.js'
-import { UnservedQueue } from './waits.js'
+import { CallView, UnservedQueue } from './waits.js'
 
 /** An actor or a dead letter that has a problem. */
 export const ProblemMember = object(
@@ -29,6 +29,8 @@ export const ProblemMember = object(
     attempt: integer,
     /** When that attempt is due, if it waits; in ms since 1970. */
     dueAt: number,
+    /** On request, its retrying or paused calls that have the problem. */
+    calls: array(CallView),
   },
 )
 export type ProblemMember = Described<typeof ProblemMember>
@@ -36,7 +38,7 @@ export type ProblemMember = Described<typeof ProblemMember>
 export const ProblemView = object(
   {
     id: string,
-    kind: oneOf('retrying', 'failed', 'deadLetter', 'suspended'),
+    kind: oneOf('retrying', 'failed', 'deadLetter', 'suspended', 'paused'),
     type: string,
     /** Name of the error. */
     name: string,
@@ -63,15 +65,21 @@ export const ProblemView = object(
 export type ProblemView = Described<typeof ProblemView>
 
 /** A consumer group whose handler fails, or whose places are full. */
-const StuckGroup = object({
-  name: string,
-  /** The type whose events it reads. */
-  type: string,
-  /** Number of events that have failed and will be tried again. */
-  retrying: integer,
-  /** Whether it reads no further events until some are handled. */
-  isFull: boolean,
-})
+const StuckGroup = object(
+  {
+    name: string,
+    /** The type whose events it reads. */
+    type: string,
+    /** Number of events that have failed and will be tried again. */
+    retrying: integer,
+    /** Whether it reads no further events until some are handled. */
+    isFull: boolean,
+  },
+  {
+    /** The offsets of the events that still fail after 15 minutes. `settle` takes them as `call`. */
+    stuck: array(string),
+  },
+)
 export type StuckGroup = Described<typeof StuckGroup>
 
 export const ProblemsReply = object(

@@ -57,6 +57,7 @@ const TimelineRow = object(
       oneOf(
         'running',
         'waiting',
+        'paused',
         'queued',
         'done',
         'failed',
@@ -66,7 +67,7 @@ const TimelineRow = object(
         'held',
         'unknown',
       ),
-      'At the end of the window. `waiting`: for its next attempt. `unreceived`: a workflow ended without receiving the event.',
+      'At the end of the window. `waiting`: for its next attempt. `paused`: until it is settled. `unreceived`: a workflow ended without receiving the event.',
     ),
   },
   {

@@ -22,6 +22,7 @@ const STUCK = [
   'suspended',
   'quarantine',
   'deadLetter',
+  'pausedCall',
   'pause',
   'noWorker',
   'retry',
@@ -53,6 +54,9 @@ export function isStuck(kind: WaitKind): boolean {
   return rankOf(kind) < STUCK.length
 }
 
+/** What `settle` needs to find a call within its actor. */
+export const CallView = object({ call: string }, { item: integer, since: number })
+
 export const WhyView = object(
   {
     id: string,
@@ -65,6 +69,7 @@ export const WhyView = object(
   },
   {
     until: described(number, 'The time that the sentence names, in ms since 1970.'),
+    call: described(CallView, 'The call of `actor` that is paused or stuck, for `settle`.'),
     isPartial: described(boolean, 'Not all of its children and linked actors were read.'),
   },
 )
@@ -131,6 +136,7 @@ const Wait = object(
     /** Of events, tools, a limit or a version. */
     names: array(string),
     failures: integer,
+    call: CallView,
     until: number,
     forMs: number,
     /** The actor whose end or reply it waits for. */

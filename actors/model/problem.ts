@@ -1,5 +1,5 @@
 /**
- * A problem is a group of retrying activities, suspended and failed actors or dead letters that have the same kind, type,
+ * A problem is a group of retrying or paused activities, suspended and failed actors or dead letters that have the same kind, type,
  * activity, error name, message pattern and detail.
  *
  * Its id depends on nothing else, so all shards and journals agree on it. The id is
@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto'
 import { type ErrorValue, InvalidEventError } from '../errors/errors.js'
 import { type Address, idOf } from './address.js'
 
-export type ProblemKind = 'retrying' | 'suspended' | 'failed' | 'deadLetter'
+export type ProblemKind = 'retrying' | 'paused' | 'suspended' | 'failed' | 'deadLetter'
 
 /** The `activity` of a `failed` group whose actors are still running, but have a failed background task. */
 export const BACKGROUND_TASK = '(task)'
@@ -174,7 +174,8 @@ function messagePattern(message: string, key: string): string {
     .trim()
 }
 
-const PROBLEM_ID = /^(retrying|suspended|failed|deadLetter)-[0-9a-f]{12}(?:-[0-9a-f]{12}(?:-[0-9a-f]{8})?)?$/
+const PROBLEM_ID =
+  /^(retrying|paused|suspended|failed|deadLetter)-[0-9a-f]{12}(?:-[0-9a-f]{12}(?:-[0-9a-f]{8})?)?$/
 
 export const A_PROBLEM_ID = "the id of a problem, as printed by 'perdure problems'"
 

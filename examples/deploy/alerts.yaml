@@ -21,6 +21,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A bug has suspended actors of the type {{ $labels.type }}. Run 'perdure problems', then deploy a fix or roll back."
+      - alert: PerdureCallsStuck
+        expr: sum by (type, kind) (perdure_stuck_calls) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Calls of the type {{ $labels.type }} do not heal ({{ $labels.kind }}). Run 'perdure problems', then fix the cause or settle them."
       - alert: PerdureReplayDiffers
         expr: increase(perdure_verify_differences_total[1h]) > 0 or (perdure_verify_differences_total > 0 unless perdure_verify_differences_total offset 1h)
         labels: { severity: critical }

@@ -42,14 +42,14 @@ type Work = Pick<ActorRecord, 'address' | 'at' | 'invocations' | 'quarantine' | 
 
 const RETRIED: ReadonlySet<Task['state']> = new Set(['waiting', 'offered', 'ready', 'started', 'elsewhere'])
 
-/** Tasks whose last attempt has failed, and whose next one waits, is queued or runs. */
+/** Tasks whose last attempt has failed, and whose next one waits, is queued or runs; and paused tasks. */
 export function retriedTasks({ address, invocations, quarantine }: Work): RetriedTask[] {
-  if (quarantine !== undefined) return []
   return itemsOf(invocations).flatMap(invocation =>
     itemsOf(invocation.tasks).flatMap((task, index) => {
       const { error, state } = task
-      if (error === undefined || !RETRIED.has(state) || invocation.isStopping) return []
-      const cause = causeOf('retrying', address, invocation.src, error)
+      const isRetried = RETRIED.has(state) && quarantine === undefined && !invocation.isStopping
+      if (error === undefined || !(isRetried || state === 'paused')) return []
+      const cause = causeOf(isRetried ? 'retrying' : 'paused', address, invocation.src, error)
       return { cause, invocation, index, task: { ...task, error } }
     }),
   )
@@ -118,6 +118,8 @@ function retryingOccurrences(record: Work, past: Past): CausedOccurrence[] {
     for (const { command, at, seq } of entries()) {
       if (command.kind === 'result' && command.outcome.status === 'error')
         take(byTask.get(`${command.token.epoch}.${command.token.task}`), at, seq)
+      else if (command.kind === 'operator' && command.order.type === 'pauseCall')
+        take(byTask.get(`${command.order.token.epoch}.${command.order.token.task}`), at, seq)
       if (open.size === 0) return
     }
   }

@@ -335,8 +335,14 @@ class AgentActorLogic implements Logic {
     return [...new Set([...(this.#workflow.sourceNames ?? []), ...tools])]
   }
 
-  /** A tool that was removed from the settings still has a source, for the calls that are recorded. */
   source(src: string): Source | undefined {
+    const source = this.#source(src)
+    if (source?.kind !== 'activity' || src.startsWith(TOOL_SOURCE)) return source
+    return { ...source, isInternal: true }
+  }
+
+  /** A tool that was removed from the settings still has a source, for the calls that are recorded. */
+  #source(src: string): Source | undefined {
     if (src === 'edit')
       return { kind: 'activity', run: call => checkEdit(this.#rules, call), policy: activityPolicy() }
     const known = SOURCES.get(src) ?? this.#workflow.source(src)

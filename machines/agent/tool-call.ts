@@ -69,7 +69,14 @@ export function toolSource(
     retry: { attempts: TOOL_ATTEMPTS, nonRetryable: ['ToolFailed', 'Timeout'] },
     attemptMs: getToolTimeoutMs(settings.timeout, name) ?? ATTEMPT_MS,
   })
-  return { kind: 'activity', run: call => callTool(settings, call, recorderFor(call.input)), policy }
+  const settledOutput = (output: unknown, input: unknown): unknown =>
+    recorderFor(input) === toolRecorder ? { output: output ?? null, parts: [] } : output
+  return {
+    kind: 'activity',
+    run: call => callTool(settings, call, recorderFor(call.input)),
+    policy,
+    settledOutput,
+  }
 }
 
 /** What the tool calls of the last step work with. To be called before the activity's first `await`. */

@@ -15,6 +15,8 @@ import {
   type Occurrence,
   readMemberPosition,
 } from '../../../actors/model/problem.js'
+import { callNameOf } from '../../../actors/model/record.js'
+import type { CallName } from '../../../actors/model/settlement.js'
 import { SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
 import type { Journal, TimeSliced } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
@@ -43,14 +45,26 @@ export async function problemsOf({ type }: Input<'problems'>, deps: ListingDeps)
 
 /** @throws InvalidEventError for a malformed id */
 export async function problemMembersOf(
-  { id, type, after, limit }: Input<'problemMembers'>,
+  { id, type, after, limit, withCalls }: Input<'problemMembers'>,
   { journal, scan, limits: { pageRowsMax } }: ListingDeps,
 ): Promise<ProblemMember[]> {
   kindOfProblem(id)
   const page = { after: readMemberPosition(after), limit: Math.min(limit ?? pageRowsMax, pageRowsMax) }
   const members = await scan(journal.problemMembers({ problem: id, ...page }))
   const wanted = members.filter(({ address }) => type === undefined || typeOf(address) === type)
-  return scan(mapped(wanted, member => memberView(id, member, journal, false)))
+  return scan(
+    mapped(wanted, member => ({
+      ...memberView(id, member, journal, false),
+      ...(withCalls && { calls: callsOf(id, member, journal) }),
+    })),
+  )
+}
+
+function callsOf(id: string, { address }: Occurrence, journal: Journal): CallName[] {
+  const record = journal.read(address)?.record
+  return (record === undefined ? [] : retriedTasks(record))
+    .filter(({ cause }) => isInProblem(cause, id))
+    .map(({ invocation, index }) => callNameOf(invocation, index))
 }
 
 /** @throws as `listed` */

@@ -39,6 +39,14 @@ const STEP_NAMES_MAX = 100
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 const LONG_SECONDS = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600]
 
+const STUCK_KINDS = ['retrying', 'paused', 'consumer'] as const
+
+export interface StuckCount {
+  readonly type: string
+  readonly kind: (typeof STUCK_KINDS)[number]
+  readonly count: number
+}
+
 export class EngineMetrics {
   readonly #registry = new Registry()
   readonly #types: ReadonlySet<string>
@@ -59,6 +67,12 @@ export class EngineMetrics {
     name: 'perdure_suspended_actors',
     help: 'Actors that a bug in their code has suspended',
     labelNames: ['type'],
+    registers: [this.#registry],
+  })
+  readonly #stuck = new Gauge({
+    name: 'perdure_stuck_calls',
+    help: 'Actors with a call that is paused, or still retrying after 15 minutes (up to 1,000 for a problem and shard), and such events of a consumer',
+    labelNames: ['type', 'kind'],
     registers: [this.#registry],
   })
   readonly #storageFailing = new Gauge({
@@ -130,6 +144,12 @@ export class EngineMetrics {
     this.#suspended.reset()
     for (const type of this.#types) this.#suspended.set({ type }, 0)
     for (const { type, count } of counts) this.#suspended.inc({ type: this.#label(type) }, count)
+  }
+
+  setStuck(counts: readonly StuckCount[]): void {
+    this.#stuck.reset()
+    for (const type of this.#types) for (const kind of STUCK_KINDS) this.#stuck.set({ type, kind }, 0)
+    for (const { type, kind, count } of counts) this.#stuck.inc({ type: this.#label(type), kind }, count)
   }
 
   backedUp(kind: 'backup' | 'litestream', at: number | undefined, now: number): void {

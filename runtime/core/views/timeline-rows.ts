@@ -214,6 +214,7 @@ export class TimelineRows {
     else delete row.dueAt
     row.status =
       state === 'waiting' || state === 'queued' ? state : state === 'offered' ? 'queued' : 'running'
+    if (state === 'paused') row.status = 'paused'
     if (kind !== 'activity') return row
     const isLost = row.attempts?.at(-1)?.attempt !== attempt || state === 'parked'
     if (isLost || !IN_PROGRESS.has(state)) this.#endAttempt(row, isLost ? 'lost' : 'stopped')

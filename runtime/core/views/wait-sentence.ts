@@ -49,6 +49,8 @@ function predicateOf(wait: Wait): string {
       return names.length === 0
         ? 'has a result that is a dead letter'
         : `could not apply ${names[0]}, which is a dead letter`
+    case 'pausedCall':
+      return `is paused until an operator settles it,${withError(failure)}`
     case 'pause':
       return 'waits until the paused runtime is resumed'
     case 'noWorker':

@@ -101,6 +101,6 @@ function viewOf(id: Address, known: Known): WhyView | undefined {
   }
   const [wait] = waitsOf(id, [id], []).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
   if (wait === undefined) return undefined
-  const { kind, actor, until } = wait
-  return { id, sentence: sentenceOf(wait), kind, actor, ...defined({ until, isPartial }) }
+  const { kind, actor, until, call } = wait
+  return { id, sentence: sentenceOf(wait), kind, actor, ...defined({ until, call, isPartial }) }
 }

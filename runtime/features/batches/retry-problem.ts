@@ -37,6 +37,10 @@ export async function retriedMember(
   const members = await membersAt(retry, service)
   if (kind === 'failed') return resumed(retry, members.length > 0, service, retries, recipient)
   if (members.length === 0) return 'missing'
+  if (kind === 'paused')
+    throw new PerdureError('NotHandled', `${address}: only 'settle' continues a paused call`, {
+      actorId: address,
+    })
   if (kind === 'deadLetter') await redrive(members, service, caller)
   else await service.submit(retryCommand(address, id, caller))
   return 'applied'

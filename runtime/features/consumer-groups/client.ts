@@ -1,5 +1,6 @@
 /** The consumer groups of a client: creates them, and knows its running consumers so that they stop with it. */
 
+import { refuseOption } from '../../../actors/contract/queues.js'
 import { InvalidEventError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { type Limits, limits } from '../../../actors/limits/limits.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
@@ -10,6 +11,7 @@ import type { Edition } from '../../../actors/model/formats.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import { START_OFFSET, startOfLog } from '../../../actors/ports/event-log.js'
 import { editionPolicy, integer, RETRY_OPTIONS } from '../../../machines/index.js'
+import { type Hooks, HourlyReports, reportFailure } from '../../core/engine/index.js'
 import type { ActorService } from '../../core/handle/service.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
 import { GroupConsumer, groupStateIn } from './consumer.js'
@@ -38,6 +40,9 @@ const NAME_CHARS_MAX = 128
 type Group = Pick<DeliveryDeps, 'address' | 'name' | 'generation' | 'source'>
 
 export class ConsumerGroups {
+  /** Those of the runtime, if this is one. */
+  hooks: Hooks | undefined
+  readonly #hourlyReports = new HourlyReports()
   readonly #service: ActorService
   readonly #logger: HostLogger | undefined
   readonly #consumers = new Set<GroupConsumer>()
@@ -131,6 +136,12 @@ export class ConsumerGroups {
       service: this.#service,
       logger: this.#logger,
       handler,
+      report: failure =>
+        reportFailure(
+          failure,
+          { logger: this.#logger, hooks: this.hooks, clock: this.#service.clock },
+          this.#hourlyReports,
+        ),
       ...retriesOf(attempts, edition, this.#service.limits),
       concurrency: integer('concurrency', concurrency, CONCURRENCY, 1),
       leaseMs: integer('leaseMs', leaseMs, LEASE_MS, LEASE_MS_MIN),
@@ -178,6 +189,12 @@ function retriesOf(
   own: Limits,
 ): Pick<DeliveryDeps, 'policy' | 'lossesMax'> {
   const base = editionPolicy(options, own)
+  if (base.pauseAfterMs !== undefined)
+    refuseOption(
+      'retry.pauseAfterMs',
+      'retry.attempts in its place, since a consumer is never paused',
+      base.pauseAfterMs,
+    )
   // The limits that a runtime was given hold in both editions.
   const policy = {
     ...policyFor(base, edition),

@@ -5,9 +5,10 @@ import { PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
 import { type Address, idOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import { STUCK_MS, settleCommandLine } from '../../../actors/model/settlement.js'
 import { eventIdOf, type LoggedEvent } from '../../../actors/ports/event-log.js'
 import { onAbort } from '../../../actors/util/listeners.js'
-import { backoffMs, failureOf } from '../../core/engine/index.js'
+import { backoffMs, failureOf, type reportFailure } from '../../core/engine/index.js'
 import type { ActorService, CommittedState } from '../../core/handle/service.js'
 import { inEmptyContext } from '../../core/util/async-context.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
@@ -26,10 +27,11 @@ export interface DeliveryDeps {
   readonly policy: ActivityPolicy
   /** An event that was lost with this many consumers probably ends their processes, and becomes a dead letter. */
   readonly lossesMax: number
+  report(failure: Parameters<typeof reportFailure>[0]): void
   handler(delivery: EventDelivery<ActorEvent>): unknown
 }
 
-type Outcome = Pick<EventResult, 'outcome' | 'delayMs'>
+type Outcome = Pick<EventResult, 'outcome' | 'delayMs' | 'isStuck'>
 
 export function sendToGroup(
   service: ActorService,
@@ -61,6 +63,13 @@ export async function deliver(
   const what = `'${logged.event.type}' of ${logged.address}`
   if (!isWanted(deps.source, logged.event.type))
     return giveUp(pending, logged, `${what} has no consumer: list its type under 'events' again`, deps)
+  if (pending.failedBy !== undefined)
+    return giveUp(
+      pending,
+      logged,
+      `${what} failed in attempt ${failures}, and an operator gave it up: ${pending.failedBy}`,
+      deps,
+    )
   if (failures >= policy.attempts || losses >= deps.lossesMax)
     return giveUp(pending, logged, `${what} lost its consumer in ${losses} of ${failures} attempts`, deps)
   const attempt = failures + 1
@@ -72,10 +81,24 @@ export async function deliver(
     const { error, stack, retry, retryAfterMs = 0 } = failureOf(thrown, policy, undefined)
     const fields = { group: name, actor: logged.address, event: logged.event.type, attempt }
     logger?.warn({ ...fields, error: { ...error, stack } }, 'the handler of a consumer group failed')
-    if (retry && attempt < policy.attempts)
-      return { outcome: 'failed', delayMs: Math.max(retryAfterMs, backoffMs(policy, offset, attempt)) }
-    return giveUp(pending, logged, `${what} failed in attempt ${attempt}: ${error.message}`, deps)
+    if (!retry || attempt >= policy.attempts)
+      return giveUp(pending, logged, `${what} failed in attempt ${attempt}: ${error.message}`, deps)
+    const delayMs = Math.max(retryAfterMs, backoffMs(policy, offset, attempt))
+    if (!isStuck(pending, deps)) return { outcome: 'failed', delayMs }
+    deps.report({
+      ...{ kind: 'stuck', address: logged.address, activity: name, event: logged.event.type, attempt },
+      error: { ...error, stack },
+      message:
+        'a consumer is stuck: its handler still fails after 15 minutes. Fix the cause, or fail the event',
+      fields: { ...fields, command: settleCommandLine(deps.address, { call: offset }, 'failed') },
+    })
+    return { outcome: 'failed', delayMs, isStuck: true }
   }
+}
+
+function isStuck({ failingSince }: PendingEvent, { policy, service }: DeliveryDeps): boolean {
+  if (failingSince === undefined || Number.isFinite(policy.attempts)) return false
+  return service.clock.now() - failingSince >= STUCK_MS
 }
 
 async function callHandler(

@@ -17,8 +17,10 @@ import { behavior } from '../../../actors/model/definition.js'
 import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
 import type { ActorLogic, StepContext } from '../../../actors/model/logic.js'
 import { isOfStream, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
+import { defined } from '../../../actors/util/defined.js'
 import type { AnyDefinition } from '../../../machines/common/definition-types.js'
 import { defineActor } from '../../../machines/define/define-actor.js'
+import { type FailEvent, refusalToFail, withFailedEvent } from './failed-events.js'
 import { withNewLog, withRange } from './group-offsets.js'
 import type {
   EventReference,
@@ -95,8 +97,12 @@ export function groupActor(): AnyDefinition {
       context: { ...EMPTY, generation: 0 } as GroupState,
       on: {
         CREATE: (state, event: Create & { at: number }) => create(state, event, event.at),
-        SYNC: (state, sync: (Sync & { at: number }) | Move) =>
-          'moved' in sync ? withLoss(applyMove(state, sync), sync) : applySync(state, sync, sync.at),
+        SYNC: (state, sync: (Sync & { at: number }) | Move | FailEvent) =>
+          'failedOffset' in sync
+            ? withFailedEvent(state, sync)
+            : 'moved' in sync
+              ? withLoss(applyMove(state, sync), sync)
+              : applySync(state, sync, sync.at),
         REDELIVER: (state, event: Redeliver) => redeliver(state, event),
         REMOVE: (state, event: Remove) => remove(state, event),
       },
@@ -117,6 +123,7 @@ export function groupActor(): AnyDefinition {
   const refusal: ActorLogic['refusal'] = (stored, { event }, context) => {
     const state = logic.snapshot(stored).context as GroupState
     if (event.type === 'REDELIVER') return refusalOfErased(state, event, context)
+    if ('failedOffset' in event) return refusalToFail(state, event.failedOffset, context.self, context.at)
     return 'consumer' in event
       ? refusalOfOlderConsumer(state, event as unknown as Sync, context.self)
       : undefined
@@ -157,7 +164,15 @@ export function actorHashOf(address: Address): number {
 function eventInStep(given: ActorEvent, context: StepContext): ActorEvent {
   // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
   const at = context.at > 0 ? context.at : given.at
-  const event: ActorEvent = { ...given, at, mayUseShards: mayUse(context, FORMAT_OF.shardOffsets) }
+  const hasFailure =
+    'failedOffset' in given || (given as Partial<Sync>).results?.some(({ outcome }) => outcome === 'failed')
+  const mayNoteStuck = hasFailure && mayUse(context, FORMAT_OF.settledCalls)
+  const event: ActorEvent = {
+    ...given,
+    at,
+    mayUseShards: mayUse(context, FORMAT_OF.shardOffsets),
+    mayNoteStuck,
+  }
   if (event.deployMs !== undefined && !mayUse(context, FORMAT_OF.addedEventTypes))
     throw new Error('a consumer group can gain an event type once all members of the cluster are upgraded')
   if (event.type === 'CREATE') return { ...event, instance: context.seed }
@@ -250,7 +265,7 @@ export function applySync(state: GroupState, sync: Sync, now: number): GroupStat
   // After a restore, the ids of leases are used again.
   const own = leasesOf(state, sync.consumer)
   const results = sync.results.filter(({ lease }) => state.restore === undefined || own.has(lease))
-  next = withLoss(withRenewal(withResults(next, results, sync.consumer, now), sync, now), sync)
+  next = withLoss(withRenewal(withResults(next, results, sync, now), sync, now), sync)
   const lacksTypes = state.addedUntil !== undefined && !isSameSource(sync.reads, state.source)
   if (sync.deployMs !== undefined && state.addedUntil !== undefined && !lacksTypes)
     next = { ...next, addedUntil: now + sync.deployMs }
@@ -268,7 +283,7 @@ function withLoss(state: GroupState, { lostUntil: to }: Sync | Move): GroupState
 function withResults(
   state: GroupState,
   results: readonly EventResult[],
-  consumer: string,
+  { consumer, mayNoteStuck }: Sync,
   now: number,
 ): GroupState {
   const byOffset = new Map(results.map(result => [result.offset, result]))
@@ -283,7 +298,14 @@ function withResults(
     else if (result.outcome === 'dead') deadLettered++
     else {
       ended.add(event.lease)
-      const failure = { failures: (event.failures ?? 0) + 1, dueAt: now + (result.delayMs ?? 0) }
+      const failure = {
+        failures: (event.failures ?? 0) + 1,
+        dueAt: now + (result.delayMs ?? 0),
+        ...(mayNoteStuck && {
+          failingSince: event.failingSince ?? now,
+          ...defined({ isStuck: result.isStuck }),
+        }),
+      }
       const passed = result.outcome === 'passed' && {
         passedBy: [...(event.passedBy ?? []), consumer].slice(-PASSED_BY_MAX),
       }

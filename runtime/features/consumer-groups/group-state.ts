@@ -59,6 +59,11 @@ export interface PendingEvent extends EventReference {
   readonly failures?: number
   readonly losses?: number
   readonly dueAt?: number
+  /** The time of its first failure, and whether its consumer has found it stuck since. */
+  readonly failingSince?: number
+  readonly isStuck?: true
+  /** The reason with which an operator has failed it (failed-events.ts). */
+  readonly failedBy?: string
   /** Set for a retried dead letter, whose event may have left the log. */
   readonly retried?: { readonly copy?: LoggedEvent }
   /** `auditKeyOf` its actor, if that was erased. */
@@ -77,6 +82,7 @@ export interface EventResult {
   readonly offset: string
   readonly outcome: 'handled' | 'dead' | 'failed' | 'released' | 'passed'
   readonly delayMs?: number
+  readonly isStuck?: true
 }
 
 /** All events of the group in the log after `after`, up to `to`. */
@@ -116,6 +122,8 @@ export interface Sync {
   readonly newLog?: ShardOffsets
   /** Set by the step, if all members read format 6. */
   readonly mayUseShards?: boolean
+  /** Set by the step, if a result is a failure and all members read format 8. */
+  readonly mayNoteStuck?: boolean
   /** For a group without `shards`. */
   readonly read?: LogRange
   /** Time of the last event in `read`. */

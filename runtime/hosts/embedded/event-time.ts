@@ -250,7 +250,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   #hasPendingWork(family: readonly ActorInstance[]): boolean {
     for (const { record } of family)
       for (const { tasks } of record.invocations)
-        for (const task of tasks) {
+        for (const task of waitsForOperator(itemsOf(tasks)) ? [] : tasks) {
           const started = linkedAddress(task)
           const isPending =
             started === undefined
@@ -269,6 +269,11 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     for (const child of instance.record.children) this.#family(childAddress(root, child.id), found)
     return found
   }
+}
+
+function waitsForOperator(tasks: readonly Task[]): boolean {
+  if (!tasks.some(({ state }) => state === 'paused')) return false
+  return tasks.every(({ state }) => ['paused', 'queued', 'done', 'failed'].includes(state))
 }
 
 function firstTimer(family: readonly ActorInstance[], until: number): Command | undefined {

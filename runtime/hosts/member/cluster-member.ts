@@ -30,6 +30,7 @@ import {
   CommitScheduler,
   type Grace,
   graceOf,
+  HourlyReports,
   NO_GRACE,
   type PauseSwitch,
   PoisonLock,
@@ -118,6 +119,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   readonly #openings: JournalOpenQueue
   readonly #poisonLock = new PoisonLock()
   readonly #suspectsLock = new PoisonLock()
+  readonly #hourlyReports = new HourlyReports()
   readonly #commitScheduler: CommitScheduler
   /** Sessions of the members that were alive at the last change. */
   #sessions: ReadonlySet<string> = new Set()
@@ -339,6 +341,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       detachedAttempts: this.#detachedAttempts,
       poisonLock: this.#poisonLock,
       suspectsLock: this.#suspectsLock,
+      hourlyReports: this.#hourlyReports,
       commitScheduler: this.#commitScheduler,
       onLost: error => this.#lost(number, error),
     })

@@ -1,6 +1,7 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { ClusterCommitLog, ClusterNotes } from '../../../cluster/index.js'
+import { stuckCounts } from '../../api/verbs/system/stuck-counts.js'
 import type { ClusterMetrics, MemberState } from '../../core/observe/cluster-metrics.js'
 import type { EngineMetrics } from '../../core/observe/engine-metrics.js'
 import type { Load } from '../../core/observe/load.js'
@@ -56,6 +57,7 @@ export class MemberMetrics {
       ({ service, shard }) => (shard?.host.isOver === false && service) || [],
     )
     this.engine.setSuspended((await Promise.all(owned.map(suspendedCounts))).flat())
+    this.engine.setStuck((await Promise.all(owned.map(stuckCounts))).flat())
     this.engine.paused.set(Number(member.membership.pause !== undefined))
     const load = this.#load.of(loadsOf(member))
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`

@@ -189,6 +189,11 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       "'perdure problems' groups them by cause; 'perdure get' shows the last error",
     ),
     ...problemFindings(
+      'paused calls',
+      figures.problems.filter(({ kind }) => kind === 'paused'),
+      "each waits for an operator: 'perdure why' prints the command",
+    ),
+    ...problemFindings(
       'failed tasks',
       figures.problems.filter(isOfTasks),
       "these workflows still run, and have not seen the error: 'perdure problems' shows it",

@@ -110,9 +110,17 @@ const groupView: ViewOf<GroupView> = (address, context) => {
 
 /** @param ofType only the groups that read this type */
 export function* stuckGroups(journal: Journal, ofType: string | undefined): TimeSliced<StuckGroup[]> {
-  const { views } = yield* viewsOf(GROUP_TYPE, () => journal, groupView)
-  return views.flatMap(({ name, type, retrying, pending, behind = 0 }) => {
-    const isFull = Math.max(pending, behind) >= PENDING_MAX
-    return (retrying > 0 || isFull) && type === (ofType ?? type) ? { name, type, retrying, isFull } : []
-  })
+  const { views } = yield* viewsOf(GROUP_TYPE, () => journal, stuckGroupView)
+  return views.filter(({ type }) => type === (ofType ?? type))
+}
+
+const stuckGroupView: ViewOf<StuckGroup> = (address, context, value) => {
+  const group = groupView(address, context, value)
+  if (group === undefined) return undefined
+  const { name, type, retrying, pending, behind = 0 } = group
+  const isFull = Math.max(pending, behind) >= PENDING_MAX
+  const stuck = (context as GroupState).pending.flatMap(({ isStuck, offset }) => (isStuck ? offset : []))
+  return retrying > 0 || isFull
+    ? { name, type, retrying, isFull, ...(stuck.length > 0 && { stuck }) }
+    : undefined
 }

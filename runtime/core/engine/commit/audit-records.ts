@@ -98,6 +98,8 @@ function actionOf(command: Command): Action {
   if (command.kind === 'start') return { operation: 'start', ...(isBuiltIn && planIn(command.input)) }
   if (command.kind === 'message') {
     const { type, reason } = command.event
+    if (isBuiltIn && 'failedOffset' in command.event)
+      return { operation: 'settle', reason: String(reason), detail: `failed: ${command.event.failedOffset}` }
     return { operation: 'send', detail: type, ...(isBuiltIn && typeof reason === 'string' && { reason }) }
   }
   return command.kind === 'operator' ? operationOf(command.order) : { operation: command.kind }
@@ -108,6 +110,10 @@ function operationOf(operation: Operation): Action {
   switch (operation.type) {
     case 'attempt':
       return { operation: 'retry' }
+    case 'settle': {
+      const { call, item, as } = operation
+      return { operation: 'settle', reason, detail: `${as}: ${call}${item === undefined ? '' : `[${item}]`}` }
+    }
     case 'redrive':
       return { operation: 'retryDeadLetter', detail: `dead letter ${operation.letter}` }
     case 'drop':

@@ -169,6 +169,7 @@ function continueWork(draft: Draft, point: ResumePoint, perform: Revision['perfo
 function withFirstBegun({ binding }: Draft, invocation: PlainInvocation): readonly Task[] {
   const source = sourceOf(binding.logic, invocation)
   let slots = source?.kind === 'each' ? source.concurrency : 1
+  slots -= invocation.tasks.filter(({ state }) => state === 'paused').length
   return invocation.tasks.map(task =>
     task.state === 'queued' && slots-- > 0 ? { ...task, state: 'ready' } : task,
   )

@@ -10,6 +10,7 @@ import { digest } from '../../../../actors/codec/digest.js'
 import { EDITION_2_POLICY } from '../../../../actors/model/edition-policy.js'
 import {
   type ActivityPolicy,
+  type ActivitySource,
   type ActorLogic,
   POLICY_FIELDS,
   type Policies,
@@ -38,6 +39,12 @@ const INLINE: TaskSource = {
 export function taskSource(source: Source | undefined): TaskSource | undefined {
   if (source === undefined || source.kind === 'child') return undefined
   return source.kind === 'each' ? source.of : source
+}
+
+/** Undefined if the invocation is no activity, or its code is missing. */
+export function activityOf(logic: ActorLogic, invoked: Invoked): ActivitySource | undefined {
+  const source = taskSource(sourceOf(logic, invoked))
+  return source?.kind === 'activity' ? source : undefined
 }
 
 /** The policies of a logic's activities and asks, and of its children's, by their paths of source names. */

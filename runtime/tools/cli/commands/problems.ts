@@ -13,11 +13,13 @@ import {
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
 } from '../../../../actors/model/problem.js'
+import { OUTCOME_LEGEND, STUCK_MS, shellWord } from '../../../../actors/model/settlement.js'
 import { ownFramesFirst } from '../../../core/util/stack-frames.js'
 import { sourceAdvice, sourceText } from '../../../core/views/source-text.js'
 import { stuckGroupText } from '../../../core/views/stuck-group.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
 import { BATCH_TYPE, type BatchInput } from '../../../features/batches/batch-workflow.js'
+import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import {
@@ -33,6 +35,7 @@ import { formatTime } from '../output/text.js'
 import { all, pagesOf, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
+import { settleProblemCommand } from './settle.js'
 
 /** Default number of members. */
 const defaultRows = 20
@@ -44,7 +47,13 @@ interface Flags extends RetryFlags {
   readonly preview?: boolean
 }
 
-const KINDS = { retrying: 'retrying', suspended: 'suspended', failed: 'failed', deadLetter: 'dead letter' }
+const KINDS = {
+  retrying: 'retrying',
+  paused: 'paused',
+  suspended: 'suspended',
+  failed: 'failed',
+  deadLetter: 'dead letter',
+}
 
 export function problemsCommand(): Command {
   const list = new Command('list')
@@ -69,7 +78,9 @@ export function problemsCommand(): Command {
   const id = 'retrying-3fa85f645717-9c1d22e07b4a'
   const command = new Command('problems')
     .summary('show and retry what fails, grouped by cause')
-    .description('Retrying activities, failed actors and dead letters, grouped by type, activity and cause.')
+    .description(
+      'Retrying and paused calls, failed actors and dead letters, grouped by type, activity and cause.',
+    )
     .addCommand(withHelp(withSourceOptions(list), ['problems list --type order']), { isDefault: true })
     .addCommand(withHelp(withSourceOptions(show), [`problems show ${id}`]))
     .addCommand(
@@ -78,6 +89,7 @@ export function problemsCommand(): Command {
         `problems retry ${id.replace('retrying', 'failed')} --preview`,
       ]),
     )
+    .addCommand(settleProblemCommand())
   return withHelp(command, ['problems', 'problems --json | jq -r .id', `problems retry ${id}`])
 }
 
@@ -108,8 +120,13 @@ async function listProblems(flags: Flags): Promise<void> {
   const print = flags.json ? printError : printLine
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
   for (const source of sources) print(`the source ${sourceText(source)}: ${sourceAdvice(source)}`)
-  for (const group of consumerGroups)
+  for (const group of consumerGroups) {
     print(`the consumer group ${stuckGroupText(group)}: see the log of its consumers`)
+    if (group.stuck !== undefined)
+      print(
+        `to make dead letters of its stuck events: perdure problems settle ${shellWord(addressOf(GROUP_TYPE, group.name))} failed REASON`,
+      )
+  }
   if (more > 0)
     printError(
       `${more} smaller problems are left out${isPartial ? ', and counts may be too low' : ''}: use --type`,
@@ -148,6 +165,7 @@ async function showProblem(id: string, flags: Flags): Promise<void> {
 
 function problemText(problem: ProblemView): string {
   const { kind, type, activity, count, firstAt, lastAt, example } = problem
+  const needsOperator = kind === 'paused' || (kind === 'retrying' && lastAt - firstAt >= STUCK_MS)
   return formatFields([
     [
       'kind',
@@ -166,11 +184,20 @@ function problemText(problem: ProblemView): string {
     ['first', formatTime(firstAt)],
     ['last', formatTime(lastAt)],
     ['example', example.address],
+    [
+      'settle all',
+      needsOperator ? [`perdure problems settle ${problem.id} OUTCOME REASON`, OUTCOME_LEGEND] : undefined,
+    ],
     ['stack', example.error?.stack && ownFramesFirst(example.error.stack)],
   ])
 }
 
 async function retryProblem(problem: string, flags: Flags): Promise<void> {
+  if (kindOfProblem(problem) === 'paused')
+    throw new PerdureError(
+      'NotHandled',
+      `paused calls are not retried: run 'perdure problems settle ${problem} OUTCOME REASON', where ${OUTCOME_LEGEND}`,
+    )
   const type = await withApi(flags, async api => {
     // A batch that is asked for again may have left the problem without members.
     const [start] =

@@ -7,6 +7,7 @@ import { address, nonEmpty } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { fields, printJson, printLine, printTable } from '../output/output.js'
+import { printSettleCommand } from '../output/text.js'
 import { reasonOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 export interface RetryFlags extends SourceFlags {
@@ -36,12 +37,11 @@ async function retry(actor: Address, flags: RetryFlags & { readonly reason?: str
       ? await api.retry({ ...request, resume: true, harmless: flags.harmless })
       : first
     if (begun === 0) process.exitCode = exitCodes.no
-    if (flags.json) printJson({ begun, resumed })
-    else if (begun > 0) printLine(`${actor} is ${resumed ? 'resumed' : 'retried'}`)
-    else
-      printLine(
-        `${actor} has nothing to retry: ${(await api.why({ address: actor }))?.sentence ?? 'it was deleted'}`,
-      )
+    if (flags.json) return printJson({ begun, resumed })
+    const why = await api.why({ address: actor })
+    if (begun > 0) printLine(`${actor} is ${resumed ? 'resumed' : 'retried'}`)
+    else printLine(`${actor} has nothing to retry: ${why?.sentence ?? 'it was deleted'}`)
+    if (why?.kind === 'pausedCall') printSettleCommand(why)
   })
 }
 

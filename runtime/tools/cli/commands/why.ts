@@ -5,6 +5,7 @@ import type { Address } from '../../../../actors/model/address.js'
 import { address } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printError, printJson, printLine } from '../output/output.js'
+import { printSettleCommand } from '../output/text.js'
 import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 export function whyCommand(): Command {
@@ -29,6 +30,7 @@ async function why(actor: Address, flags: SourceFlags): Promise<void> {
     )
   if (flags.json) return printJson(view)
   printLine(view.sentence)
+  printSettleCommand(view)
   if (view.actor !== actor) printError(`'perdure get ${view.actor}' shows more`)
   if (view.isPartial) printError('not all of its children and linked actors were read')
 }

@@ -11,8 +11,10 @@ import type {
   ReceiptReply,
   TimerView,
 } from '../../../../actors/contract/views.js'
+import type { WhyView } from '../../../../actors/contract/waits.js'
 import { explained } from '../../../../actors/errors/wire-error.js'
 import type { Caller } from '../../../../actors/model/caller.js'
+import { OUTCOME_LEGEND, STUCK_MS, settleCommandLine } from '../../../../actors/model/settlement.js'
 import { stateLeaves } from '../../../core/views/views.js'
 import { formatFields, printJson, printLine } from './output.js'
 
@@ -24,6 +26,7 @@ const stateTexts: Readonly<Record<PendingView['state'], string>> = {
   waiting: 'starts',
   elsewhere: 'is running on an external worker,',
   queued: 'is queued',
+  paused: 'is paused',
   parked: 'has a result that could not be applied yet',
 }
 
@@ -39,6 +42,7 @@ export function viewText(view: ActorView): string {
     [quarantine?.error ? 'suspended' : 'quarantine', quarantine && quarantineText(quarantine)],
     ...heartbeats.map((heartbeat): [string, string] => ['heartbeat', heartbeatText(heartbeat)]),
     ...firstLines('activity', pending, pendingText),
+    ['settle', settleLines(view)],
     ...firstLines('timer', timers, timerText),
     ...firstLines('child', children, String),
     ['tags', tags.length === 0 ? undefined : tags.join(' ')],
@@ -48,6 +52,25 @@ export function viewText(view: ActorView): string {
     ['output', pretty(view.output)],
     ['error', pretty(view.error)],
   ])
+}
+
+/** The commands for the calls that are paused, or have been failing for long. */
+function settleLines({ id: address, at, pending = [] }: ActorView): readonly string[] | undefined {
+  const lines = pending
+    .filter(
+      ({ state, error, since }) =>
+        state === 'paused' || (error && state !== 'parked' && at - since >= STUCK_MS),
+    )
+    .slice(0, LINES_MAX)
+    .map(({ id, task, since }) => settleCommandLine(address, { call: id, item: task, since }))
+  return lines.length === 0 ? undefined : [...lines, OUTCOME_LEGEND]
+}
+
+/** Prints the command that settles the call for which an actor waits, if that is paused or stuck. */
+export function printSettleCommand({ actor, call }: WhyView): void {
+  if (call === undefined) return
+  printLine(`check whether it has taken effect, and settle it (${OUTCOME_LEGEND}):`)
+  printLine(settleCommandLine(actor, call))
 }
 
 function quarantineText({ reason, since, held, error }: QuarantineView): string {

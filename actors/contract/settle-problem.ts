@@ -1,0 +1,54 @@
+/** Settles all calls of a problem one by one, for the command line and the console. Each is checked and audited by itself. */
+
+import type { CallName } from '../model/settlement.js'
+import type { Api } from './contract.js'
+
+/** A member may have thousands of calls. */
+const PAGE_MEMBERS = 32
+const REFUSALS_MAX = 10
+
+export interface Called {
+  readonly address: string
+  readonly calls?: readonly CallName[]
+}
+
+export interface SettleSummary {
+  settled: number
+  left: number
+  /** Why the first of those were left. */
+  readonly refusals: string[]
+}
+
+/** Visits each actor once, so that the next call of a loop is left alone, even if it fails alike. */
+export async function* pagesOfCalls(
+  id: string,
+  members: Api['problemMembers'],
+): AsyncGenerator<readonly Called[]> {
+  for (let after: string | undefined; ; ) {
+    const page = await members({ id, after, limit: PAGE_MEMBERS, withCalls: true })
+    if (page.length === 0) return
+    yield page
+    after = page.at(-1)!.address
+  }
+}
+
+/** @throws the first error that is not the refusal of one call */
+export async function settleAll(
+  pages: AsyncIterable<readonly Called[]> | Iterable<readonly Called[]>,
+  settle: (call: CallName & { readonly address: string }) => Promise<unknown>,
+): Promise<SettleSummary> {
+  const summary: SettleSummary = { settled: 0, left: 0, refusals: [] }
+  const settleMember = async ({ address, calls = [] }: Called): Promise<void> => {
+    for (const call of calls)
+      try {
+        await settle({ ...call, address })
+        summary.settled++
+      } catch (error) {
+        const { code, message } = Object(error)
+        if (code !== 'NotHandled' && code !== 'NotFound') throw error
+        if (summary.left++ < REFUSALS_MAX) summary.refusals.push(message)
+      }
+  }
+  for await (const page of pages) await Promise.all(page.map(settleMember))
+  return summary
+}

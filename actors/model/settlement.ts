@@ -1,0 +1,42 @@
+/** An operator's decision on a call that does not heal, and the command line that makes one. */
+
+/** A call without a limit on its retries is stuck if it still fails after this time. */
+export const STUCK_MS = 15 * 60_000
+
+export const SETTLED_AS = ['done', 'failed', 'sameKey', 'newKey'] as const
+
+/** What becomes of a call. */
+export interface Settlement {
+  /** `done` and `failed` end the call. `sameKey` makes an attempt now, and `newKey` does so under a new idempotency key. */
+  readonly as: (typeof SETTLED_AS)[number]
+  /** For the history and the audit log. With `failed` it is also the message of the error. */
+  readonly reason: string
+  /** With `done`: what the call returns. */
+  readonly result?: unknown
+  /** The index of the item, if the call is in an `each`. `pending()` has it as `task`. */
+  readonly item?: number
+}
+
+/** Names a call within its actor. */
+export interface CallName extends Pick<Settlement, 'item'> {
+  /** The id of its invocation. */
+  readonly call: string
+  /** When that began. A machine, or a workflow that continues as new, uses an id again. */
+  readonly since?: number
+}
+
+export const OUTCOME_LEGEND = 'OUTCOME is done, failed, sameKey or newKey'
+
+/** The command for a POSIX shell, in which the operator replaces the words in capitals. */
+export function settleCommandLine(address: string, { call, item, since }: CallName, as = 'OUTCOME'): string {
+  const words = [shellWord(address), shellWord(call), as, 'REASON']
+  const flags = Object.entries({ item, since }).flatMap(([name, value]) =>
+    value === undefined ? [] : `--${name} ${value}`,
+  )
+  const looksLikeFlag = address.startsWith('-') || call.startsWith('-')
+  return ['perdure settle', ...(looksLikeFlag ? [...flags, '--', ...words] : [...words, ...flags])].join(' ')
+}
+
+export function shellWord(text: string): string {
+  return /^[\w%./:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+}

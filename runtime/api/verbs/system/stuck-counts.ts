@@ -1,0 +1,69 @@
+/** Counts the stuck and paused calls of a shard, for metrics. It reads the journal, so the counts are right after a restart or a move. */
+
+import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { isInProblem, type Occurrence, readMemberPosition } from '../../../../actors/model/problem.js'
+import { STUCK_MS } from '../../../../actors/model/settlement.js'
+import type { TimeSliced } from '../../../../actors/ports/journal.js'
+import { retriedTasks } from '../../../../journal/index.js'
+import { isStuckCall } from '../../../core/engine/index.js'
+import type { StuckCount } from '../../../core/observe/engine-metrics.js'
+import type { ShardService } from '../../../core/shard/shard-service.js'
+import { stuckGroups } from './shard-system.js'
+
+/** An outage may affect millions of actors, and each scrape reads their records. */
+const RECORDS_MAX = 1_000
+const PAGE_MEMBERS = 1_000
+const SLICE_RECORDS = 32
+
+/** A shard that ends meanwhile has none: its next owner counts them. */
+export async function stuckCounts(service: ShardService): Promise<StuckCount[]> {
+  try {
+    return await service.scan(counted(service))
+  } catch (error) {
+    if (error instanceof UnavailableError) return []
+    throw error
+  }
+}
+
+function* counted(service: ShardService): TimeSliced<StuckCount[]> {
+  const { journal, clock } = service
+  const counts: StuckCount[] = []
+  for (const { type, stuck = [] } of yield* stuckGroups(journal, undefined))
+    counts.push({ type, kind: 'consumer', count: stuck.length })
+  if (journal.pendingWork().next(1).length === 0) return counts
+  for (const { id, kind, type, count, firstAt } of (yield* journal.problems(undefined)).problems)
+    if (kind === 'paused') counts.push({ type, kind, count })
+    else if (kind === 'retrying' && clock.now() - firstAt >= STUCK_MS)
+      counts.push({ type, kind, count: yield* stuckIn(id, service) })
+  return counts
+}
+
+function* stuckIn(problem: string, service: ShardService): TimeSliced<number> {
+  const now = service.clock.now()
+  let [count, read] = [0, 0]
+  for (let after = readMemberPosition(); ; ) {
+    const page = yield* service.journal.problemMembers({ problem, after, limit: PAGE_MEMBERS })
+    for (const member of page.filter(({ firstAt }) => now - firstAt >= STUCK_MS)) {
+      if (isStuck(member, problem, service)) count++
+      if (++read === RECORDS_MAX) return count
+      if (read % SLICE_RECORDS === 0) yield
+    }
+    if (page.length < PAGE_MEMBERS) return count
+    after = page.at(-1)!
+    yield
+  }
+}
+
+function isStuck(
+  { address }: Occurrence,
+  problem: string,
+  { journal, bindings, clock }: ShardService,
+): boolean {
+  const record = journal.read(address)?.record
+  if (record === undefined || !bindings.hasCode(record)) return false
+  const actor = { record, binding: bindings.of(record) }
+  return retriedTasks(record).some(
+    ({ cause, invocation, task }) =>
+      isInProblem(cause, problem) && isStuckCall(actor, invocation, task, clock.now()),
+  )
+}

@@ -1,0 +1,174 @@
+/**
+ * Accepts or refuses an operator's settlement (step/settled-calls.ts), and pauses a call before a worker can claim it under an old key.
+ * A record does not say whether a ready attempt has begun, so the step alone cannot decide.
+ *
+ * Invariant: no attempt of a call begins between the step of its settlement and the end of that commit.
+ */
+
+import { type ErrorValue, PerdureError } from '../../../../actors/errors/errors.js'
+import { isBuiltIn } from '../../../../actors/model/address.js'
+import type { Command, InvocationToken, OperationOf } from '../../../../actors/model/command.js'
+import { type ActorRecord, type Invocation, invocationIn, taskAt } from '../../../../actors/model/record.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
+import type { ActivityRunner } from '../dispatch/activity-runner.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+import { reportCommand, taskNameOf } from '../step/attempt-commands.js'
+import { taskFor } from '../step/attempt-operations.js'
+import { holdIfRoom } from '../step/held-commands.js'
+import { activityOf } from '../step/policies.js'
+import { repetition } from '../step/recent-commands.js'
+import { heldFailure } from '../step/settled-calls.js'
+import type { StepDeps } from '../step/step-result.js'
+import type { Extension, Steps } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { refuse } from './unapplied.js'
+
+const NAMED_CALLS_MAX = 5
+const RUNNING =
+  'an attempt is running, and may still succeed: try again, or quarantine the actor so that no further one begins'
+
+export class Settlements implements Extension {
+  readonly #options: ShardOptions
+  readonly #runner: ActivityRunner
+  readonly #scanAgain: () => void
+
+  /** @param scanAgain dispatches the attempts of all records again */
+  constructor(options: ShardOptions, runner: ActivityRunner, scanAgain: () => void) {
+    this.#options = options
+    this.#runner = runner
+    this.#scanAgain = scanAgain
+  }
+
+  intercept(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
+    if (command.kind !== 'operator') return false
+    const { order: operation, target: actorId } = command
+    if (operation.type === 'claim' && operation.leaseMs !== undefined)
+      this.#pauseIfExpired(command, operation.token, steps)
+    if (operation.type !== 'settle') return false
+    const { open } = steps
+    steps.prepare(command)
+    const actor = open.tryActor(actorId)
+    if (actor === undefined || repetition(actor, command, open.olderId) !== undefined) return false
+    const why = this.#whyNot(actor, operation) ?? faultOf(actor, command, open.stepDeps())
+    if (why === undefined) return false
+    const message = `${actorId}: '${operation.call}' was not settled: ${why}`
+    refuse(open, command, delivery, new PerdureError('NotHandled', message, { actorId }), false)
+    return true
+  }
+
+  tookEffect(command: Command, _: unknown, open: OpenCommit): void {
+    if (command.kind !== 'operator' || command.order.type !== 'settle') return
+    const { record } = open.actor(command.target)!
+    const invocation = itemIn(record.invocations, command.order.call)
+    if (invocation !== undefined)
+      this.#runner.settling.set(
+        taskNameOf(tokenIn(record, invocation, command.order.item ?? 0)),
+        open.position,
+      )
+  }
+
+  committed(_: unknown, open: OpenCommit): void {
+    const { settling } = this.#runner
+    if (settling.size > 0)
+      for (const [name, position] of settling) if (position <= open.position) settling.delete(name)
+  }
+
+  rolledBack(): void {
+    if (this.#runner.settling.size > 0) this.#scanAgain()
+    this.#runner.settling.clear()
+  }
+
+  /** The claim is then dropped. An attempt that this process claims for itself is checked by the runner. */
+  #pauseIfExpired(claim: Command, token: InvocationToken, steps: Steps): void {
+    const actor = steps.open.tryActor(token.actor)
+    const task = actor && taskFor(actor.record, token)
+    if (actor === undefined || task?.state !== 'offered') return
+    const invocation = invocationIn(actor.record.invocations, token)!
+    const source = activityOf(actor.binding.logic, invocation)
+    const instead =
+      source && this.#runner.keyExpiry.before({ token, invocation, task, source }, steps.open.now)
+    if (instead?.type === 'pauseCall') steps.take(reportCommand(instead, claim.trace))
+  }
+
+  #whyNot(actor: ActorInstance, { call, item, since, as }: OperationOf<'settle'>): string | undefined {
+    const { record } = actor
+    if (record.status !== 'active') return 'the actor has ended'
+    const invocation = itemIn(record.invocations, call)
+    if (invocation === undefined) return `no pending call has that id${pendingIds(record)}`
+    if ((since ?? invocation.startedAt) !== invocation.startedAt)
+      return 'that call has ended, and a later one has its id'
+    const source = activityOf(actor.binding.logic, invocation)
+    // An actor that no longer fits its code has no sources, but only activities have keys.
+    if ((source ?? invocation.keyHashes) === undefined)
+      return 'it waits for another actor, and is no activity'
+    if (as !== 'failed' && (source?.isInternal || isBuiltIn(record.address)))
+      return 'a model call, or another call that Perdure makes itself, can only be failed'
+    if (invocation.isStopping || invocation.repeats !== undefined) return 'it is being stopped or repeated'
+    const count = invocation.tasks.length
+    if (item === undefined ? count !== 1 : item >= count)
+      return `'item' must be the index of one of its ${count} items`
+    return this.#whyBusy(record, invocation, item ?? 0)
+  }
+
+  #whyBusy(record: ActorRecord, invocation: Invocation, index: number): string | undefined {
+    const { state, away, dueAt = 0, lease } = taskAt(invocation, index)!
+    const { clock, time, isGone } = this.#options
+    switch (state) {
+      case 'done':
+      case 'failed':
+      case 'parked':
+        return heldFailure(record, invocation, index) ? undefined : 'it has its outcome already'
+      case 'elsewhere':
+        if (time !== 'event' && dueAt <= clock.now()) return undefined
+        return lease === undefined
+          ? "its attempt was handed off: end that by its token, with 'perdure done'"
+          : RUNNING
+      default: {
+        const runs = away
+          ? isGone?.(away) === false
+          : this.#runner.hasBegun(tokenIn(record, invocation, index))
+        return runs ? RUNNING : undefined
+      }
+    }
+  }
+}
+
+function tokenIn(
+  { address, incarnation }: ActorRecord,
+  invocation: Invocation,
+  task: number,
+): InvocationToken {
+  const { id, epoch } = invocation
+  return { actor: address, incarnation, id, epoch, task, attempt: taskAt(invocation, task)!.attempt }
+}
+
+function pendingIds({ invocations }: ActorRecord): string {
+  const ids = itemsOf(invocations)
+    .slice(0, NAMED_CALLS_MAX)
+    .map(({ id }) => `'${id}'`)
+  return ids.length === 0 ? '' : ` (pending: ${ids.join(', ')})`
+}
+
+/** Tries the settlement on a copy of the actor, since a result of the wrong shape would suspend it for good. */
+function faultOf({ record, binding }: ActorInstance, command: Command, deps: StepDeps): string | undefined {
+  const settled = applyCommand(revive(record, binding), command, deps)
+  if (settled.kind !== 'applied') return undefined
+  const [result] = settled.released
+  if (result === undefined) return settled.thrown?.message
+  const { quarantine, ...released } = settled.instance.record
+  if (quarantine !== undefined && !holdIfRoom(settled.instance, result, deps))
+    return 'its record has no room for the outcome'
+  const tried = binding.hasNoCode ? undefined : applyCommand(revive(released, binding), result, deps)
+  const error = tried?.kind === 'applied' ? (tried.thrown ?? asBug(tried.endedIn)) : undefined
+  // The bug that has suspended the actor says nothing about this outcome.
+  if (error === undefined || error.message === quarantine?.suspension?.error.message) return undefined
+  return `the actor's code throws on that outcome: ${error.name}: ${error.message}`
+}
+
+/** Under the deprecated names, a bug ends a workflow instead of failing its step. */
+function asBug(error: ErrorValue | undefined): ErrorValue | undefined {
+  return error?.name === 'TypeError' || error?.name === 'ReferenceError' ? error : undefined
+}

@@ -1,0 +1,92 @@
+/** Finds the calls that need an operator, because they are stuck or paused, and limits how often they are reported. */
+
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { InvocationToken } from '../../../../actors/model/command.js'
+import { policyFor } from '../../../../actors/model/edition-policy.js'
+import { causeOf, FAMILY_MESSAGES_MAX, familyOf } from '../../../../actors/model/problem.js'
+import {
+  callNameOf,
+  type Invocation,
+  invocationIn,
+  type Task,
+  taskAt,
+} from '../../../../actors/model/record.js'
+import { STUCK_MS, settleCommandLine } from '../../../../actors/model/settlement.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import { type ActorWork, policyOf } from '../step/lost-attempts.js'
+import type { Extension } from './extension.js'
+import type { FailureReport } from './failure-report.js'
+import type { OpenCommit } from './open-commit.js'
+
+const QUIET_MS = 3_600_000
+const FAMILIES_MAX = 1_000
+
+const MESSAGES = {
+  stuck:
+    'a call is stuck: it still fails after 15 minutes. Fix the cause, or settle it. If its service forgets idempotency keys, set retry.pauseAfterMs',
+  paused: 'a call is paused: check whether it has taken effect, and settle it',
+}
+
+/** A single failure does not count, however long its attempt took. */
+export function isStuckCall(actor: ActorWork, invocation: Invocation, task: Task, now: number): boolean {
+  if (task.attempt <= 2 || now - (task.keySince ?? invocation.startedAt) < STUCK_MS) return false
+  const policy = policyOf(actor, invocation)
+  if (policy === undefined || Number.isFinite(invocation.deadlineAt)) return false
+  return !Number.isFinite(policyFor(policy, actor.binding.edition).attempts)
+}
+
+export const stuckCalls: Extension = {
+  tookEffect(command, seq, open) {
+    if (command.kind === 'operator' && command.order.type === 'pauseCall')
+      addReport('paused', command.order.token, open, seq)
+  },
+  committed({ entries }, open) {
+    if (open.failures.length === 0) return
+    for (const { command, seq } of entries)
+      if (command.kind === 'result' && command.outcome.status === 'error')
+        addReport('stuck', command.token, open, seq, command.outcome.stack)
+  },
+}
+
+function addReport(
+  kind: keyof typeof MESSAGES,
+  token: InvocationToken,
+  open: OpenCommit,
+  seq?: number,
+  stack?: string,
+): void {
+  const { actor: address, attempt } = token
+  const actor = open.instances.get(address)
+  const invocation = actor && invocationIn(actor.record.invocations, token)
+  const task = invocation && taskAt(invocation, token.task)
+  if (actor === undefined || invocation === undefined || task?.error === undefined) return
+  if (kind === 'stuck' && !(task.attempt > attempt && isStuckCall(actor, invocation, task, open.now))) return
+  const activity = invocation.src
+  const fields = { activity, command: settleCommandLine(address, callNameOf(invocation, token.task)) }
+  const report: FailureReport = { kind, address, seq, activity, attempt, error: { ...task.error, stack } }
+  open.failures.push({ ...report, message: MESSAGES[kind], fields })
+}
+
+/** Lets one report of each problem through in an hour. The shards of a process share it. */
+export class HourlyReports {
+  /** By family and problem, when it was last reported. */
+  readonly #reported = new BoundedMap<string, Map<string, number>>(FAMILIES_MAX)
+
+  admits(
+    kind: 'stuck' | 'paused',
+    address: Address,
+    activity: string | undefined,
+    error: ErrorValue,
+    now: number,
+  ): boolean {
+    const cause = causeOf(kind === 'stuck' ? 'retrying' : kind, address, activity, error)
+    const { id } = familyOf(cause)
+    const family = this.#reported.get(id) ?? this.#reported.keep(id, new Map())
+    for (const [problem, at] of family) if (now - at >= QUIET_MS) family.delete(problem)
+    // A family with more messages is shown as one problem.
+    if (family.has(cause.id) || family.size >= FAMILY_MESSAGES_MAX) return false
+    family.set(cause.id, now)
+    return true
+  }
+}

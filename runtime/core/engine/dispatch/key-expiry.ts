@@ -1,0 +1,92 @@
+/**
+ * Decides just before an attempt whether its idempotency key is too old, by the present code and the real clock. A queue, a quarantine
+ * or a stopped process may have delayed the attempt for days.
+ *
+ * The start of an attempt is usually not recorded, so the age of a key counts from the start of its invocation. Where that would be
+ * wrong, the operation `useKey` or a claim stores the time in the task.
+ *
+ * Invariant: in doubt a key counts as older than it is.
+ */
+
+import { isBuiltIn } from '../../../../actors/model/address.js'
+import type { InvocationToken, OperationOf } from '../../../../actors/model/command.js'
+import { policyFor } from '../../../../actors/model/edition-policy.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActivitySource } from '../../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../../actors/model/record.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+
+/** A first attempt that begins within this time counts from the start of its invocation. */
+const PROMPT_MS = 60_000
+const NEVER = Number.POSITIVE_INFINITY
+
+interface KeyedCall {
+  readonly token: InvocationToken
+  readonly invocation: Invocation
+  readonly task: Task
+  readonly source: ActivitySource
+}
+
+export class KeyExpiry {
+  readonly #options: ShardOptions
+  /** An earlier process may have begun the attempts that were ready at this position. */
+  readonly #ownedFrom: number
+
+  constructor(options: ShardOptions) {
+    this.#options = options
+    this.#ownedFrom = options.journal.position
+  }
+
+  /** The operation that takes the place of the attempt. After `useKey` the attempt is dispatched again. */
+  before(call: KeyedCall, now: number): OperationOf<'pauseCall' | 'useKey'> | undefined {
+    const { token, task, invocation } = call
+    if (task.keySince === NEVER) return { type: 'useKey', token, since: now }
+    if (
+      (call.source.policy.pauseAfterMs ?? this.#options.limits.pauseAfterMs) === NEVER ||
+      !this.#mayStore(token)
+    )
+      return undefined
+    const limitMs = this.#limitMs(call.source)
+    if (limitMs === NEVER) return undefined
+    const since = this.#usedSince(call)
+    if (since === undefined)
+      return invocation.tasks.length > 1 || this.#isLate(call, now)
+        ? { type: 'useKey', token, since: now }
+        : undefined
+    // An attempt that a stop has interrupted keeps its number, so a permission ends with its process.
+    const isAllowed = task.allowed?.attempt === token.attempt && task.allowed.position > this.#ownedFrom
+    return now - since < limitMs || isAllowed ? undefined : { type: 'pauseCall', token }
+  }
+
+  /** Also without a limit, a failing call needs its time: to count as stuck, and for a limit that a deploy adds. */
+  afterFailure(call: KeyedCall, begunAt: number): OperationOf<'useKey'> | undefined {
+    if (!this.#mayStore(call.token) || this.#usedSince(call) !== undefined) return undefined
+    const isNeeded = this.#isLate(call, begunAt) || this.#limitMs(call.source) !== NEVER
+    return isNeeded ? { type: 'useKey', token: call.token, since: begunAt } : undefined
+  }
+
+  #limitMs({ policy, isInternal }: ActivitySource): number {
+    if (policy.once || isInternal) return NEVER
+    // The defaults of the second edition have no end, so they show whether the user has set one.
+    const { attempts, overallMs } = policyFor(policy, 2)
+    return (
+      policy.pauseAfterMs ??
+      (Math.min(attempts, overallMs) === NEVER ? this.#options.limits.pauseAfterMs : NEVER)
+    )
+  }
+
+  /** Undefined if no attempt has begun, or in event time if none was recorded. */
+  #usedSince({ task, invocation: { position, startedAt, tasks } }: KeyedCall): number | undefined {
+    if (task.keySince !== undefined || this.#options.time === 'event') return task.keySince
+    const isInherited = position <= this.#ownedFrom && tasks.length === 1 && task.state !== 'offered'
+    return task.attempt > 1 || isInherited ? startedAt : undefined
+  }
+
+  #isLate({ invocation }: KeyedCall, at: number): boolean {
+    return this.#options.time === 'event' || at - invocation.startedAt > PROMPT_MS
+  }
+
+  #mayStore({ actor }: InvocationToken): boolean {
+    return (this.#options.format?.() ?? CURRENT_FORMAT) >= FORMAT_OF.settledCalls && !isBuiltIn(actor)
+  }
+}

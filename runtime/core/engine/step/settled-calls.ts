@@ -1,0 +1,134 @@
+/**
+ * The steps that pause a call and settle it. Both are operations, so a replay needs neither the clock nor the options that led to them.
+ * commit/settlements.ts decides whether a settlement is accepted.
+ *
+ * `done` and `failed` become an ordinary result, which is stepped next, or held during a quarantine. Until then the task is parked.
+ */
+
+import type { ErrorValue } from '../../../../actors/errors/errors.js'
+import { withListedClass } from '../../../../actors/errors/listed-class.js'
+import { NonRetryableError } from '../../../../actors/errors/non-retryable.js'
+import type {
+  Command,
+  Failure,
+  OperationOf,
+  Outcome,
+  ResultCommand,
+} from '../../../../actors/model/command.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { ActorRecord, Invocation, Task } from '../../../../actors/model/record.js'
+import { defined } from '../../../../actors/util/defined.js'
+import { required } from '../../../../actors/util/invariant.js'
+import { itemIn } from '../../../../actors/util/shared-list.js'
+import { isStopping } from './apply-result.js'
+import { idempotencyKeyOf, resultOf, SETTLED } from './attempt-commands.js'
+import { taskFor } from './attempt-operations.js'
+import { type Draft, invocationOf, replaceTask, taskOf, tokenOf } from './draft.js'
+import { numberOfHash, shortHash } from './key-hashes.js'
+import { activityOf } from './policies.js'
+
+const INTERRUPTED: ErrorValue = {
+  name: 'OutcomeUnknown',
+  code: 'OutcomeUnknown',
+  message: 'an earlier attempt may have taken effect',
+}
+
+export function canUseKey(record: ActorRecord, { token }: OperationOf<'useKey'>): boolean {
+  const task = taskFor(record, token)
+  return task !== undefined && !Number.isFinite(task.keySince)
+}
+
+export function useKey(draft: Draft, { token, since }: OperationOf<'useKey'>): void {
+  const invocation = invocationOf(draft, token)
+  draft.mayUse(FORMAT_OF.settledCalls)
+  replaceTask(draft, invocation, token.task, { ...taskOf(invocation, token.task), keySince: since })
+}
+
+export function canPause(record: ActorRecord, { token, error }: OperationOf<'pauseCall'>): boolean {
+  const state = taskFor(record, token)?.state
+  if (error !== undefined) return state === 'parked'
+  return (state === 'ready' || state === 'started' || state === 'offered') && !isStopping(record, token)
+}
+
+export function pause(draft: Draft, { token, error }: OperationOf<'pauseCall'>): void {
+  const invocation = invocationOf(draft, token)
+  const task = withoutAttempt(taskOf(invocation, token.task))
+  draft.mayUse(FORMAT_OF.settledCalls)
+  replaceTask(draft, invocation, token.task, {
+    ...task,
+    state: 'paused',
+    error: error ?? task.error ?? INTERRUPTED,
+  })
+}
+
+export function settle(draft: Draft, { call, item = 0, as, reason, result }: OperationOf<'settle'>): void {
+  const { record } = draft
+  const invocation = required(itemIn(record.invocations, call), 'a call that is settled is pending')
+  const task = afterLastAttempt(draft, invocation, item)
+  draft.mayUse(FORMAT_OF.settledCalls)
+  if (as === 'done' || as === 'failed') {
+    const output = activityOf(draft.binding.logic, invocation)?.settledOutput?.(result, task.input) ?? result
+    const outcome: Outcome = as === 'done' ? { status: 'done', output } : failureOf(reason, task)
+    const command = resultOf(tokenOf(draft, invocation, item, task.attempt), outcome, draft.trace)
+    replaceTask(draft, invocation, item, { ...task, state: 'parked' })
+    draft.released = [{ ...command, commandId: command.commandId + SETTLED }]
+    return
+  }
+  replaceTask(draft, invocation, item, {
+    ...task,
+    ...(task.state !== 'queued' && { state: 'waiting', dueAt: record.at }),
+    ...(as === 'sameKey'
+      ? { allowed: { attempt: task.attempt, position: record.position } }
+      : { key: nextKey(idempotencyKeyOf(record, invocation, item)), keySince: Number.POSITIVE_INFINITY }),
+  })
+}
+
+/** It derives from the old key, so the same decision after a restore gives the same key. */
+function nextKey(key: string): string {
+  return key.replace(/\d+$/, String(numberOfHash(shortHash([key]))))
+}
+
+function failureOf(message: string, { error: cause }: Task): Failure {
+  const error = { name: 'NonRetryableError', code: 'FailedByOperator', message, ...defined({ cause }) }
+  return { status: 'error', error: withListedClass(error, new NonRetryableError()), retry: false }
+}
+
+/** A quarantine holds the failure of an attempt, and leaves one that was lost or has timed out in the record. This ends such an attempt. */
+function afterLastAttempt({ record }: Draft, invocation: Invocation, index: number): Task {
+  const task = taskOf(invocation, index)
+  const failure = heldFailure(record, invocation, index)
+  const { quarantine } = record
+  if (failure !== undefined && quarantine !== undefined)
+    record.quarantine = { ...quarantine, held: quarantine.held.filter(held => held !== failure) }
+  else if (task.state !== 'elsewhere' && task.away === undefined) return withoutAttempt(task)
+  const { error, heartbeat } = failure?.outcome ?? {}
+  return { ...withoutAttempt(task), attempt: task.attempt + 1, ...defined({ error, heartbeat }) }
+}
+
+type FailedResult = ResultCommand & { readonly outcome: Failure }
+
+/** The held result of a task, if another attempt may follow it. */
+export function heldFailure(
+  { quarantine }: ActorRecord,
+  invocation: Invocation,
+  index: number,
+): FailedResult | undefined {
+  const { attempt } = taskOf(invocation, index)
+  return quarantine?.held.find((held: Command): held is FailedResult => {
+    if (held.kind !== 'result' || held.outcome.status !== 'error' || !held.outcome.retry) return false
+    return (
+      held.token.epoch === invocation.epoch && held.token.task === index && held.token.attempt === attempt
+    )
+  })
+}
+
+function withoutAttempt({
+  dueAt: _,
+  endsAt: __,
+  lease: ___,
+  away: ____,
+  allowed: _____,
+  ...task
+}: Task): Task {
+  return task
+}

@@ -1,0 +1,112 @@
+/** `perdure settle` and `perdure problems settle`: end or repeat one call, or all calls of a problem. */
+import { Argument, Command } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import { type Called, pagesOfCalls, settleAll } from '../../../../actors/contract/settle-problem.js'
+import { InvalidEventError, PerdureError } from '../../../../actors/errors/errors.js'
+import { type Address, addressOf } from '../../../../actors/model/address.js'
+import { kindOfProblem } from '../../../../actors/model/problem.js'
+import { type CallName, SETTLED_AS, type Settlement } from '../../../../actors/model/settlement.js'
+import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
+import { address, json, nonEmpty, parseInteger } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { printReceipt } from '../output/text.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
+
+interface Flags extends SourceFlags, Omit<CallName, 'call'> {
+  readonly result?: { readonly value: unknown }
+}
+
+function withOutcome(command: Command): Command {
+  return command
+    .addArgument(
+      new Argument('<outcome>', 'end it, or repeat it under an idempotency key').choices(SETTLED_AS),
+    )
+    .argument('<reason>', 'recorded in the history and the audit log', nonEmpty)
+}
+
+export function settleCommand(): Command {
+  const command = new Command('settle')
+    .summary('end or repeat a call that is stuck or paused')
+    .description(
+      'End a call as done or failed, or repeat it under the same idempotency key or a new one. Check first whether it has taken ' +
+        "effect. It is refused while an attempt runs. A model call or a consumer's event can only be failed.",
+    )
+    .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
+    .argument('<call>', "its id, as 'perdure get' shows it", nonEmpty)
+    // Commander would turn a bare null into an empty string.
+    .option('--result <json>', 'with done: what the call returns', text => ({ value: json(text) }))
+    .option('--item <index>', 'the item of an each', parseInteger)
+    .option('--since <ms>', 'when the call began, so that a later one with its id is refused', Number)
+    .action(settle)
+  return withHelp(withSourceOptions(withOutcome(command)), [
+    `settle order/o-1 refund done 'refunded by hand'`,
+    `settle order/o-1 charge done 'was charged' --result '{"receipt":"r-1"}'`,
+    `settle order/o-1 charge newKey 'was not charged'`,
+  ])
+}
+
+async function settle(
+  actor: Address,
+  call: string,
+  as: Settlement['as'],
+  reason: string,
+  flags: Flags,
+): Promise<void> {
+  const { item, since, result } = flags
+  const receipt = await withApi(flags, api =>
+    api.settle({ address: actor, call, as, reason, item, since, result: result?.value }),
+  )
+  printReceipt(receipt, `'${call}' of ${actor} is settled`, flags)
+}
+
+export function settleProblemCommand(): Command {
+  const command = new Command('settle')
+    .summary('end or repeat all calls of a problem')
+    .description(
+      "Settle each retrying or paused call of a problem as 'perdure settle' does, but without a result. Exits with 1 if any is left.",
+    )
+    .argument('<problem>', `the problem's id, or ${GROUP_TYPE}/NAME for the stuck events of a consumer group`)
+    .action(settleProblem)
+  return withHelp(withSourceOptions(withOutcome(command)), [
+    `problems settle retrying-3fa85f645717-9c1d22e07b4a failed 'card declined'`,
+  ])
+}
+
+async function settleProblem(
+  id: string,
+  as: Settlement['as'],
+  reason: string,
+  flags: SourceFlags,
+): Promise<void> {
+  const summary = await withApi(flags, api =>
+    settleAll(callsOf(id, api), call => api.settle({ ...call, as, reason })),
+  )
+  const { settled, left, refusals } = summary
+  if (settled + left === 0)
+    throw new PerdureError(
+      'NotFound',
+      `no call has the problem ${id}: 'perdure problems' lists the current ones`,
+    )
+  if (left > 0) process.exitCode = exitCodes.no
+  if (flags.json) return printJson(summary)
+  printLine(`${settled} settled, ${left} left`)
+  for (const refusal of refusals) printError(refusal)
+}
+
+async function* callsOf(id: string, api: Api): AsyncGenerator<readonly Called[]> {
+  if (id.startsWith(`${GROUP_TYPE}/`)) {
+    const { consumerGroups = [] } = await api.problems({})
+    const group = consumerGroups.find(({ name }) => addressOf(GROUP_TYPE, name) === id)
+    return yield [{ address: id, calls: group?.stuck?.map(call => ({ call })) }]
+  }
+  const kind = kindOfProblem(id)
+  if (kind !== 'retrying' && kind !== 'paused')
+    throw new InvalidEventError(
+      id,
+      'a problem of retrying or paused calls',
+      "another kind: use 'problems retry'",
+    )
+  yield* pagesOfCalls(id, request => api.problemMembers(request))
+}
