@@ -59,7 +59,7 @@ export function WhyLine({ actor: { id } }: { actor: ActorView }) {
   )
   return (
     <Line tone={isStuck(kind) ? 'warning' : 'neutral'} icon={isStuck(kind) ? 'alert' : 'clock'} title={title}>
-      {kind === 'retry' && actor !== id && <LastError address={actor} />}
+      {(kind === 'retry' || kind === 'pausedCall') && actor !== id && <LastError address={actor} />}
     </Line>
   )
 }

@@ -190,9 +190,10 @@ function headingOf({ id, value, status, version, seq, at, pending, quarantine, s
           ) : (
             <Badge tone="warning">Quarantined</Badge>
           ))}
-        {pending?.some(work => work.error !== undefined && work.state !== 'parked') && (
-          <Badge tone="warning">Retrying</Badge>
-        )}
+        {pending?.some(work => work.state === 'paused') && <Badge tone="danger">Call paused</Badge>}
+        {pending?.some(
+          work => work.error !== undefined && work.state !== 'parked' && work.state !== 'paused',
+        ) && <Badge tone="warning">Retrying</Badge>}
       </>
     ),
     description: (

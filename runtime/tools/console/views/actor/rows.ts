@@ -22,6 +22,7 @@ export const OUTCOMES: Readonly<
   Record<(TimelineRow | TimelineAttempt)['status'], { label: string; tone: Tone }>
 > = {
   running: { label: 'Running', tone: 'info' },
+  paused: { label: 'Paused', tone: 'danger' },
   waiting: { label: 'Retrying', tone: 'warning' },
   queued: { label: 'Queued', tone: 'info' },
   done: { label: 'Done', tone: 'success' },

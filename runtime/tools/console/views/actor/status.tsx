@@ -14,6 +14,7 @@ import { Icon, type IconName } from '../../ui/icon.js'
 import { ActionError } from '../../ui/states.js'
 import { ActorLink, Ago, Countdown, formatCount, plural, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
+import { settleCall } from '../settle.js'
 import { usePast } from './entry.js'
 import { release, resume } from './operations.js'
 import { RevisionDialog } from './revision.js'
@@ -172,6 +173,7 @@ const STEP_TEXTS: Readonly<Record<PendingView['state'], string>> = {
   waiting: 'has failed',
   elsewhere: 'is running on a worker, or waits to be completed by its token',
   queued: 'is queued for a worker or a limit',
+  paused: 'is paused until you settle it',
   parked: 'has a result that the actor could not apply',
 }
 
@@ -210,7 +212,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       </div>
     </>
   )
-  const actions = isWaiting ? (
+  const usual = isWaiting ? (
     <Button
       verb="retry"
       variant="primary"
@@ -223,8 +225,22 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
   ) : (
     state === 'parked' && actor.quarantine === undefined && <DeadLetterLink address={actor.id} />
   )
+  const actions = (
+    <>
+      {step.actor === undefined && (state !== 'parked' || actor.quarantine !== undefined) && (
+        <Button
+          verb="settle"
+          {...(state === 'paused' && { variant: 'primary' })}
+          onClick={() => settleCall(actor.id, { call: id, item: task, since })}
+        >
+          Settle
+        </Button>
+      )}
+      {usual}
+    </>
+  )
   const hasBody = error !== undefined || heartbeat !== undefined
-  const tone = state === 'parked' ? 'danger' : error === undefined ? 'info' : 'warning'
+  const tone = state === 'parked' || state === 'paused' ? 'danger' : error === undefined ? 'info' : 'warning'
   return (
     <Line tone={tone} icon={tone === 'info' ? 'bolt' : 'alert'} title={title} actions={actions}>
       {hasBody && (

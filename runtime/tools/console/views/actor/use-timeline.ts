@@ -81,7 +81,7 @@ export function useTimeline(address: string, lastSeq: number, selected: number |
 }
 
 export function isOpen({ status }: TimelineRow | TimelineAttempt): boolean {
-  return status === 'running' || status === 'waiting' || status === 'queued'
+  return status === 'running' || status === 'waiting' || status === 'paused' || status === 'queued'
 }
 
 function joined(earlier: Timeline, later: Timeline): Timeline {

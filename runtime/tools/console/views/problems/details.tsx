@@ -14,6 +14,7 @@ import { Loaded, messageOf } from '../../ui/states.js'
 import { ActorLink, Ago, addressText, Countdown, Text } from '../../ui/text.js'
 import { ErrorDetails, Json } from '../../ui/values.js'
 import { type Column, Table } from '../../ui/view.js'
+import { SettleAll, settleCall } from '../settle.js'
 import { RetryEffect } from './retry-all.js'
 
 const PAGE_ROWS = 5
@@ -41,8 +42,13 @@ export function ProblemDetails({ problem }: { problem: ProblemView }) {
             <a href={href.find({ type: problem.type, problem: problem.id })}>Open in Find</a>
           </p>
         )}
-        <h2>If you retry all</h2>
+        <h2>{problem.kind === 'paused' ? 'What to do' : 'If you retry all'}</h2>
         <RetryEffect problem={problem} actorsMax={PREVIEW_ACTORS} />
+        {problem.kind === 'retrying' && (
+          <p>
+            <SettleAll problem={problem} />
+          </p>
+        )}
       </div>
     </div>
   )
@@ -60,7 +66,13 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
   const [positions, setPositions] = useState<readonly string[]>([])
   const query = useQuery(
     'problemMembers',
-    { id, type, after: positions.at(-1), limit: PAGE_ROWS + 1 },
+    {
+      id,
+      type,
+      after: positions.at(-1),
+      limit: PAGE_ROWS + 1,
+      ...(kind === 'paused' && { withCalls: true }),
+    },
     { keepsPrevious: true },
   )
   const commands = useCommands()
@@ -88,7 +100,10 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
         </>
       ),
     },
-    kind !== 'retrying' && { title: 'Failed', cell: ({ at }) => <Ago at={at} /> },
+    kind !== 'retrying' && {
+      title: kind === 'paused' ? 'Paused' : 'Failed',
+      cell: ({ at }) => <Ago at={at} />,
+    },
     kind === 'retrying' && {
       title: 'Attempt',
       isNumber: true,
@@ -99,26 +114,37 @@ function Members({ problem: { id, type, kind, count, example } }: { problem: Pro
       title: 'Next attempt',
       cell: ({ dueAt }) => (dueAt === undefined ? 'running' : <Countdown to={dueAt} />),
     },
-    kind !== 'failed' && {
+    kind === 'paused' && {
       title: 'Actions',
       isNumber: true,
-      cell: member => (
-        <span class="problem-actions">
-          {member.letter !== undefined && (
-            <Button isSmall variant="quiet" verb="dropDeadLetter" onClick={() => drop(member)}>
-              Drop
-            </Button>
-          )}
-          <Button
-            isSmall
-            verb={member.letter ? 'retryDeadLetter' : 'retry'}
-            onClick={() => retrying.run(member)}
-          >
-            Retry now
+      cell: ({ address, calls: [first] = [] }) =>
+        first && (
+          <Button isSmall verb="settle" onClick={() => settleCall(address, first)}>
+            Settle
           </Button>
-        </span>
-      ),
+        ),
     },
+    kind !== 'failed' &&
+      kind !== 'paused' && {
+        title: 'Actions',
+        isNumber: true,
+        cell: member => (
+          <span class="problem-actions">
+            {member.letter !== undefined && (
+              <Button isSmall variant="quiet" verb="dropDeadLetter" onClick={() => drop(member)}>
+                Drop
+              </Button>
+            )}
+            <Button
+              isSmall
+              verb={member.letter ? 'retryDeadLetter' : 'retry'}
+              onClick={() => retrying.run(member)}
+            >
+              Retry now
+            </Button>
+          </span>
+        ),
+      },
   ]
   return (
     <div class="stack">

@@ -11,6 +11,15 @@ export const KINDS = {
     effect:
       'The next attempt of each starts now, without waiting for its backoff. It counts toward the limit of attempts.',
   },
+  paused: {
+    title: 'Paused calls',
+    badge: 'Paused',
+    tone: 'danger',
+    unit: 'actor',
+    meaning: 'Wait until you settle them',
+    effect:
+      'Another attempt could take effect twice, so none begins by itself. Look each call up at its service, and settle it.',
+  },
   suspended: {
     title: 'Suspended actors',
     badge: 'Suspended',

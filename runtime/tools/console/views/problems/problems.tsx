@@ -13,6 +13,7 @@ import { TypeSelect } from '../../ui/select.js'
 import { Empty, Loaded, Notice } from '../../ui/states.js'
 import { Ago, formatCount, plural, Text } from '../../ui/text.js'
 import { Card, View } from '../../ui/view.js'
+import { FailStuckEvents, SettleAll } from '../settle.js'
 import { UnservedQueues } from '../why.js'
 import { ProblemDetails } from './details.js'
 import { hasFailedTasks, hasFailedUndos, KINDS, type Kind, skipsTicks } from './kinds.js'
@@ -41,7 +42,7 @@ export function ProblemsView() {
             {consumerGroups?.map(group => (
               <Notice key={group.name} tone={group.isFull ? 'danger' : 'warning'}>
                 The consumer group <Text>{stuckGroupText(group)}</Text>. The log of its consumers has the
-                errors.
+                errors. {group.stuck && <FailStuckEvents group={group} />}
               </Notice>
             ))}
             {((queues ?? consumerGroups ?? sources) === undefined || problems.length > 0) && (
@@ -180,7 +181,11 @@ function Group({ problem, isOpen }: { problem: ProblemView; isOpen: boolean }) {
             </dd>
           </div>
         </dl>
-        {!skipsTicks(problem) && <RetryAll problem={problem} />}
+        {kind === 'paused' ? (
+          <SettleAll problem={problem} />
+        ) : (
+          !skipsTicks(problem) && <RetryAll problem={problem} />
+        )}
       </div>
       {isOpen && <ProblemDetails problem={problem} />}
     </li>
