@@ -164,7 +164,7 @@ test('each tick of a schedule keeps its keys, also at another position in the jo
     await rt.schedule('often', { cron: '*/10 * * * * *', start: parcel, overlap: 'allow' })
     await rt.advance('25s')
     assertRefolds(rt)
-    return keys
+    return [...keys]
   }
   const first = await keysOfTicks(false)
   assert.equal(new Set(first).size, 2)
