@@ -18,6 +18,7 @@ const article = defineWorkflow({
       type: 'summarizer',
       version: '1',
       model,
+      maxRetries: Infinity,
       instructions: 'You are the summarizer. Write one sentence.',
     }),
   },
@@ -29,6 +30,7 @@ const reviewer = defineAgent({
   type: 'reviewer',
   version: '1',
   model,
+  maxRetries: Infinity,
   instructions: 'You are the reviewer. Correct this summary.',
 })
 const digest = defineStore({

@@ -9,7 +9,13 @@ await using example = await setup()
 const { model, path } = example
 
 const desk = (type: string) =>
-  defineAgent({ type, version: '1', model, instructions: `You are the ${type} desk. Help the customer.` })
+  defineAgent({
+    type,
+    version: '1',
+    model,
+    maxRetries: Infinity,
+    instructions: `You are the ${type} desk. Help the customer.`,
+  })
 
 const ticket = defineWorkflow({
   type: 'ticket',
@@ -19,6 +25,7 @@ const ticket = defineWorkflow({
       type: 'router',
       version: '1',
       model,
+      maxRetries: Infinity,
       instructions: 'You are the router. Choose the desk for this request.',
       output: Output.object({ schema: z.object({ desk: z.enum(['billing', 'technical']) }) }),
     }),

@@ -7,7 +7,13 @@ await using example = await setup()
 const { model, path } = example
 
 const member = (type: string, task: string) =>
-  defineAgent({ type, version: '1', model, instructions: `You are the ${type}. ${task}` })
+  defineAgent({
+    type,
+    version: '1',
+    model,
+    maxRetries: Infinity,
+    instructions: `You are the ${type}. ${task}`,
+  })
 
 const project = defineWorkflow({
   type: 'project',

@@ -14,6 +14,7 @@ import type { Edition } from '../../actors/model/formats.js'
 import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
 import type {
   ActivityCall,
+  ActivitySource,
   ActorLogic,
   ReplayProblem,
   Source,
@@ -51,12 +52,12 @@ import { inPresentForm, modelCallFor, newerEvent, toolRecorderFor, transitionFor
 import { streamedParts } from './live-text.js'
 import { type Part, pageDefinition, pagesFrom } from './messages.js'
 import { callModel } from './model-call.js'
-import { REJECTED } from './model-error.js'
+import { DEFAULT_RETRIES, REJECTED } from './model-error.js'
 import { type Rules, TOOL_SOURCE } from './open-calls.js'
 import { checkedOptions } from './prepare-call.js'
 import { checkedSettings, MESSAGE_BYTES_MAX, type Settings } from './settings.js'
 import { type AgentData, noUsage, type OpenCall } from './state.js'
-import { ATTEMPT_MS, toolSource } from './tool-call.js'
+import { ATTEMPT_MS, checkApproved, toolSource } from './tool-call.js'
 import { activeWith, NEW_AGENT, type Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
 
@@ -293,10 +294,15 @@ class AgentActorLogic implements Logic {
   readonly reader = workflowReader
   readonly #workflow: Logic
   readonly #rules: Rules
+  readonly #model: ActivitySource
 
   constructor(rules: Rules, workflow: ActorLogic) {
     this.#workflow = workflow as Logic
     this.#rules = rules
+    const model = workflow.source('model') as ActivitySource
+    this.#model = Number.isFinite(rules.maxRetries)
+      ? model
+      : { ...model, policy: { ...model.policy, timeoutRetriesMax: DEFAULT_RETRIES } }
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {
@@ -343,8 +349,11 @@ class AgentActorLogic implements Logic {
 
   /** A tool that was removed from the settings still has a source, for the calls that are recorded. */
   #source(src: string): Source | undefined {
-    if (src === 'edit')
-      return { kind: 'activity', run: call => checkEdit(this.#rules, call), policy: activityPolicy() }
+    if (src === 'model') return this.#model
+    if (src === 'edit' || src === 'check') {
+      const check = src === 'edit' ? checkEdit : checkApproved
+      return { kind: 'activity', run: call => check(this.#rules, call), policy: activityPolicy() }
+    }
     const known = SOURCES.get(src) ?? this.#workflow.source(src)
     if (known !== undefined || !src.startsWith(TOOL_SOURCE)) return known
     return toolSource(this.#rules, src.slice(TOOL_SOURCE.length), toolRecorderFor)

@@ -28,6 +28,7 @@ const FILE_BYTES_MAX = 128 * 1024 * 1024
 const READ_AHEAD = 8
 
 const MESSAGE_TOO_LONG = "(This message is too long for the model's context window.)"
+const FILE_REFUSED = '(A file was attached here, which is no longer available.)'
 const RESULT_TOO_LONG = "The result is too long for the model's context window."
 
 /** A piece in the window. */
@@ -136,9 +137,23 @@ export class History {
     if (exception === 'omitted')
       return role === 'user' && next?.role === 'assistant' ? [{ type: 'text', text: MESSAGE_TOO_LONG }] : []
     if (exception === 'without-results') return parts.map(withoutResult)
+    if (exception === 'without-files')
+      return parts.map(part => (part.type === 'file' ? { type: 'text', text: FILE_REFUSED } : part))
     // A file that the provider refuses would make all later answers fail too.
     const wasRefused = role === 'user' && next?.role === 'user' && exception !== 'with-files'
     return wasRefused ? parts.filter(part => part.type !== 'file') : parts
+  }
+
+  /**
+   * Takes files out of the window, except those of its last piece: those of pieces with links, which expire, or else all.
+   * Returns whether it had any. `convert` must run again.
+   */
+  leaveOutOldFiles(): boolean {
+    const old = this.entries.slice(0, -1).filter(({ parts }) => parts.some(part => part.type === 'file'))
+    const linked = old.filter(({ parts }) => parts.some(isLinkedFile))
+    const left = (linked.length > 0 ? linked : old).map(({ number }) => [number, 'without-files'])
+    this.window = { ...this.window, exceptions: { ...this.window.exceptions, ...Object.fromEntries(left) } }
+    return left.length > 0
   }
 
   /** The provider's id for each of the agent's own call ids. */
@@ -233,6 +248,12 @@ function windowAt(
     ...(summary !== undefined && { summary }),
     ...(kept.length > 0 && { exceptions: Object.fromEntries(kept) }),
   }
+}
+
+function isLinkedFile(part: Part): boolean {
+  return (
+    part.type === 'file' && (part.providerReference !== undefined || !String(part.url).startsWith('data:'))
+  )
 }
 
 function withoutResult(part: Part): Part {

@@ -74,9 +74,11 @@ export interface Window {
   readonly summary?: string
   /**
    * By number. `omitted` and `without-results`: too long for the model. `with-files`: a message that got no answer, for another
-   * reason than a refusal by the provider.
+   * reason than a refusal by the provider. `without-files`: the provider has refused a later request with them; older members ignore that.
    */
-  readonly exceptions?: Readonly<Record<number, 'omitted' | 'without-results' | 'with-files'>>
+  readonly exceptions?: Readonly<
+    Record<number, 'omitted' | 'without-results' | 'with-files' | 'without-files'>
+  >
 }
 
 export interface ToolUpdate {

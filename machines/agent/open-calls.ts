@@ -3,8 +3,8 @@
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
-import { FORMAT_OF } from '../../actors/model/formats.js'
-import type { Effect } from '../../actors/model/logic.js'
+import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
+import type { Effect, StepContext } from '../../actors/model/logic.js'
 import { defined } from '../../actors/util/defined.js'
 import { required } from '../../actors/util/invariant.js'
 import { largestFileBytes } from './files.js'
@@ -77,14 +77,19 @@ export class OpenCalls {
     )
   }
 
-  startReady(): void {
+  startReady(context: StepContext): void {
     const { toolCallConcurrency = Number.POSITIVE_INFINITY, subAgents } = {
       ...this.#rules,
       ...answerOf(this.#data).prepared,
     }
     const free = toolCallConcurrency - this.open.filter(call => call.state === 'running').length
     const ready = this.open.filter(call => call.state === 'ready' && call.runner !== 'event')
-    for (const { toolCallId, toolName, runner } of ready.slice(0, Math.max(0, free))) {
+    for (const { toolCallId, toolName, runner, unchecked } of ready.slice(0, Math.max(0, free))) {
+      if (runner === 'actor' && unchecked !== undefined && mayUse(context, FORMAT_OF.checkedApprovals)) {
+        this.#effects.push({ type: 'invoke', id: toolCallId, src: 'check', input: { toolCallId } })
+        this.#change(toolCallId, { state: 'running', isChecking: true })
+        continue
+      }
       const { input } = this.#partOf(toolCallId)
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
       this.#effects.push(
@@ -152,6 +157,15 @@ export class OpenCalls {
     this.#decide(toolCallId, true, edit?.reason)
   }
 
+  #endCheck(toolCallId: string, checked: CheckedEdit): void {
+    if ('problem' in checked) return this.fail(toolCallId, checked.problem)
+    const before = this.#partOf(toolCallId)
+    this.#setParts(
+      this.#parts.map(part => (part === before ? ({ ...before, ...checked } as StoredToolPart) : part)),
+    )
+    this.#change(toolCallId, { state: 'ready', unchecked: undefined, isChecking: undefined })
+  }
+
   protected takeOutput({ toolCallId, errorText, output }: ToolOutput): void {
     if (typeof errorText === 'string') this.fail(toolCallId, errorText)
     else this.complete(toolCallId, output)
@@ -178,6 +192,7 @@ export class OpenCalls {
     const call = this.#find(toolCallId)
     if (call === undefined) return
     if (call.edit !== undefined) return this.#endEdit(call, result as CheckedEdit)
+    if (call.isChecking) return this.#endCheck(toolCallId, result as CheckedEdit)
     const isActivity = call.runner === 'execute'
     let output = isActivity ? (result as ToolResult).output : result
     if (isActivity) this.#addData((result as ToolResult).parts)

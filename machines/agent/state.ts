@@ -113,6 +113,10 @@ export interface OpenCall {
   readonly isDelivered?: boolean
   /** The format in which its activity was invoked. */
   readonly format?: number
+  /** Set if it has waited for an approval, so that its input is checked again. Older members preserve it. */
+  readonly unchecked?: Pick<StoredInput, 'schemaInput'>
+  /** Set while the activity `check` runs in place of its actor. */
+  readonly isChecking?: true
   /** An approval with another input, while the activity `edit` checks that. */
   readonly edit?: { readonly reason?: string }
   /** Why the last such input was refused. */

@@ -1,9 +1,11 @@
 /** One tool call as an activity. It is repeated only after a crash: as in the SDK, the model is told of errors and time-outs. */
+
 import { asSchema, getToolTimeoutMs, type ModelMessage, type ToolSet } from 'ai'
 import { normalize } from '../../actors/codec/codec.js'
 import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
 import { required } from '../../actors/util/invariant.js'
 import { activityPolicy } from '../invoke/activity-policy.js'
+import { approvedInput } from './approved-input.js'
 import { ownId } from './call-ids.js'
 import { Prompt } from './compaction.js'
 import { offeredTools } from './event-tools.js'
@@ -15,7 +17,7 @@ import { asJson, type Part, recordOf, toolPart } from './messages.js'
 import { modelOutput } from './model-messages.js'
 import { prepareCall, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
-import type { ToolInput, ToolResult } from './state.js'
+import type { CheckedEdit, ToolInput, ToolResult } from './state.js'
 import { errorText } from './step-parts.js'
 import { costOf } from './tokens.js'
 import { restoredInput } from './tool-input.js'
@@ -93,6 +95,20 @@ export async function lastStepOf(
   return { history, settings, parts, messages: prompt.messages(settings.tools) }
 }
 
+/** The activity `check`, for an approved call that an actor runs. */
+export async function checkApproved(given: Settings, call: ActivityCall): Promise<CheckedEdit> {
+  const { history, settings, parts } = await lastStepOf(given, call)
+  const { toolCallId } = call.input as ToolInput
+  const open = required(
+    history.answer.calls.find(call => call.toolCallId === toolCallId),
+    'a checked call is open',
+  )
+  return approvedInput(settings, open, { ...toolPart(parts, toolCallId) }).then(
+    input => ({ input }),
+    error => ({ problem: errorText(error) }),
+  )
+}
+
 async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecorder): Promise<unknown> {
   const { history, settings, parts, messages } = await lastStepOf(given, call)
   const { toolCallId, toolName, input } = call.input as ToolInput
@@ -115,9 +131,11 @@ async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecor
   const activeTools = recordOf(parts)?.activeTools ?? settings.activeTools
   try {
     const scope = { ...scopeOf(call, history), messages }
-    toolCall.input = await restoredInput(settings, toolName, { ...toolPart(parts, toolCallId), input })
-    const isRestored = history.answer.calls.some(call => call.toolCallId === toolCallId && call.isRestored)
-    const keyed = isRestored ? { ...toolCall, toolCallId: ownId(call.idempotencyKey) } : toolCall
+    const open = history.answer.calls.find(call => call.toolCallId === toolCallId)
+    const stored = { ...toolPart(parts, toolCallId), input }
+    if (open !== undefined) stored.input = await approvedInput(settings, open, stored)
+    toolCall.input = await restoredInput(settings, toolName, stored)
+    const keyed = open?.isRestored ? { ...toolCall, toolCallId: ownId(call.idempotencyKey) } : toolCall
     const output = await executeTool({ ...settings, activeTools }, call, keyed, scope, progress)
     const result = recorder.result(await endedCall(settings, toolCall, output, progress))
     await notifyEnd({ type: 'tool-result', output })

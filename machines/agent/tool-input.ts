@@ -21,11 +21,17 @@ export function inputAsJson(input: unknown): unknown {
   )
 }
 
-/** For a call that the SDK has parsed. It shows what the schema was given only in the chunk that asks for an approval. */
+/** For a call that the SDK has parsed. */
 export function storedInputOf(toolCall: TypedToolCall<ToolSet>): StoredInput {
-  const chunk = toUIMessageChunk({ type: 'tool-approval-request', approvalId: '', toolCall })
   const { input } = toolCall
-  return chunk && 'inputSchemaInput' in chunk ? storedInput(input, chunk.inputSchemaInput) : { input }
+  const given = schemaInputOf(toolCall)
+  return 'schemaInput' in given ? storedInput(input, given.schemaInput) : { input }
+}
+
+/** What the schema was given, if it has changed that. The SDK shows it only in the chunk that asks for an approval. */
+export function schemaInputOf(toolCall: TypedToolCall<ToolSet>): Pick<StoredInput, 'schemaInput'> {
+  const chunk = toUIMessageChunk({ type: 'tool-approval-request', approvalId: '', toolCall })
+  return chunk && 'inputSchemaInput' in chunk ? { schemaInput: chunk.inputSchemaInput } : {}
 }
 
 function isStorable(value: unknown): boolean {

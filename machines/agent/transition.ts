@@ -373,7 +373,7 @@ export class Transition {
     }
     // Activities read the pages.
     if (data.archive.storing.length > 0) return
-    if (answer.calls.length > 0) return this.#calls.startReady()
+    if (answer.calls.length > 0) return this.#calls.startReady(this.#context)
     this.#checkBudget()
     if (this.#result !== undefined) return
     answer.phase = 'model'

@@ -14,6 +14,7 @@ import type { Journal, ListFilter, TimeSliced } from '../../../actors/ports/jour
 import type { Bindings } from '../../core/engine/index.js'
 import { listedView } from '../../core/views/views.js'
 import { rootsWithProblem } from './problem-roots.js'
+import { countingWithAgents, listingWithAgents } from './waiting-agents.js'
 
 type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy' | 'order' | 'problem'>
 
@@ -49,7 +50,9 @@ export async function listed(
   // Otherwise a reader of many pages would block all other work.
   if (after !== undefined) await deps.turn?.()
   const found = await deps.scan(
-    problem === undefined ? deps.journal.listing(query) : rootsWithProblem(problem, query, deps.journal),
+    problem === undefined
+      ? listingWithAgents(query, deps.journal)
+      : rootsWithProblem(problem, query, deps.journal),
   )
   return found.map(actor =>
     actor.quarantined && deps.journal.read(actor.address)?.record.quarantine?.suspension
@@ -67,7 +70,7 @@ export async function counted({ upTo, ...filter }: Input<'count'>, deps: Listing
   const { journal, clock } = deps
   const { type, status, version, ...rest } = filter
   if (Object.values(rest).some(value => value !== undefined))
-    return deps.scan(journal.counting(rootsOf(filter, clock), upTo))
+    return deps.scan(countingWithAgents(rootsOf(filter, clock), journal, upTo))
   const count = journal
     .counts()
     .filter(

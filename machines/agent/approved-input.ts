@@ -1,0 +1,45 @@
+/**
+ * Checks a call that has waited for its approval against the tool's present schema. The schema gets what the model has sent, since
+ * parsing a parsed input would convert it twice. The tool gets the approved values, also where a schema generates new ones each time.
+ */
+import { isPlainObject } from '../../actors/codec/error-fields.js'
+import type { StoredToolPart } from './messages.js'
+import type { Settings } from './settings.js'
+import type { OpenCall } from './state.js'
+import { errorText } from './step-parts.js'
+import { inputAsJson, parsedInput } from './tool-input.js'
+
+/** Returns the stored input with the defaults that the schema has gained. @throws Error for the model if the input no longer fits */
+export async function approvedInput(
+  settings: Settings,
+  { toolName, unchecked }: OpenCall,
+  { input, schemaInput, isEdited }: Partial<Pick<StoredToolPart, 'input' | 'schemaInput' | 'isEdited'>>,
+): Promise<unknown> {
+  // An approver's own input was checked with the approval.
+  if (unchecked === undefined || isEdited || settings.tools?.[toolName] === undefined) return input
+  const { schemaInput: given = input } = unchecked
+  try {
+    const parsed = await parsedInput(settings, toolName, structuredClone(given))
+    return completed(input, schemaInput === undefined ? parsed : inputAsJson(parsed), given, 'input')
+  } catch (cause) {
+    const reason = errorText(cause)
+    throw new Error(`the call has not run, since its input no longer fits the tool's schema: ${reason}`, {
+      cause,
+    })
+  }
+}
+
+function completed(approved: unknown, parsed: unknown, given: unknown, path: string): unknown {
+  if (approved === undefined) return parsed
+  const below = (value: unknown, key: string | number): unknown =>
+    completed(value, Object(parsed)[key], Object(given)[key], `${path}.${key}`)
+  if (Array.isArray(approved) && Array.isArray(parsed)) return approved.map(below)
+  if (isPlainObject(approved) && isPlainObject(parsed))
+    return {
+      ...parsed,
+      ...Object.fromEntries(Object.entries(approved).map(([key, value]) => [key, below(value, key)])),
+    }
+  if (typeof parsed !== typeof approved || (approved === given && parsed !== given))
+    throw new Error(`it would ${parsed === undefined ? 'drop' : 'convert'} ${path}`)
+  return approved
+}

@@ -1,0 +1,75 @@
+/**
+ * Lists have only root actors, so a workflow stands for the agents below it that wait for a person. The cost grows with the number of
+ * waiting agents, for each page.
+ */
+
+import { joined } from '../../../actors/codec/split-bytes.js'
+import { type Address, idOf, rootOf } from '../../../actors/model/address.js'
+import { orderOf } from '../../../actors/model/list.js'
+import type {
+  Journal,
+  ListedActor,
+  ListFilter,
+  ListQuery,
+  TimeSliced,
+} from '../../../actors/ports/journal.js'
+import { readerOf } from '../../../machines/index.js'
+
+const WAITING = 'waiting'
+/** A waiting agent has this tag too, unlike a machine that its author has tagged `waiting`. */
+const OF_AGENT = 'TOOL_APPROVAL'
+const PAGE_AGENTS = 500
+
+export function* listingWithAgents(query: ListQuery, journal: Journal): TimeSliced<readonly ListedActor[]> {
+  const page = yield* journal.listing(query)
+  if (query.tag !== WAITING) return page
+  const { after, limit, order, orderBy, ...filter } = query
+  const all = [...page, ...(yield* workflowsAbove(filter, journal))]
+  const sorted = orderOf({ order, orderBy }, after || undefined)
+  if (sorted !== undefined) return sorted.page(all, limit)
+  const later = all.filter(({ address }) => address > (after ?? ''))
+  return later.sort((a, b) => (a.address < b.address ? -1 : 1)).slice(0, limit)
+}
+
+export function* countingWithAgents(
+  filter: ListFilter,
+  journal: Journal,
+  upTo = Number.POSITIVE_INFINITY,
+): TimeSliced<number> {
+  const count = yield* journal.counting(filter, upTo)
+  return filter.tag === WAITING
+    ? Math.min(upTo, count + (yield* workflowsAbove(filter, journal)).length)
+    : count
+}
+
+/** The workflows that lack the tag, meet the other conditions, and have a waiting agent. A machine's tags are its author's alone. */
+function* workflowsAbove({ tag: _, ...filter }: ListFilter, journal: Journal): TimeSliced<ListedActor[]> {
+  const found: ListedActor[] = []
+  for (const root of yield* rootsOfWaitingChildren(filter, journal)) {
+    const { type, key } = idOf(root)
+    const [actor] = yield* journal.listing({ ...filter, type, prefix: key, limit: 1 })
+    const state = actor?.address === root && !actor.tags.includes(WAITING) && journal.read(root)?.record.state
+    if (state && readerOf(joined(state)) !== undefined)
+      found.push({ ...actor, tags: [...actor.tags, WAITING] })
+    yield
+  }
+  return found
+}
+
+function* rootsOfWaitingChildren({ type, prefix }: ListFilter, journal: Journal): TimeSliced<Set<Address>> {
+  const roots = new Set<Address>()
+  for (let after: Address | undefined = ''; after !== undefined; ) {
+    const page: readonly ListedActor[] = yield* journal.listing({
+      type,
+      prefix,
+      status: 'active',
+      tag: OF_AGENT,
+      after,
+      limit: PAGE_AGENTS,
+    })
+    for (const { address, tags } of page)
+      if (tags.includes(WAITING) && rootOf(address) !== address) roots.add(rootOf(address))
+    after = page[PAGE_AGENTS - 1]?.address
+  }
+  return roots
+}
