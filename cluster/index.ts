@@ -64,7 +64,7 @@ export {
 } from './members/reservations.js'
 export type { LastRelease } from './members/shard-table.js'
 export { assertIdUnused } from './members/unique-id.js'
-export { heldFormat, holdFormat } from './members/written-format.js'
+export { heldFormat, holdFormat, writtenFormat } from './members/written-format.js'
 export { type PublicReply, PublicService, type RequestHandler } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
 export {

@@ -178,7 +178,7 @@ export function fieldsOf(object: object, isInClient = isOfClient(object)): [stri
     .filter(([name, value]) => !isWithheld(name, value, isInClient))
 }
 
-export function isPlainObject(value: unknown): value is object {
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false
   const prototype = prototypeHere(value)
   return prototype === Object.prototype || (prototype === null && !isOpaque(value))

@@ -614,6 +614,13 @@ export class UnserialisableError extends Error {
   }
 }
 
+/** For an error about a context or an input, where users of XState often keep a client. */
+export function withServicesAdvice<Thrown>(error: Thrown): Thrown {
+  if (error instanceof UnserialisableError)
+    error.message += ". A client, as of a database, belongs in the runtime's 'services'"
+  return error
+}
+
 /** An error in stored form, as machines see it, live and in a replay. */
 export interface ErrorValue {
   readonly name: string

@@ -53,6 +53,11 @@ export async function heldFormat(notes: ClusterNotes): Promise<number | undefine
   return setting?.heldSince === undefined ? undefined : setting.written
 }
 
+/** Undefined until the members have agreed on one. */
+export async function writtenFormat(notes: ClusterNotes): Promise<number | undefined> {
+  return (await notes.get<WrittenFormat>(WRITTEN_FORMAT))?.written
+}
+
 /** Whether a member may own shards: it is not leaving, its clock is right, and it reads all formats that may have been written. */
 export function mayOwn(member: MemberRecord, written: WrittenFormat | undefined): boolean {
   return !member.draining && !member.skewed && readsAll(member, written)

@@ -2,7 +2,7 @@
 
 import type { Behavior, Outline } from '../../actors/model/definition.js'
 import type { ActorLogic, Source } from '../../actors/model/logic.js'
-import { machineFromOutline, textOf } from '../statechart/diagram/chart-view.js'
+import { itemsOf, machineFromOutline, nameOf, textOf } from '../statechart/diagram/chart-view.js'
 import { type AnyStateMachine, statesById } from '../statechart/interpreter/types.js'
 import { rememberMachine } from '../statechart/machine-of.js'
 import { partOf } from './outline.js'
@@ -12,6 +12,9 @@ export interface OutlinedCode {
   /** Has the states, invocations and constant delays, but no function. */
   readonly machine: AnyStateMachine | undefined
   readonly context: Outline | undefined
+  readonly storeEvents: readonly string[]
+  /** What a state does when it is entered, and the types of the events that it then sends with a delay. */
+  entryOf(path: readonly string[]): { readonly hasActions: boolean; readonly delayed: readonly string[] }
   /** Has only the fields that `kindOf` compares, and cannot be run. */
   source(src: string): Source | undefined
 }
@@ -30,6 +33,8 @@ export function outlinedCode(
       kind: outline.config ? 'machine' : outline.workflow ? 'workflow' : 'store',
       machine: machineIn(outline),
       context: partOf(outline.config ?? outline, 'context'),
+      storeEvents: Object.entries(outline.on ?? {}).map(([key, value]) => textOf(value) ?? key),
+      entryOf: path => entryIn(outline, path),
       source: src => sourceFrom(sourceOutline(outline, src)),
     })
   return known.get(outline)
@@ -50,6 +55,16 @@ function machineIn(outline: Outline): AnyStateMachine | undefined {
     : machineFromOutline(config)?.provide({
         delays: Object.fromEntries(delays.map(([name, ms]) => [name, Number(ms)])),
       })
+}
+
+function entryIn(outline: Outline, path: readonly string[]): ReturnType<OutlinedCode['entryOf']> {
+  const actions = itemsOf(partOf(outline, 'config', ...path.flatMap(key => ['states', key]), 'entry'))
+    .filter(action => Object.keys(action).length > 0)
+    .map(action => partOf(outline, 'implementations', 'actions', nameOf(action) ?? '') ?? action)
+  const delayed = actions
+    .filter(action => partOf(action, 'delay') !== undefined)
+    .map(action => textOf(partOf(action, 'event', 'type')) ?? '(computed)')
+  return { hasActions: actions.length > 0, delayed }
 }
 
 function sourceOutline(outline: Outline | undefined, src: string): Outline | undefined {

@@ -51,6 +51,7 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
 function newerFieldIn({ query, order }: BatchInput): { field: string; format: number } | undefined {
   if ('retry' in order && order.retry !== true) return { field: 'harmless', format: FORMAT_OF.batchResumes }
   if ('retry' in order && query.status === 'error') return { field: 'status', format: FORMAT_OF.batchResumes }
+  if ('upgrade' in order && order.upgrade !== true) return { field: 'begin', format: FORMAT_OF.workMarks }
   if ('cancel' in order) return { field: 'cancel', format: FORMAT_OF.batchCancels }
   if (query.withChildren !== undefined) return { field: 'withChildren', format: FORMAT_OF.batchChildren }
   const field = newerFilterIn(query)

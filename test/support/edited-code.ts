@@ -7,7 +7,7 @@ import { type AnyStateMachine, createMachine } from 'xstate'
 import { limits } from '../../actors/limits/limits.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
-import { Bindings, checkDefinitions, verifyJournal } from '../../runtime/core/engine/index.js'
+import { Bindings, checkDefinitions, verifyJournal, verifyWaiting } from '../../runtime/core/engine/index.js'
 import {
   type ActivityOptions,
   type ActorDefinition,
@@ -130,13 +130,21 @@ export class Deploys {
 
   /** What `perdure verify` finds. */
   differences(definition = this.#definition): string[] {
+    return this.#report(verifyJournal, definition).differences.map(({ actor, what }) => `${actor}: ${what}`)
+  }
+
+  /** What `perdure verify --waiting` finds. */
+  waiting(definition = this.#definition) {
+    const { differences, missed = [] } = this.#report(verifyWaiting, definition)
+    return { differences, missed }
+  }
+
+  #report(verify: typeof verifyJournal, definition: AnyDefinition) {
     const journal = openJournal({ path: this.path, readOnly: true })
     try {
       const bindings = new Bindings([definition])
       checkDefinitions(bindings, journal)
-      return verifyJournal(journal, bindings, limits).differences.map(
-        ({ actor, what }) => `${actor}: ${what}`,
-      )
+      return verify(journal, bindings, limits)
     } finally {
       journal.close()
     }

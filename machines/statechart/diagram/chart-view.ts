@@ -80,7 +80,7 @@ function transitionConfigs(given: Outline): object[] {
   })
 }
 
-function nameOf(guardOrAction: Outline): string | undefined {
+export function nameOf(guardOrAction: Outline): string | undefined {
   return textOf(typeof guardOrAction === 'object' ? guardOrAction.type : guardOrAction)
 }
 
@@ -90,7 +90,7 @@ export function textOf(value: Outline | undefined): string | undefined {
 }
 
 /** An outline holds an array as an object with its indexes, so an empty one is taken for an empty item. */
-function itemsOf(value: Outline | undefined): Outline[] {
+export function itemsOf(value: Outline | undefined): Outline[] {
   if (value === undefined) return []
   const isList = typeof value === 'object' && Object.hasOwn(value, '0')
   return isList ? Object.values(value) : [value]

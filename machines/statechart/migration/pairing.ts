@@ -1,6 +1,7 @@
 /** Finds the `after` or `invoke` of a changed machine that takes the place of one in the old machine. */
 
 import type { Timer } from '../../../actors/model/record.js'
+import type { WorkMark } from '../../../actors/model/work-mark.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 
 export interface Pairs<Item> {
@@ -24,7 +25,26 @@ export function pair<Item>(
   return { successors, added }
 }
 
-export interface Delay {
+export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>
+
+export interface Invoke extends StateWork {
+  /** Otherwise its id is its position in the state. */
+  readonly hasOwnId: boolean
+}
+
+/** Inline logic is named by its index in the state, which another invoke may take. So its id, or else the number of invokes, must stay too. */
+export function invokesOf(nodes: readonly AnyStateNode[]): Invoke[] {
+  return nodes.flatMap(node =>
+    node.invoke.map(({ id, src }, index) => {
+      const hasOwnId = id !== `${index}.${node.id}`
+      const isInline = String(src).startsWith('xstate.invoke.')
+      const name = isInline ? `${src} ${hasOwnId ? id : node.invoke.length}` : String(src)
+      return { id, state: pathOf(node), name, hasOwnId }
+    }),
+  )
+}
+
+export interface Delay extends StateWork {
   /** The id of its timer, and the type of its event. */
   readonly id: string
   /** The path of its state. */
@@ -57,7 +77,7 @@ export function delaysOf(
         .flatMap(action => (typeof action === 'string' ? action : (Object(action).type ?? [])))
         .join()
       const ms = Number(typeof key === 'string' ? named[key] : key)
-      return { id, state: pathOf(node), key, ms, targets, actions }
+      return { id, state: pathOf(node), name: `${key} ${targets} ${actions}`, key, ms, targets, actions }
     }),
   )
 }
@@ -65,7 +85,7 @@ export function delaysOf(
 /** What a delay does comes first, since it may get the duration that another one had. */
 const SAME_DELAY: readonly ((delay: Delay) => string)[] = [
   ({ state, targets, actions }) => `${state} ${targets} ${actions}`,
-  ({ key, targets, actions }) => `${key} ${targets} ${actions}`,
+  ({ name }) => name,
   ({ state, targets }) => `${state} ${targets}`,
   ({ state, key }) => `${state} ${key}`,
 ]

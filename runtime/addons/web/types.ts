@@ -50,7 +50,7 @@ export interface WebClient<Actors extends WebDefinitions> {
 }
 
 /** A snapshot without `can`, which needs the actor's code. */
-export type WebSnapshot<L extends AnyActorLogic | AnyDefinition> = Omit<DurableSnapshot<L>, 'can'>
+export type WebSnapshot<L extends AnyActorLogic | AnyDefinition> = Omit<DurableSnapshot<L>, 'can' | 'getMeta'>
 
 type WebUntil<L extends AnyActorLogic> = Extract<Until<L>, string> | ((snapshot: WebSnapshot<L>) => boolean)
 type WebApplied<L extends AnyActorLogic> = Receipt & {

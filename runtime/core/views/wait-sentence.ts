@@ -38,7 +38,7 @@ function predicateOf(wait: Wait): string {
   const inQueue = queue === undefined ? '' : ` in the queue '${queue}'`
   switch (kind) {
     case 'noCode':
-      return `waits for the code of ${names[0]}`
+      return `waits for the code of ${names[0]}${failure === undefined ? '' : `, since ${failure.message}`}`
     case 'suspended':
       return failure === undefined
         ? `is suspended by a bug (${names[0]}) until ${names[1]}`

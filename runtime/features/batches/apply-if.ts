@@ -86,7 +86,8 @@ async function isHandled(
     const message = await messageCommand(to, operation.send, { id, caller })
     return (await service.submit({ ...message, onlyIf })).handled
   }
-  if ('upgrade' in operation) await revisions.upgrade({ address, id, version, caller }, onlyIf)
+  if ('upgrade' in operation)
+    await revisions.upgrade({ address, id, version, caller, begin: operation.upgrade !== true }, onlyIf)
   else if ('cancel' in operation)
     await service.submit({ ...endCommand('cancel', to, operation.cancel, { id, caller }), onlyIf })
   else if ('terminate' in operation)

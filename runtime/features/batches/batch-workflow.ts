@@ -39,12 +39,14 @@ const isEvent: Check = event =>
     : "must be an event with a 'type'"
 const isRetry: Check = retry =>
   (typeof retry === 'object' ? hasFields({ harmless: isStepNames }) : isOneOf(true))(retry)
+const isUpgrade: Check = upgrade =>
+  (typeof upgrade === 'object' ? hasFields({ begin: isOneOf(true) }) : isOneOf(true))(upgrade)
 const operations = {
   send: isEvent,
   cancel: isString,
   terminate: isString,
   retry: isRetry,
-  upgrade: isOneOf(true),
+  upgrade: isUpgrade,
 }
 
 const isProblem: Check = id => (isProblemId(id) ? undefined : `must be ${A_PROBLEM_ID}`)

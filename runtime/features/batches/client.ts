@@ -116,6 +116,7 @@ async function admitOperation(
   if ('send' in operation) return { send: await admitEvent(batch, operation.send, of, limits) }
   if ('cancel' in operation) return { cancel: admitReason(batch, operation.cancel, limits) }
   if ('terminate' in operation) return { terminate: admitReason(batch, operation.terminate, limits) }
+  if ('upgrade' in operation && operation.upgrade !== true) return operation
   if ('retry' in operation || of.migration.isDefined || of.migration.workflow !== undefined) return operation
   throw new InvalidEventError(
     batch,
@@ -302,7 +303,7 @@ export type BatchOperationFor<L extends AnyActorLogic> =
   | { readonly cancel: string }
   | { readonly terminate: string }
   | { readonly retry: true | { readonly harmless: readonly string[] } }
-  | { readonly upgrade: true }
+  | { readonly upgrade: true | { readonly begin: true } }
 
 /** The context of `getSnapshot()` has the progress of the batch, and `output()` its result: `{ matched, applied, skipped, failed }`. */
 export type BatchHandle = ActorHandle<BatchActor['machine'], Record<never, never>>

@@ -9,13 +9,14 @@ import { digest } from '../../../actors/codec/digest.js'
 import type { Description, Stats } from '../../../actors/contract/views.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import { editionAt } from '../../../actors/model/formats.js'
+import { CURRENT_FORMAT, editionAt, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import {
   type ClusterClient,
   type ClusterLayout,
   type ClusterNotes,
   heldFormat,
+  writtenFormat,
 } from '../../../cluster/index.js'
 import { waitForServers } from '../../api/nats/connect-cluster.js'
 import { DESCRIBE } from '../../api/nats/shard-requests.js'
@@ -72,8 +73,10 @@ export async function shareVersions(
     if (history !== known && known.length > 0) {
       for (const journal of own.all)
         assertActorsContinue(historyIn(journal, definition, history), definition, journal)
-      if (known.at(-1)!.generation !== history.at(-1)!.generation)
+      if (known.at(-1)!.generation !== history.at(-1)!.generation) {
         assertMayChange(definition, known, await runningShards(), await heldFormat(deps.notes))
+        await assertFieldsMayChange(definition, history, await runningShards(), deps.notes)
+      }
     }
     histories.set(definition, history)
     bindHistory(bindings, definition, history)
@@ -212,6 +215,32 @@ function assertMayChange(
       known.at(-1)!,
       'running members have under a deprecated name (deploy the new name first, then the edit)',
     )
+}
+
+/** An earlier release cannot tell two generations with one fingerprint apart, and would start actors of the new one without its fields. */
+async function assertFieldsMayChange(
+  definition: Behavior,
+  history: VersionHistory,
+  running: readonly RunningShard[],
+  notes: ClusterNotes,
+): Promise<void> {
+  const other = history.find(
+    ({ fingerprint, generation, fields }) =>
+      fields !== undefined &&
+      fingerprint === definition.fingerprint &&
+      generation !== history.at(-1)!.generation,
+  )
+  if (other === undefined) return
+  const hasMembers = running.some(({ types }) => types.length > 0)
+  const format = (await (hasMembers ? writtenFormat : heldFormat)(notes)) ?? CURRENT_FORMAT
+  if (format >= FORMAT_OF.contextFields) return
+  const { type, version } = definition
+  throw new SetupError(
+    'InvalidDefinition',
+    `the fields of a context of ${type}@${version} cannot change while the cluster writes format ${format}: ` +
+      "first upgrade all members with the unchanged definition, and run 'perdure format release' if the format is held",
+    { type, version },
+  )
 }
 
 function assertUnused(definition: Behavior, known: VersionHistory, running: readonly RunningShard[]): void {

@@ -121,7 +121,10 @@ function operationOf(operation: Operation): Action {
     case 'reset':
       return { operation: 'reset', reason, detail: `to entry ${operation.toSeq}` }
     case 'upgrade':
-      return { operation: 'upgrade', detail: `to version ${operation.version}` }
+      return {
+        operation: 'upgrade',
+        detail: `to version ${operation.version}${operation.begin ? ', with begin' : ''}`,
+      }
     default:
       return { operation: operation.type, reason }
   }

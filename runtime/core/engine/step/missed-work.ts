@@ -1,5 +1,28 @@
-/** Reports what an actor misses by an edit or an import. */
+/** Keeps the marks of a record (machines/statechart/migration/work-marks.ts), and warns of what an actor misses by an edit or an import. */
+
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import { markNotes, marksAfter } from '../../../../machines/index.js'
+import { type Draft, log } from './draft.js'
+
+/** Every step with marks ends with this, so no other code asks for their format. */
+export function updateMarks(draft: Draft): void {
+  const { record, binding, effects } = draft
+  const marks =
+    record.marks !== undefined && record.status === 'active'
+      ? marksAfter(record.marks, binding.logic.snapshot(draft.state).value, effects)
+      : []
+  if (marks.length > 0 && draft.mayUse(FORMAT_OF.workMarks)) record.marks = marks
+  else delete record.marks
+}
 
 export function missedWarning(cause: string): string {
   return `${cause}. 'perdure verify --waiting' names the actors`
+}
+
+/** @param unmarked causes that the record does not keep */
+export function warnOfMissed(draft: Draft, unmarked: readonly string[] = []): void {
+  const areKept = draft.deps.format >= FORMAT_OF.workMarks
+  const marked = markNotes(draft.record.marks, areKept).map(cause => (areKept ? missedWarning(cause) : cause))
+  for (const message of [...unmarked, ...marked])
+    log(draft, { level: 'warn', fields: {}, message, isOnce: 'type' })
 }

@@ -26,6 +26,7 @@ import { interruptible } from '../output/interruption.js'
 import { printError, printJson, printLine } from '../output/output.js'
 import { withApi, withSourceOptions } from '../sources/source.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
+import { BEGIN } from './revisions.js'
 
 interface Flags extends RetryFlags, FilterFlags {
   readonly preview?: boolean
@@ -84,7 +85,9 @@ export function batchCommand(): Command {
         'upgrade',
         "Move each matching actor to the newest version, as 'upgrade' does.",
         '--version 1',
-      ).action((type, flags) => run(type, { upgrade: true }, flags)),
+      )
+        .option(...BEGIN)
+        .action((type, { begin, ...flags }) => run(type, { upgrade: begin ? { begin } : true }, flags)),
     )
   return withHelp(command, [
     `batch send order CANCEL --where 'customer=ann'`,

@@ -81,6 +81,11 @@ export function forkCommand(): Command {
   return withHelp(withSourceOptions(command), ['fork order/o-1 o-1-copy --at 1'])
 }
 
+export const BEGIN = [
+  '--begin',
+  "also begin each 'invoke' and 'after' that an edit or an import has not begun, and take 'always', also in children",
+] as const
+
 export function upgradeCommand(): Command {
   const command = new Command('upgrade')
     .summary('move an actor to the newest version')
@@ -90,12 +95,13 @@ export function upgradeCommand(): Command {
     .argument('<actor>', 'TYPE/KEY', address)
     .option(...ID)
     .addOption(reasonOption())
-    .action((actor: Address, flags: Flags) =>
-      run(flags, 'has the newest version', (api, id) =>
-        api.upgrade({ address: actor, id, reason: flags.reason }),
+    .option(...BEGIN)
+    .action((actor: Address, flags: Flags & { readonly begin?: true }) =>
+      run(flags, flags.begin ? 'has nothing left to begin' : 'has the newest version', (api, id) =>
+        api.upgrade({ address: actor, id, reason: flags.reason, ...(flags.begin && { begin: true }) }),
       ),
     )
-  return withHelp(withSourceOptions(command), ['upgrade order/o-1'])
+  return withHelp(withSourceOptions(command), ['upgrade order/o-1', 'upgrade order/o-1 --begin'])
 }
 
 async function run(

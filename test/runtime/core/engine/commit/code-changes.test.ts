@@ -152,7 +152,7 @@ const EDITS: Readonly<Record<string, Edit>> = {
       ],
     },
   ),
-  'add a field to a literal `context`': machine(
+  'add a field to a `context`': machine(
     { context: { notes: [], address: { city: 'Rome', zip: '' } } },
     {
       read: ({ context }) => [context.notes, context.address],
@@ -204,10 +204,17 @@ const SUSPENDED: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** The actors for which a takeover with that code is refused. */
-function refusedFor({ runtime: { engine, clock } }: Deploys, definition: AnyDefinition): Promise<string[]> {
+function refusedFor(
+  { runtime: { engine, clock } }: Deploys,
+  definition: AnyDefinition,
+  warnings?: string[],
+): Promise<string[]> {
   const bindings = new Bindings([definition])
   bindHistories(bindings, engine.shard.journal)
-  const logger = { warn: (fields: object) => assert.fail(JSON.stringify(fields)), error() {} }
+  const logger = {
+    warn: (_: object, message: string) => void (warnings ?? assert.fail(message)).push(message),
+    error() {},
+  }
   return assertRunsReplay([engine.api], { bindings, clock, logger }).then(
     () => [],
     error => error.details?.runs.map(({ actor }: { actor: string }) => actor) ?? Promise.reject(error),
@@ -226,8 +233,9 @@ for (const [
 ] of Object.entries(EDITS))
   test(`deployed and rolled back: ${name}`, async t => {
     const site = new Deploys(t)
+    const warnings: string[] = []
     const deploy = async (definition: AnyDefinition, unfit: readonly string[]) => {
-      assert.deepEqual(await refusedFor(site, definition), unfit)
+      assert.deepEqual(await refusedFor(site, definition, warnings), unfit)
       assert.deepEqual(
         site.differences(definition).map(line => line.split(':')[0]),
         unfit,
@@ -260,6 +268,9 @@ for (const [
 
     await deploy(after, [])
     assert.deepEqual(suspended(), [])
+    const added = /^add an `(after|invoke)`$/.exec(name)?.slice(1) ?? []
+    const unbegun = warnings.map(line => /^an '(\w+)' .* has not begun/.exec(line)?.[1] ?? line)
+    assert.deepEqual([...new Set(unbegun)], added)
     assert.deepEqual(site.differences(), [])
     assert.deepEqual(
       site.logged.filter(line => /context|could not/.test(line)),

@@ -1,0 +1,149 @@
+/** Gives a stored context the fields that an edit has added to the initial one. No stored value is changed or removed. */
+
+import { copyKnown } from '../../actors/codec/codec.js'
+import { isPlainObject } from '../../actors/codec/error-fields.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Outline } from '../../actors/model/definition.js'
+import type { ActorLogic, Parser } from '../../actors/model/logic.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import {
+  type FieldPath,
+  fieldsBeyond,
+  fieldsIn,
+  hashOf,
+  initialContext,
+  isConstant,
+  standIn,
+  VARIES,
+} from './context-fields.js'
+import { partOf } from './outline.js'
+
+/** What an actor's first step was given. */
+export interface KeptStart {
+  readonly input: unknown
+  readonly at: number
+  readonly seed: number
+}
+
+export interface FieldEdit {
+  readonly was: Outline
+  readonly is: Outline
+  /** The fields of each build since the earlier of these two. */
+  readonly builds: readonly Outline[]
+  /** Whether the actor may have run the present code before, and kept its fields since then. */
+  readonly isReturn: boolean
+  readonly address: Address
+  readonly parser: Parser | undefined
+  start(): KeptStart | undefined
+}
+
+/** Adds them in place. @throws Error if one has no value, or may be an old one under a new name */
+export function addFields(context: unknown, logic: ActorLogic, edit: FieldEdit): void {
+  let computed: readonly unknown[] | undefined
+  for (const path of fieldsBeyond(edit.is, edit.was)) {
+    const parent = valueAt(context, path.slice(0, -1))
+    if (!isPlainObject(parent)) continue
+    if (!has(context, path)) {
+      computed ??= contextsFromStart(logic, edit)
+      const initial = contextWith(path, computed, context) ?? constantContext(path, logic, edit)
+      // The function may leave out a field for this input.
+      if (!has(initial, path)) continue
+      Object.assign(parent, { [path.at(-1)!]: valueAt(initial, path) })
+    } else if (!edit.isReturn) continue
+    assertNoRename(context, path, edit)
+  }
+}
+
+/** The actor's initial context by the edited code: as it is, with other values for all that is unknown, and with other random values. */
+function contextsFromStart(logic: ActorLogic, { start, parser, address }: FieldEdit): readonly unknown[] {
+  const kept = start()
+  if (kept === undefined) return []
+  const parsed = parser === undefined ? kept : withDefaults(kept, parser)
+  const copy = (): KeptStart => copyKnown(parsed ?? kept)
+  const unsure = parsed ? copy() : { ...kept, input: withStandIns(copy().input) }
+  return [
+    initialContext(logic, 1, copy(), address),
+    initialContext(logic, 2, unsure, address),
+    initialContext(logic, 1, { ...copy(), seed: ~kept.seed >>> 0 }, address),
+  ]
+}
+
+/**
+ * Adds the defaults that the schema has gained. The stored input is parsed already, and a schema may convert, so its values stay.
+ * Undefined if the schema refuses it, or if what it adds changes with each parse.
+ */
+function withDefaults(start: KeptStart, parser: Parser): KeptStart | undefined {
+  const parse = (input: unknown) => runDeterministically(start, () => parser.input(copyKnown(input)))
+  const once = parse(start.input)
+  if (once.problem !== undefined) return undefined
+  const input = filled(start.input, once.value)
+  return hashOf(input) === hashOf(filled(start.input, parse(once.value).value))
+    ? { ...start, input }
+    : undefined
+}
+
+function filled(stored: unknown, parsed: unknown): unknown {
+  if (Array.isArray(stored) && Array.isArray(parsed))
+    return stored.map((item, at) => filled(item, parsed[at]))
+  if (!isPlainObject(stored) || !isPlainObject(parsed)) return stored === undefined ? parsed : stored
+  const own = Object.entries(stored).map(([name, value]) => [name, filled(value, parsed[name])])
+  return { ...parsed, ...Object.fromEntries(own) }
+}
+
+/** For an input that lacks something, which is not known: every absent property is a stand-in. */
+function withStandIns(input: unknown): unknown {
+  if (!isPlainObject(input)) return input === undefined ? standIn(2) : input
+  return new Proxy(input, {
+    get: (_, key) => (typeof key === 'symbol' ? undefined : withStandIns(input[key])),
+  })
+}
+
+/** The context from which the field may be taken, if its value follows from what is known. */
+function contextWith(
+  path: FieldPath,
+  [initial, unsure, reseeded]: readonly unknown[],
+  stored: unknown,
+): unknown {
+  const value = valueAt(initial, path)
+  const hash = hashOf(value)
+  if (hash === VARIES || hash !== hashOf(valueAt(unsure, path)) || hasNaN(value)) return undefined
+  // A new token that is drawn before the actor's random id would get the value of that id.
+  const isTaken = Object.entries(Object(stored)).some(
+    ([name, other]) => other === value && other !== valueAt(initial, [name]),
+  )
+  return isTaken ? reseeded : initial
+}
+
+function hasNaN(value: unknown): boolean {
+  if (isPlainObject(value) || Array.isArray(value)) return Object.values(value).some(hasNaN)
+  return Number.isNaN(value instanceof Date ? value.getTime() : value)
+}
+
+function constantContext(path: FieldPath, logic: ActorLogic, { is }: FieldEdit): unknown {
+  if (isConstant(logic, is, path)) return initialContext(logic, 1)
+  throw new Error(
+    `the new field '${path.join('.')}' of its context cannot be computed from what is kept of its input`,
+  )
+}
+
+function assertNoRename(context: unknown, added: FieldPath, { was, is, builds }: FieldEdit): void {
+  for (const dropped of fieldsBeyond(was, is)) {
+    const value = valueAt(context, dropped)
+    const isInitial =
+      value === undefined || hashOf(fieldsIn(value, value)) === hashOf(partOf(was, ...dropped))
+    const areDistinct = builds.some(build => !partOf(build, ...dropped) === !partOf(build, ...added))
+    if (isInitial || areDistinct || hashOf(value) === hashOf(valueAt(context, added))) continue
+    throw new Error(
+      `its context has data in '${dropped.join('.')}', which may have been renamed to '${added.join('.')}' ` +
+        '(if not, deploy once with both fields, or with neither)',
+    )
+  }
+}
+
+function has(value: unknown, path: FieldPath): boolean {
+  return Object.hasOwn(Object(valueAt(value, path.slice(0, -1))), path.at(-1)!)
+}
+
+function valueAt(value: unknown, path: FieldPath): unknown {
+  return path.reduce((part, name) => (isPlainObject(part) ? part[name] : undefined), value)
+}

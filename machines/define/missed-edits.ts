@@ -1,0 +1,59 @@
+/** Names the parts of an edit that a waiting actor misses, besides its marked work. They are reported once, and not stored. */
+
+import type { PlainRecord } from '../../actors/model/record.js'
+import { isReservedType } from '../common/schemas.js'
+import { readStored, storedNodes } from '../statechart/interpreter/stored-state.js'
+import { type AnyStateMachine, type AnyStateNode, statesById } from '../statechart/interpreter/types.js'
+import { pathOf } from '../statechart/migration/pairing.js'
+import { alwaysNote, stateName } from '../statechart/migration/work-marks.js'
+import type { OutlinedCode } from './outlined-code.js'
+
+type Nodes = readonly AnyStateNode[]
+
+export function missedEdits(
+  record: Pick<PlainRecord, 'state' | 'timers'>,
+  was: OutlinedCode,
+  is: OutlinedCode,
+): string[] {
+  const delayed = record.timers.flatMap(({ to, event: { type } }) =>
+    to !== undefined || isReservedType(type) ? [] : type,
+  )
+  const dropped = (before: readonly string[], now: readonly string[]): string[] =>
+    delayed
+      .filter(type => takes(before, type) && !takes(now, type))
+      .map(type => `the delayed event '${type}' is on its way, but is no longer taken`)
+  if (was.machine === undefined || is.machine === undefined) return dropped(was.storeEvents, is.storeEvents)
+  const { value } = readStored(record.state)
+  const [olds, news] = [storedNodes(was.machine, value), storedNodes(is.machine, value)]
+  const inState = (node: AnyStateNode): string[] => {
+    const old = olds.find(candidate => pathOf(candidate) === pathOf(node))
+    const [name, entry] = [stateName(pathOf(node)), is.entryOf(node.path)]
+    const notes = entry.delayed
+      .filter(type => !was.entryOf(node.path).delayed.includes(type))
+      .map(type => `the new delayed event '${type}' is sent only when ${name} is entered again`)
+    if (old === undefined && entry.hasActions)
+      notes.push(`${name} is new, and is active without its entry actions`)
+    const [before, now] = [alwaysOf(old), alwaysOf(node)]
+    if (now.length > before.length || now.some(transition => !before.includes(transition)))
+      notes.push(alwaysNote(node))
+    return notes
+  }
+  const anywhere = (machine: AnyStateMachine) => eventsOf([...statesById(machine).values()])
+  return [
+    ...news.flatMap(inState),
+    ...dropped(eventsOf(olds), eventsOf(news)),
+    ...dropped(anywhere(was.machine), anywhere(is.machine)),
+  ]
+}
+
+function alwaysOf(node: AnyStateNode | undefined): string[] {
+  return (node?.always ?? []).map(({ guard, target = [] }) => `${guard} ${target.map(pathOf)}`)
+}
+
+function eventsOf(nodes: Nodes): string[] {
+  return nodes.flatMap(node => [...node.transitions.keys()])
+}
+
+function takes(events: readonly string[], type: string): boolean {
+  return events.some(name => name === type || (name.endsWith('*') && type.startsWith(name.slice(0, -1))))
+}

@@ -1,0 +1,157 @@
+/**
+ * Marks the `invoke` and `after` of active states that an edit or an import has not begun, and begins them on request. Without a mark,
+ * a record cannot tell such work from work that has ended.
+ *
+ * Invariant: what may have run since its state was entered is never marked as `unbegun`.
+ */
+
+import { copyKnown, encode } from '../../../actors/codec/codec.js'
+import { Reference } from '../../../actors/model/address.js'
+import type { ActorLogic, Effect, Step, StepContext } from '../../../actors/model/logic.js'
+import { childInstance, type PlainRecord } from '../../../actors/model/record.js'
+import type { WorkMark } from '../../../actors/model/work-mark.js'
+import { runDeterministically } from '../../common/deterministic-window.js'
+import { readStored, storedNodes } from '../interpreter/stored-state.js'
+import type { AnyStateNode, OpenSnapshot } from '../interpreter/types.js'
+import { machineOf } from '../machine-of.js'
+import { delaysOf, invokesOf, type Pairs, pathOf, type StateWork } from './pairing.js'
+
+/** XState takes only eventless transitions for this event, and no wildcard. */
+export const INIT = { type: 'xstate.init' }
+
+export function stateName(path: string): string {
+  return path === '[]' ? 'the machine' : `the state '${JSON.parse(path).join('.')}'`
+}
+
+function markOf(kind: WorkMark['kind'], { id, state, name }: StateWork): WorkMark {
+  return { kind, id, state, name, status: 'unbegun' }
+}
+
+/** The marks of one kind of work after an edit. @param isAmbiguous whether the added work may be the true successor of the old one */
+export function editedMarks<Work extends StateWork>(
+  kind: WorkMark['kind'],
+  record: Pick<PlainRecord, 'marks' | 'timers' | 'invocations' | 'children'>,
+  olds: readonly Work[],
+  { successors, added }: Pairs<Work>,
+  isAmbiguous: (old: Work, added: Work) => boolean,
+): WorkMark[] {
+  const marks = (record.marks ?? []).filter(mark => mark.kind === kind)
+  const statusOf = ({ id }: Work) => marks.find(mark => mark.id === id && mark.status !== 'removed')?.status
+  const running = new Set([...record.timers, ...record.invocations, ...record.children].map(({ id }) => id))
+  const begun = olds.filter(old => statusOf(old) !== 'unbegun')
+  const removed = [
+    ...marks.filter(({ status }) => status === 'removed'),
+    ...begun
+      .filter(old => !successors.has(old) && !running.has(old.id))
+      .map((old): WorkMark => ({ ...markOf(kind, old), status: 'removed' })),
+  ]
+  const mayHaveRun = (work: Work): boolean =>
+    removed.some(({ name, state }) => name === work.name || areNested(state, work.state)) ||
+    begun.some(old => isAmbiguous(old, work))
+  return [
+    ...new Map(removed.map(mark => [`${mark.state} ${mark.name}`, mark])).values(),
+    ...[...successors].flatMap(([old, next]) => {
+      const status = statusOf(old)
+      return status === undefined ? [] : { ...markOf(kind, next), status }
+    }),
+    ...added.map(
+      (work): WorkMark => ({ ...markOf(kind, work), status: mayHaveRun(work) ? 'unclear' : 'unbegun' }),
+    ),
+  ]
+}
+
+/** An `invoke` that has ended is among the children of a snapshot. */
+export function missedAtImport({
+  status,
+  _nodes,
+  children,
+}: OpenSnapshot): Pick<Step<unknown>, 'marks' | 'logs'> {
+  const nodes = status === 'active' ? _nodes : []
+  const unbegun = invokesOf(nodes).filter(({ id }) => !Object.hasOwn(children, id))
+  const transient = nodes.filter(node => node.always?.some(({ guard, target }) => !guard && target))
+  return {
+    marks: unbegun.map(invoke => markOf('invoke', invoke)),
+    logs: transient.map(node => ({ level: 'warn', fields: {}, message: alwaysNote(node), isOnce: 'type' })),
+  }
+}
+
+export function alwaysNote(node: AnyStateNode): string {
+  return `an 'always' of ${stateName(pathOf(node))} is taken only after the next event, or at 'upgrade' with 'begin'`
+}
+
+/** Whether two paths are the same state, or one is within the other. */
+function areNested(one: string, other: string): boolean {
+  return one.startsWith(other.slice(0, -1)) || other.startsWith(one.slice(0, -1))
+}
+
+/** The marks that still hold after a step: their state is active, and has not been entered again. */
+export function marksAfter(
+  marks: readonly WorkMark[],
+  value: unknown,
+  effects: readonly Effect[],
+): readonly WorkMark[] {
+  const begun = new Set(
+    effects.map(effect => ['invoke', 'spawn', 'timer'].includes(effect.type) && Object(effect).id),
+  )
+  return marks.filter(({ id, state }) => !begun.has(id) && isIn(value, JSON.parse(state)))
+}
+
+function isIn(value: unknown, [key, ...deeper]: readonly string[]): boolean {
+  if (key === undefined) return true
+  if (typeof value === 'string') return value === key && deeper.length === 0
+  return Object.hasOwn(Object(value), key) && isIn(Object(value)[key], deeper)
+}
+
+/** A sentence for each cause. @param areKept whether the cluster's format has marks */
+export function markNotes(marks: readonly WorkMark[] = [], areKept = true): string[] {
+  const notes = marks.flatMap(({ kind, state, status }) => {
+    const work = `an '${kind}' of ${stateName(state)}`
+    if (status === 'removed') return []
+    if (!areKept) return `${work} begins only when the state is entered again`
+    return status === 'unbegun'
+      ? `${work} has not begun: 'upgrade' with 'begin' begins it`
+      : `${work} cannot be told from one that has run, so it begins only when the state is entered again`
+  })
+  return [...new Set(notes)]
+}
+
+/** The step that begins the marked work, or undefined if there is none. An `after` gets its whole delay. */
+export function beginMarked(
+  logic: ActorLogic,
+  { state, marks = [], incarnation, epoch, ...record }: PlainRecord,
+  step: StepContext,
+): Step<unknown> | undefined {
+  const machine = machineOf(logic)!
+  const { value, context, rest } = readStored(state)
+  const nodes = storedNodes(machine, value)
+  // A spawned child may have the id, and would be stopped.
+  const running = new Set([...record.invocations, ...record.children].map(({ id }) => id))
+  const isMarked = ({ id }: { readonly id: string }): boolean =>
+    !running.has(id) && marks.some(mark => mark.id === id && mark.status === 'unbegun')
+  // An invoke that has ended stays under the id that it had before the edit.
+  const children = (rest.children ?? []).filter(([id]) => !isMarked({ id }))
+  const resolve = (given: unknown): unknown =>
+    typeof given === 'function'
+      ? given({ context: copyKnown(context), event: INIT, self: new Reference(step.self) })
+      : given
+  const effects: Effect[] = []
+  const begin = (): void => {
+    for (const { id, src, input, onSnapshot } of nodes.flatMap(node => node.invoke).filter(isMarked)) {
+      const start = { id, src: String(src), input: resolve(input), epoch: epoch + 1 + effects.length }
+      children.push([id, start.src, childInstance(incarnation, start.epoch)])
+      effects.push(
+        logic.source(start.src)?.kind === 'child'
+          ? { type: 'spawn', ...start, syncSnapshot: onSnapshot !== undefined }
+          : { type: 'invoke', ...start },
+      )
+    }
+    for (const { id, key } of delaysOf(nodes).filter(isMarked)) {
+      const delayMs = resolve(typeof key === 'string' ? machine.implementations.delays[key] : key) as number
+      effects.push({ type: 'timer', id, delayMs, event: { type: id } })
+    }
+  }
+  runDeterministically(step, begin, step.self)
+  if (effects.length === 0) return undefined
+  const next = encode([value, context, children.length > 0 ? { ...rest, children, home: step.self } : rest])
+  return { state: logic.decode(next), effects, handled: true }
+}

@@ -1,0 +1,177 @@
+/** Edits that add, drop or rename a field of an initial context. */
+
+import assert from 'node:assert/strict'
+// biome-ignore lint/style/noRestrictedImports: it is called within steps, which seed it
+import { randomUUID } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
+import { type AnyStateMachine, assign, createMachine } from 'xstate'
+import { z } from 'zod'
+import { behavior } from '../../../../../actors/model/definition.js'
+import { defineMachine, each } from '../../../../../runtime/index.js'
+import { Deploys } from '../../../../support/edited-code.js'
+
+type Input = { cents: number; currency: string; isVip: boolean; address: { city: string } }
+
+function orderWith(context: (input: Input) => object, options: object = {}) {
+  const machine: AnyStateMachine = createMachine({
+    id: 'order',
+    context: ({ input }: { input: unknown }) => context(input as Input),
+    on: { SET: { actions: assign(({ event }) => event.fields) } },
+  })
+  return defineMachine({ machine, version: '1', ...options })
+}
+
+type Order = ReturnType<typeof orderWith>
+const empty = orderWith(() => ({}))
+
+async function started(t: TestContext, definition: Order, snapshot?: never) {
+  const site = new Deploys(t)
+  await site.deploy(definition)
+  await site.actor('k').start(snapshot ? undefined : { cents: 900 }, { id: site.id, snapshot })
+  return site
+}
+
+/** The context after a deploy and an event, or why the actor is suspended. */
+async function under(site: Deploys, definition: Order, fields = {}) {
+  await site.deploy(definition)
+  await site.actor('k').send({ type: 'SET', fields }, { id: site.id })
+  return site.suspension('order/k') || (await site.state('k')).context
+}
+
+test('an added field is computed from the input and the time of the start', async t => {
+  const site = await started(t, empty)
+  const at = site.runtime.clock.now()
+  await site.runtime.advance('1h')
+  const edited = orderWith(({ cents, isVip }) => ({
+    fee: cents / 100,
+    at: Date.now(),
+    ...(isVip && { lounge: true }),
+  }))
+  assert.deepEqual(await under(site, edited), { fee: 9, at })
+  assert.deepEqual(site.logged, [])
+})
+
+test('it follows from a random id of the start, but does not repeat it', async t => {
+  const site = await started(
+    t,
+    orderWith(() => ({ id: randomUUID() })),
+  )
+  const linked = (id: string) => ({ id, url: `/${id}` })
+  const { id, url } = await under(
+    site,
+    orderWith(() => linked(randomUUID())),
+  )
+  assert.equal(url, `/${id}`)
+  const { token } = await under(
+    site,
+    orderWith(() => ({ token: randomUUID(), ...linked(randomUUID()) })),
+  )
+  assert.ok(token.length === 36 && token !== id)
+})
+
+test("it gets a schema's new default, and the stored input is not converted again", async t => {
+  const input = z.object({ cents: z.number().transform(units => units * 100) })
+  const site = await started(
+    t,
+    orderWith(() => ({}), { input }),
+  )
+  const priced = (currency: z.ZodType) =>
+    orderWith(({ cents, currency }) => ({ price: `${cents} ${currency}` }), {
+      input: input.extend({ currency }),
+    })
+  assert.match(site.waiting(priced(z.string())).differences[0]!.what, /'price' .* cannot be computed/)
+  assert.deepEqual(await under(site, priced(z.string().default('EUR'))), { price: '90000 EUR' })
+})
+
+test('a field that the stored input lacks suspends the actor', async t => {
+  const site = await started(t, empty)
+  assert.match(
+    await under(
+      site,
+      orderWith(({ address }) => ({ city: address.city })),
+    ),
+    /'city' .* cannot be computed/,
+  )
+  assert.equal(site.waiting(orderWith(({ currency }) => ({ rate: Number(currency) }))).differences.length, 1)
+})
+
+test('without an input only constants are filled in', async t => {
+  const site = await started(t, empty, empty.machine.resolveState({ value: {}, context: {} }) as never)
+  const computed: ((input: Input) => unknown)[] = [
+    input => input.cents,
+    input => (input.isVip ? 10 : 0),
+    input => input.cents > 500,
+    input => ({ ...input.address }),
+    () => Date.now(),
+  ]
+  for (const compute of computed)
+    assert.equal(
+      site.waiting(orderWith(input => ({ field: compute(input) }))).differences.length,
+      1,
+      String(compute),
+    )
+  assert.deepEqual(
+    await under(
+      site,
+      orderWith(() => ({ tags: [], limits: { max: 3 } })),
+    ),
+    { tags: [], limits: { max: 3 } },
+  )
+})
+
+test('a rename suspends, until a deploy has both fields or neither', async t => {
+  const [before, after] = [orderWith(() => ({ balance: 0 })), orderWith(() => ({ points: 0 }))]
+  for (const between of [empty, orderWith(() => ({ balance: 0, points: 0 }))]) {
+    const site = await started(t, before)
+    await under(site, before, { balance: 5_000 })
+    await site.actor('idle').send({ type: 'SET', fields: { balance: 1 } }, { id: site.id, start: {} })
+    assert.match(
+      await under(site, after),
+      /'balance', which may have been renamed to 'points' .*both fields, or with neither/,
+    )
+    await site.deploy(between)
+    assert.deepEqual(await under(site, after), { balance: 5_000, points: 0 })
+    assert.deepEqual(site.waiting().differences, [])
+  }
+})
+
+test('the rollback of a rename does not bring a stale value back', async t => {
+  const before = orderWith(() => ({ balance: 0 }))
+  const site = await started(t, before)
+  await under(
+    site,
+    orderWith(() => ({ cents: 0 })),
+    { cents: 5_000 },
+  )
+  assert.match(await under(site, before), /'cents', which may have been renamed to 'balance'/)
+})
+
+test('the first build that shows its fields is the baseline', async t => {
+  const site = await started(t, { ...empty, [behavior]: { ...empty[behavior], fields: undefined } })
+  assert.deepEqual(await under(site, empty), {})
+  assert.equal((await site.state('k')).seq, 2)
+  const throwing = orderWith(input => ({ cents: z.number().parse(input.cents) }))
+  assert.deepEqual(await under(site, throwing), {})
+  assert.deepEqual(
+    await under(
+      site,
+      orderWith(({ cents }) => ({ cents })),
+    ),
+    { cents: 900 },
+  )
+})
+
+test('the items of an `each` get their fields too', async t => {
+  const parentOf = (item: Order) =>
+    defineMachine({
+      version: '1',
+      machine: createMachine({
+        id: 'order',
+        invoke: { id: 'all', src: each(item.machine), input: [{ cents: 1 }] },
+      }) as AnyStateMachine,
+    })
+  const site = await started(t, parentOf(empty))
+  await site.runtime.advance(0)
+  const { differences } = site.waiting(parentOf(orderWith(({ address }) => ({ city: address.city }))))
+  assert.match(differences[0]!.actor, /^order\/k\/all\//)
+})
