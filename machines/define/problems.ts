@@ -1,7 +1,7 @@
 /**
  * Collects the problems of a definition, so that all are reported at once.
  */
-import { SetupError } from '../../actors/errors/errors.js'
+import { SetupError, withServicesAdvice } from '../../actors/errors/errors.js'
 
 export class Problems {
   readonly #subject: string
@@ -23,7 +23,7 @@ export class Problems {
     try {
       check()
     } catch (error) {
-      this.add(location, (error as Error).message)
+      this.add(location, withServicesAdvice(error as Error).message)
     }
   }
 

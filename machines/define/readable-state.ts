@@ -50,6 +50,8 @@ export function endedSnapshot(
     matches: (path: string) => workflow?.matches(path) ?? matchesState(path, value as StateValue),
     hasTag: (tag: string) => tags.has(tag),
     can: () => false,
+    getMeta: () => ({}),
+    _nodes: [],
   }
   return { value, context, status, output, error, tags, ...methods }
 }

@@ -19,7 +19,7 @@ const refusals: Readonly<Record<string, Refusal>> = {
   callback: {
     what: 'a callback',
     instead:
-      'use activity(), or under defineMachine a fromPromise that sends to a reference in its input: input: ({ self }) => ({ parent: self })',
+      "use activity() for one call, 'after' for an interval, or a listener outside the machine that sends events to its handle",
   },
   observable: {
     what: 'an observable',

@@ -11,6 +11,7 @@ import {
   InvalidKeyError,
   UnserialisableError,
   ValueTooLargeError,
+  withServicesAdvice,
 } from '../../../actors/errors/errors.js'
 import { DELAY_MS_MAX, type Limits, TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
@@ -263,7 +264,11 @@ export function admitPayload(
     taken = take(value)
   } catch (error) {
     if (error instanceof UnserialisableError)
-      throw new InvalidEventError(actor, `${what} to be storable`, error.message)
+      throw new InvalidEventError(
+        actor,
+        `${what} to be storable`,
+        (what === 'the input' ? withServicesAdvice(error) : error).message,
+      )
     throw error
   }
   if (taken.bytes > payloadBytesMax) throw new ValueTooLargeError(actor, what, taken.bytes, payloadBytesMax)

@@ -1,0 +1,68 @@
+/** What users of XState are used to either works, or is answered with its remedy. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createMachine, fromCallback, fromPromise, getNextTransitions } from 'xstate'
+import { defineClass, defineMachine, defineStore, NonRetryableError } from '../../runtime/index.js'
+import { Deploys, orderWith } from '../support/edited-code.js'
+
+test("a handle's snapshot has its meta and its next transitions", async t => {
+  for (const executor of ['compiled', 'reference']) {
+    const site = new Deploys(t)
+    await site.deploy(orderWith({ open: { meta: { label: 'Open' }, after: {} }, options: { executor } }))
+    await site.send('k')
+    const snapshot = await site.state('k')
+    assert.deepEqual(snapshot.getMeta(), { 'order.open': { label: 'Open' } })
+    assert.deepEqual(
+      getNextTransitions(snapshot as never).map(({ eventType }) => eventType),
+      ['PAY'],
+    )
+  }
+})
+
+test('a plain promise warns once if its error loses its class, or if it changes its input', async t => {
+  class Lost extends Error {}
+  class KeptByHabit extends Error {}
+  defineClass('KeptByHabit', {
+    is: value => value instanceof KeptByHabit,
+    encode: () => 0,
+    decode: () => new KeptByHabit(),
+  })
+  const kept = [new Error(), new TypeError(), new KeptByHabit(), new NonRetryableError('no'), 'a text', null]
+  const cases: [(input: object) => unknown, RegExp?][] = [
+    [() => Promise.reject(new Lost()), /^[^\n]*'instanceof Lost' .*defineClass$/],
+    [input => Object.assign(input, { receipt: 'r-1' }), /^a promise has changed its input.*$/],
+    ...kept.map((thrown): [() => unknown] => [() => Promise.reject(thrown)]),
+  ]
+  for (const [run, expected = /^$/] of cases) {
+    const site = new Deploys(t)
+    const src = fromPromise(async ({ input }: { input: object }) => void (await run(input)))
+    await site.deploy(
+      orderWith({
+        open: { invoke: { src, input: ({ self }: { self: unknown }) => ({ self }), onError: 'expired' } },
+      }),
+    )
+    for (const key of ['k', 'l']) await site.send(key)
+    assert.match(site.logged.filter(line => line.startsWith('a promise')).join('\n'), expected)
+  }
+})
+
+test('the refusal of a callback names `after` and a listener', () => {
+  assert.throws(
+    () => orderWith({ actors: { tick: fromCallback(() => {}) } }),
+    /'after' .* a listener outside/,
+  )
+})
+
+test('the refusal of a client in a context or an input names `services`', async t => {
+  const context = { db: new (class Pool {})() }
+  assert.throws(() => orderWith({ context }), /'services'/)
+  const site = new Deploys(t)
+  for (const definition of [
+    defineMachine({ machine: createMachine({ id: 'order', context: () => context }) }),
+    defineStore({ type: 'stock', store: { context: () => context, on: {} } }),
+  ]) {
+    await site.deploy(definition)
+    await assert.rejects(site.send('k'), /'services'/)
+    await assert.rejects(site.actor('l').start(context), /'services'/)
+  }
+})
