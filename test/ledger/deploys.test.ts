@@ -34,6 +34,14 @@ test('the six promises hold after a deploy that is refused', async () => {
   )
 })
 
+test('and for work that an edit or an import has not begun', async () => {
+  const rows = ['start', 'beginsWork', 'beginsWork'] as const
+  assert.match(
+    await played({ type: 'order', key: 'a', program: nodes('wait') }, rows, 0, { hasNewNames: true }),
+    /after an edit: 1 call.*after an import: 1 call/s,
+  )
+})
+
 test('and for the events in a mailbox at an upgrade with new schemas', async () => {
   for (const choice of [0, 1])
     assert.match(

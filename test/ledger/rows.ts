@@ -15,6 +15,7 @@ import * as operator from './operator.js'
 import type { Fault } from './outside.js'
 import { chargeCard } from './redaction.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
+import { beginWork } from './unbegun-work.js'
 
 /** What is drawn for a row, which uses the parts that it needs. */
 export interface Draw {
@@ -560,6 +561,17 @@ const movesIn: Row = {
     moveIn(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const beginsWork: Row = {
+  weight: 1.5,
+  needsNewNames: true,
+  run(scene, draw) {
+    const canEdit = scene.host.kind !== 'virtual' && !scene.host.code.isEdited
+    return beginWork(scene, canEdit ? () => deploys.editedMachine.run(scene) : undefined, () =>
+      draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw),
+    )
+  },
+}
+
 const table = {
   ...clients,
   ...outsideWorld,
@@ -569,6 +581,7 @@ const table = {
   ...machine,
   redaction,
   movesIn,
+  beginsWork,
   pause,
 }
 

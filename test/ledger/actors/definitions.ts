@@ -11,7 +11,13 @@ import {
 } from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
-import { accountMachine, editedAccountMachine, shipmentMachine, voucherMachine } from './machines.js'
+import {
+  accountMachine,
+  editedAccountMachine,
+  parcelMachine,
+  shipmentMachine,
+  voucherMachine,
+} from './machines.js'
 import {
   activities,
   type Code,
@@ -25,7 +31,7 @@ import {
 import type { RootType } from './programs.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
-export type Definitions = Record<RootType | 'job' | 'teller' | 'charge' | 'voucher', AnyDefinition>
+export type Definitions = Record<RootType | 'job' | 'teller' | 'charge' | 'voucher' | 'parcel', AnyDefinition>
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
@@ -98,6 +104,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         },
       }),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine }),
+      parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),
       account: asMachine({
         ...after('account'),

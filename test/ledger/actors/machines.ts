@@ -1,6 +1,15 @@
 /** The machines. A shipment follows the program in its input, and an account only books events. */
-import type { AnyDefinition, starts } from 'perdure'
-import { type AnyEventObject, assign, createMachine, emit, enqueueActions, sendTo, setup } from 'xstate'
+import { type ActivityArguments, type AnyDefinition, activity, type starts } from 'perdure'
+import {
+  type AnyEventObject,
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  emit,
+  enqueueActions,
+  sendTo,
+  setup,
+} from 'xstate'
 import type { Outside } from '../outside.js'
 import {
   account,
@@ -148,3 +157,20 @@ export const editedAccountMachine = createMachine({
   tags: 'open',
   on: { ...accountMachine.config.on, AUDIT: {} },
 } as never) as unknown as typeof accountMachine
+
+/** The edit gives it the field `step`, and lets it pay its postage while it is packed. */
+export function parcelMachine(outside: Outside, { isEdited }: Code): AnyStateMachine {
+  const pay = activity((call: ActivityArguments<string>) =>
+    outside.call(call.input, call.idempotencyKey, call),
+  )
+  const input = ({ context }: { context: { step: string } }) => context.step
+  const paying = { invoke: { src: 'pay', input, onDone: { actions: assign({ isPaid: true }) } } }
+  const config = {
+    id: 'parcel',
+    context: (start: { input: string }) => (isEdited ? { step: start.input } : {}),
+    initial: 'packed',
+    states: { packed: isEdited ? paying : {}, sent: paying, delivered: { type: 'final' } },
+    on: { DELIVER: '.delivered' },
+  }
+  return createMachine(config as never, { actors: { pay } })
+}

@@ -1,0 +1,197 @@
+/**
+ * Generated edits, judged by a twin: plain XState runs the last build from the start, with the same input and events. The actor must end
+ * as its twin, or be suspended or named, as `verify --waiting` has predicted. If `begin` is the advice, it must then end as its twin.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { fromStore } from '@xstate/store'
+import { type AnyActorLogic, createActor, SimulatedClock } from 'xstate'
+import { type AnyDefinition, defineMachine, defineStore } from '../../../../../runtime/index.js'
+import { Deploys, HOUR_MS } from '../../../../support/edited-code.js'
+import { isFull, runs } from '../../../../support/effort.js'
+import {
+  drawEdit,
+  type Edit,
+  FIELDS,
+  INPUT,
+  initialOf,
+  machineOf,
+  type Parts,
+  REMINDER_MS,
+  storeOf,
+} from '../../../../support/generated-edits.js'
+
+const END_MS = 20 * HOUR_MS
+
+class Twin {
+  readonly calls: string[] = []
+  readonly clock = new SimulatedClock()
+  readonly actor
+
+  constructor(edit: Edit, parts: Parts) {
+    const logic =
+      edit.shape === 'store' ? fromStore(storeOf(edit, parts) as never) : machineOf(edit, parts, this.calls)
+    this.actor = createActor(logic as AnyActorLogic, { input: INPUT, clock: this.clock }).start()
+  }
+
+  get snapshot() {
+    const root = this.actor.getSnapshot()
+    return root.children?.part?.getSnapshot() ?? root
+  }
+
+  /** Takes events, and numbers as time that passes. */
+  async play(...moves: readonly (string | number)[]): Promise<void> {
+    await turn()
+    for (const move of moves) {
+      if (typeof move === 'string') this.actor.send({ type: move })
+      await turn()
+      for (let left = Number(move); left > 0; left -= HOUR_MS / 4) {
+        this.clock.increment(Math.min(left, HOUR_MS / 4))
+        await turn()
+      }
+    }
+  }
+}
+
+/** What the actor has done under the first build. Events that it would ignore are left out, since the edit might take them. */
+async function pastOf(edit: Edit) {
+  const twin = new Twin(edit, edit.before)
+  await twin.play()
+  const events: string[] = []
+  for (const type of edit.events[0]) {
+    if (type !== 'ADD' && !twin.snapshot.can({ type })) continue
+    events.push(type)
+    await twin.play(type)
+  }
+  const active: string[] = JSON.stringify(twin.snapshot.value ?? '').match(/[ab]\d?/g) ?? []
+  const isActive = (place: string) => active.includes(place.split('-')[0]!)
+  const isLeft = (place: string) =>
+    /^[ab]\d/.test(place) && active.some(state => state[0] === place[0] && state > place)
+  const changed = Object.keys(edit.before).filter(place => edit.before[place] !== edit.after[place])
+  const has = (parts: Parts, ...kinds: string[]) =>
+    changed.some(place => isActive(place) && kinds.includes(parts[place]!))
+  const leavesAtOnce = has(edit.after, 'always', 'invoke')
+  const hasEnded = Object.keys(edit.before).some(
+    place => isActive(place) && /\d-/.test(place) && ['remind', 'notify'].includes(edit.before[place]!),
+  )
+  const isEdited = edit.isRolledBack
+    ? has(edit.after, 'always')
+    : changed.some(isLeft) || has(edit.before, 'remind', 'notify') || (leavesAtOnce && hasEnded)
+  return { twin, events, isActive, isEdited, losesWork: has(edit.before, 'after', 'slow') }
+}
+
+type Past = Awaited<ReturnType<typeof pastOf>>
+
+/** An actor may be suspended for a rename, or where it would otherwise go wrong. */
+function maySuspend(edit: Edit, past: Past, reason: string): boolean {
+  const { before, after, hasInput, start, isRolledBack } = edit
+  const changed = FIELDS.filter(place => before[place] !== after[place])
+  const [from, to] = isRolledBack ? [after, before] : [before, after]
+  const hasData = (place: string) =>
+    (hasInput && place === 'field0') || (to[place] && (isRolledBack || past.events.includes('ADD')))
+  if (/renamed to/.test(reason))
+    return changed.some(place => to[place]) && changed.some(place => from[place] && hasData(place))
+  if (/cannot be computed/.test(reason)) return start !== 'input' && hasInput && changed.includes('field0')
+  return past.losesWork && !isRolledBack
+}
+
+async function start(
+  site: Deploys,
+  edit: Edit,
+  { twin, events, isActive }: Past,
+  calls: string[],
+): Promise<void> {
+  const { value, context, machine } = twin.snapshot
+  if (edit.start === 'input') {
+    await site.actor('k').start(INPUT, { id: site.id })
+    return play(site, ...events)
+  }
+  const isRow = edit.start === 'row'
+  calls.push(...twin.calls.filter(place => !(isRow && isActive(place))))
+  const snapshot = isRow ? machine.resolveState({ value, context }) : twin.actor.getPersistedSnapshot()
+  await site.actor('k').start(undefined, { id: site.id, snapshot })
+}
+
+async function play(site: Deploys, ...moves: readonly (string | number)[]): Promise<void> {
+  await site.runtime.advance(0)
+  for (const move of moves) {
+    if (typeof move === 'string') await site.actor('k').send({ type: move }, { id: site.id })
+    await site.runtime.advance(Number(move) || 0)
+  }
+}
+
+async function judge(t: TestContext, edit: Edit, past: Past): Promise<string> {
+  const site = new Deploys(t)
+  const calls: string[] = []
+  const build = (parts: Parts): AnyDefinition =>
+    edit.shape === 'store'
+      ? defineStore({ type: 'order', version: '1', store: storeOf(edit, parts) as never })
+      : defineMachine({ version: '1', machine: machineOf(edit, parts, calls) })
+  const last = edit.isRolledBack ? edit.before : edit.after
+  const meanwhile = edit.isRolledBack ? ['ADD'] : []
+  const ending = [REMINDER_MS, ...edit.events[1], END_MS]
+  await site.deploy(build(edit.before))
+  await start(site, edit, past, calls)
+  await play(site, REMINDER_MS)
+  if (edit.isRolledBack) await site.deploy(build(edit.after))
+  await play(site, ...meanwhile)
+
+  const { differences, missed } = site.waiting(build(last))
+  await site.deploy(build(last))
+  await play(site, 'TOUCH')
+  const reason = site.suspension('order/k') || site.suspension('order/k/part')
+  assert.deepEqual(
+    differences.map(({ what }) => what),
+    reason ? [reason] : [],
+  )
+  if (reason) {
+    assert.ok(maySuspend(edit, past, reason), reason)
+    return 'suspended'
+  }
+  for (const { what } of missed)
+    assert.ok(
+      site.logged.some(line => line.includes(what)),
+      `no warning: ${what}`,
+    )
+  // An actor that is not named must need no help.
+  for (const _ of missed.length > 0 ? [1, 2] : []) {
+    await site.actor('k').upgrade({ begin: true, id: site.id })
+    await play(site)
+  }
+  await play(site, ...ending)
+  assert.deepEqual(calls, [...new Set(calls)], 'a call ran twice')
+  assert.deepEqual(site.differences(), [])
+  if (missed.some(({ what }) => what.includes('entered again')) && !edit.isRolledBack) return 'named'
+
+  const twin = new Twin(edit, last)
+  await twin.play(...past.events, REMINDER_MS, ...meanwhile, ...ending)
+  const part = defineMachine({ machine: machineOf({ ...edit, shape: 'nested' }, last, []) })
+  const handle = edit.shape === 'child' ? site.actor('k').child(part, 'part') : site.actor('k')
+  const seen = ({ value = {}, context }: typeof twin.snapshot, made: string[]) => ({
+    value,
+    fields: Object.keys(initialOf(edit, last)).map(name => context[name]),
+    calls: made.toSorted(),
+  })
+  assert.deepEqual(seen(await handle.getSnapshot(), calls), seen(twin.snapshot, twin.calls))
+  return missed.length > 0 ? 'begun' : 'fits'
+}
+
+test('an edit fits, suspends the actor, or is named', async t => {
+  const counts: Record<string, number> = {}
+  for (let seed = 1; seed <= runs(800); seed++) {
+    const edit = drawEdit(seed)
+    const past = await pastOf(edit)
+    if (past.isEdited) continue
+    await t.test(`seed ${seed}`, async t => {
+      const verdict = await judge(t, edit, past).catch(error => {
+        t.diagnostic(JSON.stringify(edit))
+        throw error
+      })
+      counts[verdict] = (counts[verdict] ?? 0) + 1
+    })
+  }
+  t.diagnostic(JSON.stringify(counts))
+  for (const verdict of ['fits', 'begun', 'suspended', ...(isFull ? ['named'] : [])])
+    assert.ok(counts[verdict], verdict)
+})
