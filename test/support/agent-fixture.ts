@@ -10,7 +10,7 @@ import {
 } from 'ai'
 import { limits } from '../../actors/limits/limits.js'
 import { modelAt, type Script, startModelServer } from '../../examples/agents/model-server.js'
-import { type AgentSettings, agent } from '../../machines/agent/index.js'
+import { type AgentSettings, defineAgent } from '../../machines/agent/index.js'
 import { asJson, textOf } from '../../machines/agent/messages.js'
 import { Bindings } from '../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
@@ -33,7 +33,7 @@ export async function agentFixture(
 ) {
   const server = await startModelServer(script)
   const model = modelAt(server.url)
-  const definition = agent({ type: 'clerk', version: '1', model, ...settings(model) })
+  const definition = defineAgent({ type: 'clerk', version: '1', model, ...settings(model) })
   const actors = [definition, ...others]
   const runtime = new VirtualTimeRuntime({ actors, patienceMs, logger, limits: { digestEvery: 1 } })
   const actor = runtime.actor(definition, 'c')

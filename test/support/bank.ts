@@ -16,17 +16,17 @@ import {
   activity,
   asks,
   createRuntime,
-  defineActor,
+  defineStore,
+  defineWorkflow,
   type Runtime,
   type RuntimeOptions,
-  workflow,
 } from '../../runtime/index.js'
 import { perdure } from '../scenarios/cli/terminal.js'
 import { NEVER_MS, testLimits } from './timeouts.js'
 
 export const OPENING = 100
 
-export const account = defineActor({
+export const account = defineStore({
   type: 'account',
   version: '1',
   create: () => undefined,
@@ -43,7 +43,7 @@ export const account = defineActor({
   },
 })
 
-export const transfer = workflow({
+export const transfer = defineWorkflow({
   type: 'transfer',
   version: '1',
   actors: {
@@ -61,7 +61,7 @@ export const transfer = workflow({
 })
 
 /** Holds a large value. */
-export const vault = defineActor({
+export const vault = defineStore({
   type: 'vault',
   version: '1',
   create: () => undefined,

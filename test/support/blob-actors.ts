@@ -1,7 +1,7 @@
 /** Actors that pass blobs on, and helpers to make and compare blobs. */
 import { createHash } from 'node:crypto'
 import { assign, setup } from 'xstate'
-import { activity, defineActor, starts, workflow } from '../../runtime/index.js'
+import { activity, defineMachine, defineWorkflow, starts } from '../../runtime/index.js'
 import { until } from './until.js'
 
 /** Bytes that repeat a text, by which they can be found in files. */
@@ -64,7 +64,7 @@ export function shelfWith(options: { type: string; retainMs?: number; keep?: { e
       ended: { type: 'final' },
     },
   })
-  return defineActor({ ...options, version: '1', machine, create: () => ({}) })
+  return defineMachine({ ...options, version: '1', machine, create: () => ({}) })
 }
 
 export const shelf = shelfWith({ type: 'shelf' })
@@ -84,7 +84,7 @@ const blobActivities = {
 }
 
 /** Passes a file through three activities, and waits for `GO` before the last two. */
-export const report = workflow({
+export const report = defineWorkflow({
   type: 'report',
   version: '1',
   types: { events: {} as { type: 'GO'; item?: Blob } },
@@ -100,7 +100,7 @@ export const report = workflow({
 })
 
 /** Hands its input to another root, and is removed at once. */
-export const courier = workflow({
+export const courier = defineWorkflow({
   type: 'courier',
   version: '1',
   retainMs: 0,

@@ -1,12 +1,12 @@
 /** Definitions that change within their version, for the tests of deploys. */
 import { setup } from 'xstate'
-import { type ActivityOptions, activity, defineActor, workflow } from '../../runtime/index.js'
+import { type ActivityOptions, activity, defineMachine, defineWorkflow } from '../../runtime/index.js'
 
 /** Each `PAY` calls a gateway that always fails, and records the number of the last attempt. `AUDIT` calls `audit`, if there is one. */
 export function paymentWith(options: ActivityOptions, { hasAudit = false, isVersioned = true } = {}) {
   const charge = activity(({ attempt }) => Promise.reject(new Error(String(attempt))), options)
   const audit = activity(async () => 'audited')
-  return workflow({
+  return defineWorkflow({
     type: 'payment',
     ...(isVersioned && { version: '1' }),
     types: { events: {} as { type: 'PAY' } | { type: 'AUDIT' } | { type: 'END' } },
@@ -41,5 +41,5 @@ export function doorEndingIn(last: string, version = '1') {
     states: { open: { on: { GO: last } }, [last]: { type: 'final', tags: 'over' } },
     output: { last },
   })
-  return defineActor({ machine, version })
+  return defineMachine({ machine, version })
 }

@@ -16,8 +16,9 @@ import { writeRequest } from '../../runtime/api/http/write-request.js'
 import {
   activity,
   createRuntime,
-  defineActor,
   defineClass,
+  defineMachine,
+  defineStore,
   type RuntimeOptions,
 } from '../../runtime/index.js'
 import { temporaryDirectory } from './journal-files.js'
@@ -56,7 +57,7 @@ export const declined = () =>
     { details: planted() },
   )
 
-export const payment = defineActor({
+export const payment = defineMachine({
   version: '1',
   machine: setup({
     types: { context: {} as { card: string; all: unknown }, events: {} as { type: string; card?: string } },
@@ -112,7 +113,7 @@ export const payment = defineActor({
   attributes: ({ context }) => ({ card: context.card, shop: 'north' }),
 })
 
-export const note = defineActor({
+export const note = defineStore({
   type: 'note',
   version: '1',
   store: { context: { edits: 0 }, on: { EDIT: ({ edits }) => ({ edits: edits + 1 }) } },

@@ -1,12 +1,12 @@
 /** A machine that uses most machine features, for property tests that send it random events. */
 import { assign, emit, enqueueActions, raise, sendParent, setup } from 'xstate'
 import { activity, asks, each } from '../../machines/index.js'
-import { defineActor, ref } from '../../runtime/index.js'
+import { defineMachine, ref } from '../../runtime/index.js'
 
 type PalEvent = { type: 'HELLO'; from: string } | { type: 'COUNT' }
 
 /** The actor that `rich` asks and sends to. When it is due to count a fifth message, it throws half the time. */
-export const pal = defineActor({
+export const pal = defineMachine({
   machine: setup({
     types: { context: {} as { heard: number; at?: Date }, events: {} as PalEvent },
   }).createMachine({
@@ -198,4 +198,4 @@ const machine = setup({
   },
 })
 
-export const rich = defineActor({ machine, version: '1', create: () => undefined, snapshotEvery: 6 })
+export const rich = defineMachine({ machine, version: '1', create: () => undefined, snapshotEvery: 6 })

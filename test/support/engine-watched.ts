@@ -3,7 +3,7 @@
  * demand it throws in a step or sends to an unknown actor type.
  */
 import { assign, sendTo, setup } from 'xstate'
-import { activity, defineActor, ref } from '../../runtime/index.js'
+import { activity, defineMachine, ref } from '../../runtime/index.js'
 
 const parcel = setup({ types: { events: {} as { type: 'SHIP' } } }).createMachine({
   id: 'parcel',
@@ -18,7 +18,7 @@ const ledgerMachine = setup({
   context: { booked: 0 },
   on: { BOOK: { actions: assign({ booked: ({ context }) => context.booked + 1 }) } },
 })
-export const ledger = defineActor({ machine: ledgerMachine, version: '1', create: () => undefined })
+export const ledger = defineMachine({ machine: ledgerMachine, version: '1', create: () => undefined })
 
 /**
  * Goes through `charging`, `booked` (sends to the ledger), 10 ms later `packed` until SHIP, and `delivered`. BOOM
@@ -56,7 +56,7 @@ export function watchedOrder(charge: (attempt: number) => Promise<unknown>) {
       delivered: { type: 'final' },
     },
   })
-  return defineActor({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 /** A charge that fails the first time. */

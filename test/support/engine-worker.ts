@@ -1,7 +1,7 @@
 /** An actor that runs one activity and stores its result or error. For tests of activities. */
 import { assign, setup } from 'xstate'
 import { type ActivityArguments, type ActivityOptions, activity } from '../../machines/index.js'
-import { defineActor } from '../../runtime/index.js'
+import { defineMachine } from '../../runtime/index.js'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 
@@ -45,5 +45,5 @@ export function workerOf(run: Run, options?: ActivityOptions) {
       left: { on: { AGAIN: 'working' } },
     },
   })
-  return defineActor({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }

@@ -1,6 +1,6 @@
 /** Actors that retry, fail and make dead letters while `shop.isDown`, for the tests of problems. */
 import { assign, setup } from 'xstate'
-import { activity, defineActor, workflow } from '../../runtime/index.js'
+import { activity, defineMachine, defineWorkflow } from '../../runtime/index.js'
 
 export const shop = { isDown: true, shipped: [] as string[] }
 
@@ -32,7 +32,7 @@ interface Order {
 }
 
 /** `PAY` invokes a child that charges. */
-export const order = defineActor({
+export const order = defineMachine({
   version: '1',
   machine: setup({
     types: {
@@ -71,7 +71,7 @@ export const order = defineActor({
 })
 
 /** Fails if its only attempt to charge does. With a key that begins with `late` it fails after it has shipped. */
-export const delivery = workflow({
+export const delivery = defineWorkflow({
   type: 'delivery',
   version: '1',
   actors: {
@@ -86,7 +86,7 @@ export const delivery = workflow({
 })
 
 /** Its activity waits for a limit, so a retry is queued. */
-export const refund = workflow({
+export const refund = defineWorkflow({
   type: 'refund',
   version: '1',
   actors: { charge: activity(chargeCard, { ...HOURLY, queue: 'cards' }) },

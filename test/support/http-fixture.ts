@@ -9,7 +9,7 @@ import { assign, emit, sendTo, setup } from 'xstate'
 import { decode, encode } from '../../actors/codec/codec.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { MSGPACK } from '../../runtime/api/http/paths.js'
-import { activity, defineActor } from '../../runtime/index.js'
+import { activity, defineMachine } from '../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { engineFixture } from './engine-fixture.js'
 
@@ -28,7 +28,7 @@ export type ParcelEvent =
   | { type: 'PICK' }
 
 /** Waits for approval, charges, and is done a second later. Its context holds values that JSON cannot represent. */
-export const parcel = defineActor({
+export const parcel = defineMachine({
   machine: setup({
     types: {
       input: {} as { to: string },
@@ -88,7 +88,7 @@ export const parcel = defineActor({
 })
 
 /** Refuses unhandled events, and is created by its first message. */
-export const strict = defineActor({
+export const strict = defineMachine({
   machine: setup({
     types: { context: {} as { n: number }, events: {} as { type: 'ADD'; n: number } },
   }).createMachine({

@@ -1,6 +1,6 @@
 /** An actor that stores the text it receives in every part of a journal. */
 import { assign, emit, forwardTo, setup } from 'xstate'
-import { defineActor } from '../../runtime/index.js'
+import { defineMachine } from '../../runtime/index.js'
 
 type Note = { type: 'NOTE'; text: string }
 
@@ -44,7 +44,7 @@ const machine = setup({
 })
 
 export function noteTakerWith(options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {}) {
-  return defineActor({
+  return defineMachine({
     machine,
     version: '1',
     create: () => ({}),

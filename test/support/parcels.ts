@@ -1,5 +1,5 @@
 /** A workflow whose steps are lists outside of its `run`, so that all its variants have the same text. */
-import { activity, type Runtime, workflow } from '../../runtime/index.js'
+import { activity, defineWorkflow, type Runtime } from '../../runtime/index.js'
 
 type StepName = 'charge' | 'mail'
 
@@ -7,7 +7,7 @@ type StepName = 'charge' | 'mail'
 export function parcelWith(before: readonly StepName[], after: readonly StepName[] = []) {
   const calls: StepName[] = []
   let begun = 0
-  const parcel = workflow({
+  const parcel = defineWorkflow({
     type: 'parcel',
     version: '1',
     types: { events: {} as { type: 'SHIPPED' } },

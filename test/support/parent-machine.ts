@@ -1,6 +1,6 @@
 /** A parent that spawns and stops children on command. */
 import { assign, enqueueActions, setup, spawnChild, stopChild } from 'xstate'
-import { defineActor } from '../../runtime/index.js'
+import { defineMachine } from '../../runtime/index.js'
 
 const child = setup({}).createMachine({
   id: 'child',
@@ -47,7 +47,7 @@ const machine = setup({
   },
 })
 
-export const parent = defineActor({ machine, version: '1', create: () => undefined })
+export const parent = defineMachine({ machine, version: '1', create: () => undefined })
 
 /** Limits that allow the given number of children. */
 export function limitsFor(children: number) {

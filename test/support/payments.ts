@@ -1,5 +1,5 @@
 /** A workflow that fails if an attempt counts as lost. The charge of a payment whose name begins with `slow` waits for `respond`. */
-import { activity, workflow } from '../../runtime/index.js'
+import { activity, defineWorkflow } from '../../runtime/index.js'
 
 type Options = Parameters<typeof activity<void, string>>[1]
 
@@ -15,7 +15,7 @@ export function payments(ofCharge: Options = { retry: { attempts: 1 } }) {
       if (input.startsWith('slow')) await response
     }, options)
   const charge = noted(ofCharge)
-  const payment = workflow({
+  const payment = defineWorkflow({
     type: 'payment',
     version: '1',
     actors: { charge, mail: noted({ once: true }) },

@@ -4,7 +4,7 @@ import {
   type ActivityOptions,
   activity,
   type Client,
-  workflow,
+  defineWorkflow,
 } from '../../runtime/index.js'
 
 export type Work = (call: ActivityArguments<unknown>) => Promise<unknown>
@@ -14,7 +14,7 @@ export function queuedJob(
   run: Work = async () => 'runtime',
   type = 'job',
 ) {
-  return workflow({
+  return defineWorkflow({
     type,
     version: '1',
     actors: { mail: activity(run, options as ActivityOptions<unknown>) },

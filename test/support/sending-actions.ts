@@ -1,7 +1,7 @@
 /** A machine that sends with `ref.send()` from every place where XState allows it. */
 import { EventEmitter } from 'node:events'
 import { type AnyActorRef, assign, enqueueActions, setup } from 'xstate'
-import { defineActor, ref } from '../../runtime/index.js'
+import { defineMachine, ref } from '../../runtime/index.js'
 
 export const outside = new EventEmitter()
 
@@ -76,7 +76,7 @@ const machine = setup({
   },
 })
 
-export const senderWith = (executor?: 'reference') => defineActor({ machine, version: '1', executor })
+export const senderWith = (executor?: 'reference') => defineMachine({ machine, version: '1', executor })
 
 /** The events that make a sender hear their own type. */
 export const WAYS = [

@@ -1,6 +1,6 @@
 /** An actor that emits a given number of texts of a given size, or sends them to `talker/t-0`, `t-1`, … */
 import { assign, emit, enqueueActions, setup } from 'xstate'
-import { defineActor, ref } from '../../runtime/index.js'
+import { defineMachine, ref } from '../../runtime/index.js'
 
 type Order = { readonly times: number; readonly bytes: number }
 type TalkerEvent = ({ type: 'SEND' } & Order) | ({ type: 'EMIT' } & Order) | { type: 'TEXT'; text: string }
@@ -37,4 +37,4 @@ const machine = setup({
   },
 })
 
-export const talker = defineActor({ machine, version: '1', create: () => undefined })
+export const talker = defineMachine({ machine, version: '1', create: () => undefined })

@@ -1,6 +1,6 @@
 /** Two versions of an order, for tests of upgrade, reset and fork. Version 2 renames both states and adds a reminder. */
 import { assign, setup } from 'xstate'
-import { activity, defineActor } from '../../runtime/index.js'
+import { activity, defineMachine } from '../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 
 export const HOUR = 3_600_000
@@ -8,7 +8,7 @@ export const HOUR = 3_600_000
 const charge = activity(async ({ input }: { input: number }) => `paid ${input}`, { retry: { attempts: 3 } })
 const events = {} as { type: 'APPROVE' } | { type: 'CANCEL' } | { type: 'ADD' }
 
-export const orderV1 = defineActor({
+export const orderV1 = defineMachine({
   version: '1',
   machine: setup({
     types: { input: {} as { euros: number }, context: {} as { euros: number }, events },
@@ -48,7 +48,7 @@ export const machineV2 = setup({
 
 const renamed = { open: 'approval', charging: 'paying', paid: 'paid', cancelled: 'cancelled' } as const
 
-export const orderV2 = defineActor({
+export const orderV2 = defineMachine({
   version: '2',
   machine: machineV2,
   previous: [orderV1],

@@ -1,11 +1,11 @@
 /** Workflows that show the idempotency keys and tokens of their activities. */
-import { type ActivityArguments, activity, type Client, each, workflow } from '../../runtime/index.js'
+import { type ActivityArguments, activity, type Client, defineWorkflow, each } from '../../runtime/index.js'
 
 export const pay = activity(async ({ idempotencyKey }: ActivityArguments<unknown>) => idempotencyKey)
 
 type How = 'pay' | 'refund' | 'payAll'
 
-export const wallet = workflow({
+export const wallet = defineWorkflow({
   type: 'wallet',
   version: '1',
   create: () => undefined,
@@ -42,7 +42,7 @@ export function signingWallet(tokens: string[]) {
     tokens.push(token)
     return elsewhere()
   })
-  return workflow({
+  return defineWorkflow({
     type: 'signing',
     version: '1',
     types: { events: {} as { type: 'SIGN'; what: string } },

@@ -9,7 +9,7 @@ import { createClient, type Live, type WebClientOptions } from '../../runtime/ad
 import type { BaseClient } from '../../runtime/api/client/base-client.js'
 import { fetchHandler } from '../../runtime/api/http/fetch.js'
 import { type HandlerDeps, httpHandler } from '../../runtime/api/http/handler.js'
-import { connect, createRuntime, type RuntimeOptions, workflow } from '../../runtime/index.js'
+import { connect, createRuntime, defineWorkflow, type RuntimeOptions } from '../../runtime/index.js'
 import { temporaryDirectory } from './journal-files.js'
 import { TIMEOUT_MS, testLimits } from './timeouts.js'
 import { until } from './until.js'
@@ -17,7 +17,7 @@ import { until } from './until.js'
 export const SECRET = 'the-margin'
 const none = z.object({})
 
-export const account = workflow({
+export const account = defineWorkflow({
   type: 'account',
   version: '1',
   events: {
