@@ -179,6 +179,8 @@ export interface MissingCode {
   readonly type: string
   /** If this is omitted, any version of the type will do. */
   readonly version?: string
+  /** For a start: the older version that the owner has. A later owner with that version knows from this that the missing one is newer. */
+  readonly newerThan?: string
 }
 
 /** A position in a stream that an inbox reads: what comes after it has not been stepped. */

@@ -1,0 +1,94 @@
+/** A start of version 2 is held by an owner with version 1. The only member with version 2 dies, and the shard moves to one that never saw it. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { createMachine } from 'xstate'
+import { limits } from '../../../../../actors/limits/limits.js'
+import type { Command } from '../../../../../actors/model/command.js'
+import { CURRENT_FORMAT, FORMAT_OF } from '../../../../../actors/model/formats.js'
+import { Followers } from '../../../../../runtime/core/engine/dispatch/followers.js'
+import { MemoryInbox } from '../../../../../runtime/core/engine/inbox/command-sources.js'
+import { ShardHost } from '../../../../../runtime/core/engine/shard-host.js'
+import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
+import { shardFeatures } from '../../../../../runtime/features/built-in.js'
+import { type AnyDefinition, defineMachine } from '../../../../../runtime/index.js'
+import { VirtualClock } from '../../../../../runtime/tools/testing/virtual-clock.js'
+import { MemoryJournal } from '../../../../support/memory-journal.js'
+import { until } from '../../../../support/until.js'
+
+const machine = createMachine({ id: 'parcel' })
+const first = defineMachine({ machine, version: '1' })
+const second = defineMachine({ machine, version: '2', previous: [first] })
+const third = defineMachine({ machine, version: '3', previous: [first] })
+
+async function heldStart(t: TestContext, format = CURRENT_FORMAT) {
+  const journal = new MemoryJournal()
+  const clock = new VirtualClock(0, { soon: setImmediate })
+  const inbox = new MemoryInbox(limits)
+  let host: ShardHost | undefined
+  t.after(() => host?.kill())
+  const takeOver = (definition: AnyDefinition, hasSeenSecond: boolean) => {
+    host?.kill()
+    host = new ShardHost({
+      features: shardFeatures,
+      journal,
+      log: journal,
+      inbox,
+      bindings: new Bindings([definition]),
+      clock,
+      limits,
+      logger: { warn() {}, error() {} },
+      followers: new Followers(error => assert.fail(String(error))),
+      wasKilled: false,
+      format: () => format,
+      deploy: {
+        isUnderWay: hasSeenSecond,
+        isAnnounced: () => hasSeenSecond,
+        isNewer: () => hasSeenSecond,
+        isMixed: () => hasSeenSecond,
+        startVersionOf: () => undefined,
+        validate: () => undefined,
+      },
+    })
+    return host
+  }
+  const start = (key: string): Command => ({
+    kind: 'start',
+    commandId: key,
+    target: `parcel/${key}`,
+    input: {},
+  })
+  takeOver(first, true).submit({ callerVersion: '2', ...start('held') })
+  await until(() => journal.countDeadLetters() === 1 || undefined)
+
+  const versionUnder = async (definition: AnyDefinition) => {
+    takeOver(definition, false)
+    // Released commands are stepped before any of the inbox.
+    await new Promise(settle => inbox.offer({ command: start('other'), bytes: 1, settle }))
+    return journal.read('parcel/held')?.record.version
+  }
+  return { journal, clock, versionUnder }
+}
+
+test('a held start goes on waiting under another old owner, until its version comes', async t => {
+  const { versionUnder } = await heldStart(t)
+  assert.equal(await versionUnder(first), undefined)
+  assert.equal(await versionUnder(second), '2')
+})
+
+test('a held start uses the old version once it has waited for deployWaitMsMax', async t => {
+  const { clock, versionUnder } = await heldStart(t)
+  clock.moveTo(limits.deployWaitMsMax - 1)
+  assert.equal(await versionUnder(first), undefined)
+  clock.moveTo(limits.deployWaitMsMax)
+  assert.equal(await versionUnder(first), '1')
+})
+
+test('a held start does not wait for a version that a later deploy has replaced', async t => {
+  const { versionUnder } = await heldStart(t)
+  assert.equal(await versionUnder(third), '3')
+})
+
+test('in an earlier format, a held start names only its type and version', async t => {
+  const { journal } = await heldStart(t, FORMAT_OF.heldStarts - 1)
+  assert.deepEqual(journal.deadLetters(undefined, 1)[0]?.heldFor, { type: 'parcel', version: '2' })
+})
