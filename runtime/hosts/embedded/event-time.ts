@@ -74,6 +74,8 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   readonly #waits: RealWaits
   #pendingRoots: ReadonlySet<Address> = new Set()
   #finishing = false
+  /** Set while the shard tries its suspended actors, whose timers would otherwise be passed over. */
+  #resuming: Promise<void> | undefined
   #quiet: Waiting | undefined
   /** Why nothing will be applied any more. */
   #ended: PerdureError | undefined
@@ -89,6 +91,14 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     this.#waits = new RealWaits(options.clock, command => this.shard.host.submit(command))
     this.#pendingRoots = this.#rootsPending()
     this.service.onEnd(error => this.#end(error))
+    if (this.shard.journal.list({ quarantined: true, limit: 1 }).length > 0)
+      this.#resuming = this.#awaitResumed()
+  }
+
+  async #awaitResumed(): Promise<void> {
+    await this.shard.host.whenIdle()
+    this.#resuming = undefined
+    for (const queue of [...this.#queues.values()]) this.#advance(queue)
   }
 
   async replay<L extends AnyActorLogic, S>(
@@ -129,6 +139,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
 
   async finish(): Promise<void> {
     this.#finishing = true
+    if (this.#resuming !== undefined) await this.#resuming
     let limit = this.service.limits.dueActorsPageMax
     for (;;) {
       if (this.#ended !== undefined) throw this.#ended
@@ -202,7 +213,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 
   #advance(queue: ActorQueue): void {
-    if (this.#ended !== undefined) return
+    if (this.#ended !== undefined || this.#resuming !== undefined) return
     if (queue.busy || this.#pendingRoots.has(queue.root)) return
     const family = this.#family(queue.root)
     if (this.#hasPendingWork(family)) return
