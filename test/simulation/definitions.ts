@@ -11,23 +11,28 @@ import { subscriptionDefinition, tickDefinition } from './machines/subscription.
 import { tourDefinition } from './machines/tour.js'
 import { transferDefinition } from './machines/transfer.js'
 import type { Outside } from './outside.js'
+import type { Plan } from './plan.js'
 
 export type Definitions = ReturnType<typeof definitionsFor>
 
-export function definitionsFor(outside: Outside, snapshotEvery: number, impureBody = false) {
-  const account = accountDefinition(snapshotEvery)
-  const excursion = excursionDefinition(outside, snapshotEvery)
+export function definitionsFor(
+  outside: Outside,
+  { names, snapshotEvery }: Pick<Plan, 'names' | 'snapshotEvery'>,
+  impureBody = false,
+) {
+  const account = accountDefinition(names, snapshotEvery)
+  const excursion = excursionDefinition(names, outside, snapshotEvery)
   return {
-    counter: counterDefinition(outside, snapshotEvery),
+    counter: counterDefinition(names, outside, snapshotEvery),
     account,
-    transfer: transferDefinition(outside, account),
-    reminder: reminderDefinition(snapshotEvery),
-    family: familyDefinition(snapshotEvery),
-    job: jobDefinition(outside, snapshotEvery),
-    mailing: mailingDefinition(outside, snapshotEvery),
+    transfer: transferDefinition(names, outside, account),
+    reminder: reminderDefinition(names, snapshotEvery),
+    family: familyDefinition(names, snapshotEvery),
+    job: jobDefinition(names, outside, snapshotEvery),
+    mailing: mailingDefinition(names, outside, snapshotEvery),
     excursion,
-    subscription: subscriptionDefinition(snapshotEvery),
-    tick: tickDefinition,
-    tour: tourDefinition(outside, excursion, snapshotEvery, impureBody),
+    subscription: subscriptionDefinition(names, snapshotEvery),
+    tick: tickDefinition(names),
+    tour: tourDefinition(names, outside, excursion, snapshotEvery, impureBody),
   }
 }

@@ -3,10 +3,12 @@
  * crashes.
  */
 import { limits as defaults, type Limits } from '../../actors/limits/limits.js'
+import { type Names, namesOfSeed } from '../support/names.js'
 import type { Random } from './random.js'
 import type { MaterializeFault, WriteFault } from './simulated-journal.js'
 
 export interface Plan {
+  readonly names: Names
   readonly limits: Limits
   readonly disk: 'memory' | 'file'
   readonly snapshotEvery: number
@@ -27,10 +29,11 @@ export interface Plan {
   readonly stopAtTask: number
 }
 
-export function planFor(random: Random): Plan {
+export function planFor(seed: number, random: Random): Plan {
   // With a poison command no other crash is injected: it would make an innocent command look like poison.
   const poisonous = random.chance(0.1)
   return {
+    names: namesOfSeed(seed),
     limits: { ...limitsFor(random), poisonAttemptsMax: poisonous ? random.between(2, 3) : 1_000 },
     poisonous,
     disk: random.chance(0.8) ? 'file' : 'memory',

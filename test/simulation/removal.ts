@@ -14,6 +14,7 @@ import { Bindings } from '../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
 import { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { withOverrides } from '../../runtime/tools/testing/with-overrides.js'
+import { sendUnawaited } from '../support/engine-fixture.js'
 import { MemoryJournal } from '../support/memory-journal.js'
 import { noteTakerWith } from '../support/note-taker.js'
 import { filesWith } from '../support/stored-text.js'
@@ -56,7 +57,7 @@ class RemovalSimulation {
 
   constructor({ seed, onTrace }: SimulationOptions) {
     const random = new Random(seed, 'removal')
-    const plan = planFor(random)
+    const plan = planFor(seed, random)
     const limits = {
       ...plan.limits,
       poisonAttemptsMax: 1_000,
@@ -74,7 +75,7 @@ class RemovalSimulation {
       retainMs: random.pick([0, 200]),
       keep: { entries: random.pick([1, 4]), ms: random.pick([0, 300]) },
     }
-    this.#person = noteTakerWith(this.#policy)
+    this.#person = noteTakerWith(this.#policy, plan.names)
   }
 
   async run(seed: number): Promise<SimulationResult> {
@@ -129,7 +130,12 @@ class RemovalSimulation {
     const type = this.#random.weighted({ NOTE: 30, FAIL: 3, LEAVE: 3, erase: 2, compact: 1 })
     this.#record.trace(`${type} ${key}`)
     if (type === 'compact') return runtime.compact().then(() => this.#record.count('compacted'))
-    if (type !== 'erase') return actor.send({ type, text: secret.repeat(this.#random.pick([1, 1, 1, 900])) })
+    if (type !== 'erase') {
+      const event = { type, text: secret.repeat(this.#random.pick([1, 1, 1, 900])) }
+      return type === 'FAIL'
+        ? sendUnawaited(runtime, actor.id, event, `fail-${++this.#ids}`)
+        : actor.send(event)
+    }
     this.#erasing.add(actor.id)
     this.#erasures.set(key, erasures + 1)
     await actor.erase().catch((error: unknown) => {

@@ -9,6 +9,7 @@ import { simulations } from './kinds.js'
 import { sabotages } from './sabotage.js'
 import { replayCommand, runSeeds, seedRange } from './seeds.js'
 import type { SimulationResult } from './simulation.js'
+import { namesOfSeed } from '../support/names.js'
 
 /**
  * Seeds run in rounds until every expected event has occurred. The first round has seeds that are known to reach the
@@ -61,7 +62,13 @@ suite('the simulation', () => {
       assert.equal(traces.size, isFull ? 2 : 1)
     })
 
-  for (const sabotage of sabotages)
+  test('a run under the deprecated names violates no guarantee', async () => {
+const seed = 3
+assert.ok(namesOfSeed(seed).isDeprecated)
+assert.equal((await simulations.embedded({ seed })).failure, undefined, replayCommand(seed, 'embedded'))
+})
+
+for (const sabotage of sabotages)
     slowTest(`catches ${sabotage.name}`, async t => {
       const simulate = simulations[sabotage.in ?? 'embedded']
       const found = await firstFailure(async seed => {

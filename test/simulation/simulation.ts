@@ -99,7 +99,7 @@ class Simulation {
     const { seed } = options
     const stream = (name: string) => new Random(seed, name)
     this.#options = options
-    this.#plan = planFor(stream('plan'))
+    this.#plan = planFor(seed, stream('plan'))
     this.#faults = stream('faults')
     const scheduler = new Scheduler(START_MS, stream('order'))
     this.#scheduler = scheduler
@@ -116,7 +116,7 @@ class Simulation {
       trace,
       fail,
     })
-    this.#definitions = definitionsFor(this.#outside, this.#plan.snapshotEvery, options.sabotage?.impureBody)
+    this.#definitions = definitionsFor(this.#outside, this.#plan, options.sabotage?.impureBody)
     this.#durableModel = new DurableModel({
       fail,
       timerFired: (dueAt, at, what) => this.#timerFired(dueAt, at, what),
@@ -360,6 +360,7 @@ class Simulation {
     const here = { journal: shard.journal, service, bindings, durableModel: this.#durableModel }
     for (const what of coveredEvents(here)) this.#record.count(what)
     const evidence = {
+      names: this.#plan.names,
       shards: [here],
       of: () => here,
       limits: this.#plan.limits,

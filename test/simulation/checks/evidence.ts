@@ -6,6 +6,7 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import type { ShardService } from '../../../runtime/core/shard/shard-service.js'
+import type { Names } from '../../support/names.js'
 import type { Submission } from '../clients.js'
 import type { DurableModel } from '../durable-model.js'
 import type { EffectLedger } from '../outside.js'
@@ -22,6 +23,7 @@ export interface Evidence {
   readonly shards: readonly ShardEvidence[]
   /** The shard that holds an actor. */
   of(address: Address): ShardEvidence
+  readonly names: Names
   readonly limits: Limits
   readonly given: readonly Submission[]
   readonly effects: EffectLedger

@@ -50,16 +50,21 @@ function checkOrder(evidence: Evidence, given: Submission, entries: readonly Jou
 }
 
 function checkRefusal(
-  { of, fail }: Evidence,
+  { names, of, fail }: Evidence,
   { order, address, refused }: Submission,
   entries: readonly JournalEntry[],
 ): void {
   const { intent, id } = order
   const event = 'event' in intent ? intent.event.type : 'start'
+  // Under the new names, an actor that has ended refuses events.
+  const isLate =
+    !names.isDeprecated &&
+    event !== 'start' &&
+    of(address).durableModel.records.get(address)?.status !== 'active'
   const expected =
     event === 'BOOM' || event === 'KILL'
       ? 'StepFailed'
-      : event === 'DANCE' && refused !== 'NotFound'
+      : (event === 'DANCE' || isLate) && refused !== 'NotFound'
         ? 'NotHandled'
         : 'NotFound'
   if (refused !== expected || (expected === 'NotFound' && !['account', 'job', 'tour'].includes(intent.to)))

@@ -1,9 +1,11 @@
 /** The parameters that a seed fixes before a cluster run: limits, faults and shard moves. */
 import { limits as defaults, type Limits } from '../../../actors/limits/limits.js'
+import { type Names, namesOfSeed } from '../../support/names.js'
 import type { Random } from '../random.js'
 import type { AppendFault } from './member-streams.js'
 
 export interface ClusterPlan {
+  readonly names: Names
   readonly limits: Limits
   readonly shards: number
   readonly members: number
@@ -40,9 +42,10 @@ export interface ClusterPlan {
   readonly losesLog: boolean
 }
 
-export function clusterPlanFor(random: Random): ClusterPlan {
+export function clusterPlanFor(seed: number, random: Random): ClusterPlan {
   const poisonous = random.chance(0.1)
   return {
+    names: namesOfSeed(seed),
     limits: { ...limitsFor(random, poisonous), poisonAttemptsMax: poisonous ? 3 : 1_000 },
     shards: random.between(2, 4),
     members: random.between(2, 3),

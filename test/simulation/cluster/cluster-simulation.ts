@@ -56,7 +56,7 @@ class ClusterSimulation {
     const { seed } = options
     const stream = (name: string) => new Random(seed, `cluster ${name}`)
     this.#options = options
-    const plan = clusterPlanFor(stream('plan'))
+    const plan = clusterPlanFor(seed, stream('plan'))
     this.#plan = plan
     const scheduler = new Scheduler(START_MS, stream('order'))
     this.#scheduler = scheduler
@@ -75,7 +75,7 @@ class ClusterSimulation {
       trace,
       fail,
     })
-    const definitions = definitionsFor(outside, plan.snapshotEvery)
+    const definitions = definitionsFor(outside, plan)
     this.#watches = this.#truths.map(durableModel => new Watch({ durableModel, definitions, trace, fail }))
     this.#streams = new SharedStreams(plan.shards, (shard, commit) => {
       this.#truths[shard]!.add(commit)
@@ -218,7 +218,8 @@ class ClusterSimulation {
     for (const evidence of shards) for (const what of coveredEvents(evidence)) this.#record.count(what)
     const { given, broken, refusedUnheard } = this.#clients
     const of = (address: string) => shards[this.#shardOf(address)]!
-    const evidence = { shards, of, limits: this.#plan.limits, given, effects: this.#effects, fail }
+    const { names, limits } = this.#plan
+    const evidence = { shards, of, names, limits, given, effects: this.#effects, fail }
     deploy.check(evidence)
     checkAll(evidence)
     checkMaintenance(evidence, acknowledged)

@@ -25,7 +25,7 @@ import { MemberShard } from '../../../runtime/hosts/member/shards/member-shard.j
 import { withOverrides } from '../../../runtime/tools/testing/with-overrides.js'
 import { definitionsFor } from '../definitions.js'
 import { MAILING_QUEUES } from '../machines/mailing.js'
-import { RELEASES, type Release } from '../machines/parcel.js'
+import { type Release, releasesFor } from '../machines/parcel.js'
 import { type EffectLedger, Outside } from '../outside.js'
 import { unreliably } from '../queue-load.js'
 import type { Random } from '../random.js'
@@ -107,8 +107,8 @@ export class Member implements Owner {
       effects,
     )
     this.bindings = new Bindings([
-      ...Object.values(definitionsFor(outside, plan.snapshotEvery)),
-      ...(plan.deploys ? RELEASES[deps.release] : []),
+      ...Object.values(definitionsFor(outside, plan)),
+      ...(plan.deploys ? releasesFor(plan.names)[deps.release] : []),
     ])
     this.release = deps.release
     this.#deploy = this.#announcedCode()

@@ -3,7 +3,8 @@
  * must be started explicitly, and refuses unhandled events.
  */
 import { assign, setup } from 'xstate'
-import { defineActor } from '../../../runtime/index.js'
+
+import type { Names } from '../../support/names.js'
 
 export interface AccountContext {
   balance: number
@@ -24,7 +25,7 @@ export type AccountEvent =
   | { type: 'CHECK'; transfer: string; amount: number }
   | { type: 'DANCE' }
 
-export function accountDefinition(snapshotEvery: number) {
+export function accountDefinition(names: Names, snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { balance: number },
@@ -83,7 +84,7 @@ export function accountDefinition(snapshotEvery: number) {
       },
     },
   })
-  return defineActor({
+  return names.defineMachine({
     machine,
     version: '1',
     unhandled: 'refuse',

@@ -1,6 +1,6 @@
 /** A counter that records and publishes each addition in order. Its first message creates it. */
 import { assign, emit, setup } from 'xstate'
-import { defineActor } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { Outside } from '../outside.js'
 
 export interface CounterContext {
@@ -18,7 +18,7 @@ export type CounterEvent =
   | { type: 'KILL' }
   | { type: 'NOTHING' }
 
-export function counterDefinition(outside: Outside, snapshotEvery: number) {
+export function counterDefinition(names: Names, outside: Outside, snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { key: string },
@@ -59,7 +59,7 @@ export function counterDefinition(outside: Outside, snapshotEvery: number) {
       },
     },
   })
-  return defineActor({
+  return names.defineMachine({
     machine,
     version: '1',
     create: key => ({ key }),

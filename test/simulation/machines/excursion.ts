@@ -1,5 +1,6 @@
 /** A workflow that a tour starts as a linked actor: it charges, sleeps, and records that it is over. */
-import { activity, workflow } from '../../../runtime/index.js'
+import { activity } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { Outside } from '../outside.js'
 import type { ChargeInput, Receipt } from './job.js'
 
@@ -14,12 +15,12 @@ export interface ExcursionContext {
   isOver: boolean
 }
 
-export function excursionDefinition(outside: Outside, snapshotEvery: number) {
+export function excursionDefinition(names: Names, outside: Outside, snapshotEvery: number) {
   const charge = activity<Receipt, ChargeInput>(call => outside.charge(call), {
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   })
-  return workflow({
+  return names.defineWorkflow({
     type: 'excursion',
     version: '3',
     snapshotEvery,

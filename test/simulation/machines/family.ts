@@ -1,6 +1,7 @@
 /** A parent that spawns children on demand. Each child counts up on a timer, reports each step to the parent, and ends. */
 import { assign, enqueueActions, sendParent, setup, stopChild } from 'xstate'
-import { defineActor } from '../../../runtime/index.js'
+
+import type { Names } from '../../support/names.js'
 
 export const GROWN = 3
 
@@ -45,7 +46,7 @@ const kid = setup({
   output: ({ context }) => ({ n: context.n }),
 })
 
-export function familyDefinition(snapshotEvery: number) {
+export function familyDefinition(names: Names, snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as Record<string, never>,
@@ -80,5 +81,5 @@ export function familyDefinition(snapshotEvery: number) {
       GREW: { actions: { type: 'note', params: ({ event: { id, n } }) => ({ what: 'grew', id, n }) } },
     },
   })
-  return defineActor({ machine, version: '1', create: () => ({}), snapshotEvery })
+  return names.defineMachine({ machine, version: '1', create: () => ({}), snapshotEvery })
 }

@@ -3,7 +3,8 @@
  * restarted under the same invocation id, and cancelled midway.
  */
 import { assign, setup } from 'xstate'
-import { activity, defineActor, each } from '../../../runtime/index.js'
+import { activity, each } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { Outside } from '../outside.js'
 
 export interface JobInput {
@@ -68,7 +69,7 @@ function parts(outside: Outside) {
   })
 }
 
-export function jobDefinition(outside: Outside, snapshotEvery: number) {
+export function jobDefinition(names: Names, outside: Outside, snapshotEvery: number) {
   const machine = parts(outside).createMachine({
     id: 'job',
     context: ({ input }) => ({ ...input, receipts: [], failures: 0, page: '', redone: 0 }),
@@ -134,7 +135,7 @@ export function jobDefinition(outside: Outside, snapshotEvery: number) {
       cancelled: { type: 'final' },
     },
   })
-  return defineActor({ machine, version: '1', snapshotEvery })
+  return names.defineMachine({ machine, version: '1', snapshotEvery })
 }
 
 function collected({ receipts, failures }: JobContext, results: PromiseSettledResult<Receipt>[]) {

@@ -1,6 +1,7 @@
 /** A workflow with queued activities: for workers only, for workers or the runtime, and under limits without a queue. */
 import type { QueueSettings } from '../../../actors/contract/queues.js'
-import { activity, each, workflow } from '../../../runtime/index.js'
+import { activity, each } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { Outside } from '../outside.js'
 import type { Receipt } from './job.js'
 
@@ -45,9 +46,9 @@ export function mailingActivities(outside: Outside) {
   }
 }
 
-export function mailingDefinition(outside: Outside, snapshotEvery: number) {
+export function mailingDefinition(names: Names, outside: Outside, snapshotEvery: number) {
   const activities = mailingActivities(outside)
-  return workflow({
+  return names.defineWorkflow({
     type: 'mailing',
     version: '1',
     snapshotEvery,

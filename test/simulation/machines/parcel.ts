@@ -1,5 +1,6 @@
 /** The actors that a deploy changes: the new code adds version 2 of `parcel`, and the type `label`, which that version starts. */
-import { ref, starts, workflow } from '../../../runtime/index.js'
+import { ref, starts } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { CounterEvent } from './counter.js'
 
 export interface ParcelContext {
@@ -19,42 +20,44 @@ function reportsOf(key: string): CounterEvent[] {
   return Array.from({ length: SCANS }, (_, at) => ({ type: 'ADD', id: `${key}-${at}`, amount: 1 }))
 }
 
-const first = workflow({
-  type: 'parcel',
-  version: '1',
-  types,
-  context: { scans: [] },
-  *run({ receive, sleep, sendTo, context, key }) {
-    while (context.scans.length < SCANS) context.scans.push((yield* receive('SCAN'))!.n)
-    yield* sleep(50)
-    for (const event of reportsOf(key)) sendTo(tally, event)
-  },
-})
+export function releasesFor(names: Names) {
+  const first = names.defineWorkflow({
+    type: 'parcel',
+    version: '1',
+    types,
+    context: { scans: [] },
+    *run({ receive, sleep, sendTo, context, key }) {
+      while (context.scans.length < SCANS) context.scans.push((yield* receive('SCAN'))!.n)
+      yield* sleep(50)
+      for (const event of reportsOf(key)) sendTo(tally, event)
+    },
+  })
 
-const label = workflow({
-  type: 'label',
-  version: '1',
-  *run({ sleep, key }, _: object) {
-    yield* sleep(100)
-    return `for ${key}`
-  },
-})
+  const label = names.defineWorkflow({
+    type: 'label',
+    version: '1',
+    *run({ sleep, key }, _: object) {
+      yield* sleep(100)
+      return `for ${key}`
+    },
+  })
 
-const second = workflow({
-  type: 'parcel',
-  version: '2',
-  previous: [first],
-  types,
-  actors: { print: starts(label) },
-  context: { scans: [] },
-  *run({ print, receive, sleep, sendTo, context, key }) {
-    context.label = yield* print({ key, input: {} })
-    while (context.scans.length < SCANS) context.scans.push((yield* receive('SCAN'))!.n)
-    yield* sleep(50)
-    for (const event of reportsOf(key)) sendTo(tally, event)
-  },
-})
+  const second = names.defineWorkflow({
+    type: 'parcel',
+    version: '2',
+    previous: [first],
+    types,
+    actors: { print: starts(label) },
+    context: { scans: [] },
+    *run({ print, receive, sleep, sendTo, context, key }) {
+      context.label = yield* print({ key, input: {} })
+      while (context.scans.length < SCANS) context.scans.push((yield* receive('SCAN'))!.n)
+      yield* sleep(50)
+      for (const event of reportsOf(key)) sendTo(tally, event)
+    },
+  })
 
-export const RELEASES = { old: [first], new: [second, label] } as const
+  return { old: [first], new: [second, label] } as const
+}
 
-export type Release = keyof typeof RELEASES
+export type Release = keyof ReturnType<typeof releasesFor>

@@ -1,6 +1,7 @@
 /** A machine with every kind of timer: delayed events to itself, cancelled ones, `after`, and delayed messages to another actor. */
 import { assign, enqueueActions, sendTo, setup } from 'xstate'
-import { defineActor, ref } from '../../../runtime/index.js'
+import { ref } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { CounterEvent } from './counter.js'
 
 export const BLINK_MS = 700
@@ -25,7 +26,7 @@ export type ReminderEvent =
   | { type: 'RING'; n: number }
   | { type: 'ARM' }
 
-export function reminderDefinition(snapshotEvery: number) {
+export function reminderDefinition(names: Names, snapshotEvery: number) {
   const machine = setup({
     types: {
       input: {} as { key: string },
@@ -78,5 +79,5 @@ export function reminderDefinition(snapshotEvery: number) {
       RING: { actions: { type: 'note', params: ({ event }) => ({ what: 'ring', n: event.n }) } },
     },
   })
-  return defineActor({ machine, version: '1', create: key => ({ key }), snapshotEvery })
+  return names.defineMachine({ machine, version: '1', create: key => ({ key }), snapshotEvery })
 }

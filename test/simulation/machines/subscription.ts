@@ -1,11 +1,12 @@
 /** The actors for maintenance operations: a subscription in two versions, and the actor that a schedule starts. */
 import { assign, createMachine, setup } from 'xstate'
-import { activity, defineActor } from '../../../runtime/index.js'
+import { activity } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 
 /** `migrate` throws for a subscription with this many notes. */
 export const UNMIGRATABLE_NOTES = 3
 
-export function subscriptionDefinition(snapshotEvery: number) {
+export function subscriptionDefinition(names: Names, snapshotEvery: number) {
   // The failed first attempt keeps a bill in progress for a while.
   const bill = activity(
     async ({ attempt }) => {
@@ -35,13 +36,13 @@ export function subscriptionDefinition(snapshotEvery: number) {
         ended: { type: 'final' },
       },
     })
-  const first = defineActor({
+  const first = names.defineMachine({
     machine: machineOf('remarks', 'charging'),
     version: '1',
     snapshotEvery,
     attributes: ({ context }) => ({ notes: context.remarks!.length }),
   })
-  return defineActor({
+  return names.defineMachine({
     machine: machineOf('notes', 'billing'),
     version: '2',
     previous: [first],
@@ -59,8 +60,10 @@ export function subscriptionDefinition(snapshotEvery: number) {
 }
 
 /** Ends at once and may be reopened, so a tick that is started twice has a second entry. */
-export const tickDefinition = defineActor({
-  machine: createMachine({ id: 'tick', initial: 'over', states: { over: { type: 'final' } } }),
-  version: '1',
-  reopen: 'ended',
-})
+export function tickDefinition(names: Names) {
+  return names.defineMachine({
+    machine: createMachine({ id: 'tick', initial: 'over', states: { over: { type: 'final' } } }),
+    version: '1',
+    reopen: 'ended',
+  })
+}

@@ -2,7 +2,8 @@
  * A workflow that loops over stops. It has parallel charges, a race that cancels a charge, events that arrive early,
  * and linked actors that it waits for or cancels.
  */
-import { activity, starts, workflow } from '../../../runtime/index.js'
+import { activity, starts } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { Outside } from '../outside.js'
 import type { excursionDefinition } from './excursion.js'
 import type { ChargeInput, Receipt } from './job.js'
@@ -26,6 +27,7 @@ export type TourEvent = { type: 'HELLO'; id: string }
 const CANCEL = ['wait', 'request', 'abandon'] as const
 
 export function tourDefinition(
+  names: Names,
   outside: Outside,
   excursion: ReturnType<typeof excursionDefinition>,
   snapshotEvery: number,
@@ -36,7 +38,7 @@ export function tourDefinition(
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
   })
-  return workflow({
+  return names.defineWorkflow({
     type: 'tour',
     version: '1',
     snapshotEvery,

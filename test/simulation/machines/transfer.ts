@@ -3,7 +3,8 @@
  * fails. It always ends, reports its end to a counter, and preserves the total of all accounts.
  */
 import { sendTo, setup } from 'xstate'
-import { activity, asks, defineActor, ref } from '../../../runtime/index.js'
+import { activity, asks, ref } from '../../../runtime/index.js'
+import type { Names } from '../../support/names.js'
 import type { Outside } from '../outside.js'
 import type { AccountEvent, accountDefinition } from './account.js'
 import type { CounterEvent } from './counter.js'
@@ -46,7 +47,11 @@ function parts(outside: Outside, account: ReturnType<typeof accountDefinition>) 
   })
 }
 
-export function transferDefinition(outside: Outside, account: ReturnType<typeof accountDefinition>) {
+export function transferDefinition(
+  names: Names,
+  outside: Outside,
+  account: ReturnType<typeof accountDefinition>,
+) {
   const machine = parts(outside, account).createMachine({
     id: 'transfer',
     context: ({ input }) => input,
@@ -107,7 +112,7 @@ export function transferDefinition(outside: Outside, account: ReturnType<typeof 
       undone: { type: 'final', entry: 'tell' },
     },
   })
-  return defineActor({ machine, version: '1' })
+  return names.defineMachine({ machine, version: '1' })
 }
 
 function order(
