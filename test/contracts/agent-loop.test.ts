@@ -35,7 +35,7 @@ import {
   says,
   startModelServer,
 } from '../../examples/agents/model-server.js'
-import { type AgentContext, agent, chatMessages, chatResponse } from '../../machines/agent/index.js'
+import { type AgentContext, chatMessages, chatResponse, defineAgent } from '../../machines/agent/index.js'
 import { agentFixture } from '../support/agent-fixture.js'
 import { ChatPage } from '../support/chat-page.js'
 import { isFull, isSoak } from '../support/effort.js'
@@ -482,8 +482,8 @@ async function compare(conversation: Conversation, provider: keyof typeof FORMAT
     model: format.model(server.url),
   }
   await using sub = await startSubAgent(settings.tools)
-  const inner = agent({ type: 'inner', ...sub.settings })
-  const actors = { delegate: agent({ type: 'outer', ...sub.settings, actors: { delegate: inner } }) }
+  const inner = defineAgent({ type: 'inner', ...sub.settings })
+  const actors = { delegate: defineAgent({ type: 'outer', ...sub.settings, actors: { delegate: inner } }) }
   let options: unknown
   await using fixture = await agentFixture([], () => ({ ...settings, actors }), { patienceMs: 0 })
   const streams: Promise<string>[] = []

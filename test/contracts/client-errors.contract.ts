@@ -2,7 +2,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine, emit, setup } from 'xstate'
-import { activity, asks, calls, defineActor, defineClass, starts, workflow } from '../../runtime/index.js'
+import {
+  activity,
+  asks,
+  calls,
+  defineClass,
+  defineMachine,
+  defineWorkflow,
+  starts,
+} from '../../runtime/index.js'
 import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
@@ -36,7 +44,7 @@ function assertWhole(error: unknown): true {
 }
 
 const ship = activity(async () => fail(), { retry: { attempts: 1 } })
-const parcel = workflow({
+const parcel = defineWorkflow({
   type: 'parcel',
   version: '1',
   actors: { ship },
@@ -44,7 +52,7 @@ const parcel = workflow({
     yield* ship()
   },
 })
-const depot = defineActor({
+const depot = defineMachine({
   type: 'depot',
   version: '1',
   create: () => undefined,
@@ -56,7 +64,7 @@ const depot = defineActor({
     },
   }),
 })
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   types: { events: {} as { type: 'TRACK' } },
@@ -69,7 +77,7 @@ const order = workflow({
   },
 })
 
-const tracker = defineActor({
+const tracker = defineMachine({
   type: 'tracker',
   version: '1',
   machine: setup({ actors: { track: calls('order') } }).createMachine({

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { TimeoutError } from '../../actors/errors/errors.js'
-import { type DurableSnapshot, defineActor } from '../../runtime/index.js'
+import { type DurableSnapshot, defineMachine } from '../../runtime/index.js'
 import type { counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-fixture.js'
 import { workerOf } from '../support/engine-worker.js'
@@ -11,7 +11,7 @@ import { until } from '../support/until.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
-const journey = defineActor({
+const journey = defineMachine({
   machine: setup({ types: { events: {} as { type: 'GO' }, tags: {} as 'late' } }).createMachine({
     id: 'journey',
     initial: 'out',

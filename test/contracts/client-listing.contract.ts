@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { type Client, defineActor, type Query } from '../../runtime/index.js'
+import { type Client, defineMachine, type Query } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
-const deep = defineActor({
+const deep = defineMachine({
   machine: setup({ types: { events: {} as { type: 'IN' } }, actors: { kid: counterMachine } }).createMachine({
     id: 'deep',
     initial: 'a',
@@ -78,7 +78,7 @@ function listsContract(fixture: FixtureMaker): void {
 }
 
 function searchContract(fixture: FixtureMaker): void {
-  const priced = defineActor({
+  const priced = defineMachine({
     machine: counterMachine,
     type: 'priced',
     version: '1',

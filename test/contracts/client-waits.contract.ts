@@ -1,12 +1,12 @@
 /** Client contract: the verbs that wait after their command, as a client serves them over HTTP, and operations that return a state. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type Client, type PerdureError, workflow } from '../../runtime/index.js'
+import { type Client, defineWorkflow, type PerdureError } from '../../runtime/index.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
 /** Keeps calls until it gets `ANSWER`, and then replies to each with its number, or rejects it if that is negative. */
-const desk = workflow({
+const desk = defineWorkflow({
   type: 'desk',
   version: '1',
   types: { events: {} as { type: 'WAIT'; n: number } | { type: 'ANSWER' } | { type: 'CLOSE' } },

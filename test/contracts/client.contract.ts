@@ -4,29 +4,33 @@ import { getEventListeners } from 'node:events'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { PerdureError } from '../../actors/errors/errors.js'
-import { activity, type Client, defineActor, workflow } from '../../runtime/index.js'
+import { activity, type Client, defineMachine, defineWorkflow } from '../../runtime/index.js'
 import { alarmMachine } from '../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-fixture.js'
+import { assertTooLate, BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '../support/names.js'
 import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
-export const counter = defineActor({
-  machine: counterMachine,
-  version: 'v7',
-  create: () => ({ from: 0 }),
-  snapshotEvery: 5,
-  selectors: {
-    n: s => s.context.n,
-    at: (_, nowMs) => nowMs,
-    bad: (): number => {
-      throw new TypeError('no selection')
+export const counterUnder = perNames(names =>
+  names.defineMachine({
+    machine: counterMachine,
+    version: 'v7',
+    create: () => ({ from: 0 }),
+    snapshotEvery: 5,
+    selectors: {
+      n: s => s.context.n,
+      at: (_, nowMs) => nowMs,
+      bad: (): number => {
+        throw new TypeError('no selection')
+      },
     },
-  },
-})
+  }),
+)
+export const counter = counterUnder(NEW_NAMES)
 export const add = (n: number): CounterEvent => ({ type: 'ADD', n })
 
-const strict = defineActor({
+const strict = defineMachine({
   machine: setup({ types: { events: {} as { type: 'A' } } }).createMachine({
     id: 'strict',
     initial: 'on',
@@ -35,7 +39,7 @@ const strict = defineActor({
   version: '1',
   unhandled: 'refuse',
 })
-const keeper = defineActor({
+const keeper = defineMachine({
   machine: setup({
     types: { context: {} as { kept: unknown }, events: {} as { type: 'KEEP'; value: unknown } },
   }).createMachine({
@@ -47,29 +51,32 @@ const keeper = defineActor({
   create: () => undefined,
   selectors: { kept: s => s.context.kept },
 })
-const errand = defineActor({
-  machine: setup({
-    types: { events: {} as { type: 'PAY' } | { type: 'DROP' }, tags: {} as 'settled' },
-  }).createMachine({
-    id: 'errand',
-    initial: 'open',
-    states: {
-      open: { on: { PAY: 'paid', DROP: 'leaving' } },
-      paid: { tags: 'settled' },
-      leaving: { after: { 5: 'dropped' } },
-      dropped: { type: 'final' },
-    },
+const errandUnder = perNames(names =>
+  names.defineMachine({
+    machine: setup({
+      types: { events: {} as { type: 'PAY' } | { type: 'DROP' }, tags: {} as 'settled' },
+    }).createMachine({
+      id: 'errand',
+      initial: 'open',
+      states: {
+        open: { on: { PAY: 'paid', DROP: 'leaving' } },
+        paid: { tags: 'settled' },
+        leaving: { after: { 5: 'dropped' } },
+        dropped: { type: 'final' },
+      },
+    }),
+    version: '1',
   }),
-  version: '1',
-})
+)
+const errand = errandUnder(NEW_NAMES)
 const decline = activity(
   async (): Promise<string> => {
     throw Object.assign(new Error('no funds'), { code: 'E_FUNDS' })
   },
   { retry: { attempts: 1 } },
 )
-const alarm = defineActor({ machine: alarmMachine, version: '1' })
-const payment = defineActor({
+const alarmUnder = perNames(names => names.defineMachine({ machine: alarmMachine, version: '1' }))
+const payment = defineMachine({
   machine: setup({ actors: { decline } }).createMachine({
     id: 'payment',
     initial: 'paying',
@@ -91,22 +98,24 @@ export function clientContract(name: string, fixture: FixtureMaker): void {
 }
 
 function startsContract(fixture: FixtureMaker): void {
-  test('start creates once; a second finds the actor; a repeated id gets the first answer', async () => {
-    await using w = await fixture([counter])
-    const c = w.client.actor(counter, 'c')
-    const first = await c.start({ from: 5 }, { id: 'birth' })
-    assert.deepEqual(
-      [first.created, first.duplicate, first.snapshot.context.n, first.id],
-      [true, false, 5, 'birth'],
-    )
-    await c.send(add(1))
-    const second = await c.start({ from: 9 })
-    assert.deepEqual([second.created, second.snapshot.context.n], [false, 6])
-    await w.crash()
-    const again = await c.start({ from: 5 }, { id: 'birth' })
-    assert.deepEqual([again.created, again.duplicate, again.snapshot.context.n], [true, true, 5])
-    assert.equal((await historyOf(c)).length, 2)
-  })
+  for (const names of BOTH_NAMES)
+    test(`start creates once; a second finds the actor; a repeated id gets the first answer (${names.label})`, async () => {
+      await using w = await fixture([counterUnder(names)])
+      const c = w.client.actor(counterUnder(names), 'c')
+      const first = await c.start({ from: 5 }, { id: 'birth' })
+      assert.deepEqual(
+        [first.created, first.duplicate, first.snapshot.context.n, first.id],
+        [true, false, 5, 'birth'],
+      )
+      await c.send(add(1))
+      if (!names.isDeprecated) await assert.rejects(c.start({ from: 9 }), { code: 'AlreadyExists' })
+      const second = await c.start({ from: names.isDeprecated ? 9 : 5 })
+      assert.deepEqual([second.created, second.snapshot.context.n], [false, 6])
+      await w.crash()
+      const again = await c.start({ from: 5 }, { id: 'birth' })
+      assert.deepEqual([again.created, again.duplicate, again.snapshot.context.n], [true, true, 5])
+      assert.equal((await historyOf(c)).length, 2)
+    })
 
   test("a first event creates the actor, from its start input or the definition's create", async () => {
     await using w = await fixture([counter])
@@ -138,7 +147,7 @@ function startsContract(fixture: FixtureMaker): void {
     const calls = [
       c.send(add(1), { start: { from: 5 } }),
       c.ask(add(1)),
-      c.start({ from: 9 }),
+      c.start({ from: 5 }),
       c.send(add(1)),
       c.ask(add(1), { start: { from: 7 } }),
     ]
@@ -370,7 +379,7 @@ function inputsContract(fixture: FixtureMaker): void {
   const PING = { type: 'PING' } as const
 
   test('start: undefined starts an actor that declares no input, and no other', async t => {
-    const inbox = workflow({
+    const inbox = defineWorkflow({
       type: 'inbox',
       version: '1',
       types,
@@ -378,7 +387,7 @@ function inputsContract(fixture: FixtureMaker): void {
         return (yield* receive('PING')).type
       },
     })
-    const greeter = workflow({
+    const greeter = defineWorkflow({
       type: 'greeter',
       version: '1',
       types,
@@ -413,7 +422,7 @@ function inputsContract(fixture: FixtureMaker): void {
     })
     const thrower = () => assert.fail(new TypeError('Invalid URL'))
     const schemas = { input: schemaOf(thrower), events: { PING: schemaOf(async () => thrower()) } }
-    const link = workflow({ type: 'link', version: '1', types, schemas, *run() {} })
+    const link = defineWorkflow({ type: 'link', version: '1', types, schemas, *run() {} })
     await using w = await fixture([link])
     const refusal = { code: 'InvalidEvent', message: /the schema threw TypeError: Invalid URL/ }
     await assert.rejects(w.client.actor(link, 'one').start(), refusal)
@@ -440,22 +449,26 @@ function vainWaitsContract(fixture: FixtureMaker): void {
     assert.equal(await one.getSnapshot(), undefined)
   })
 
-  test('a wait fails when its actor ends in another state, and names that state', async () => {
-    await using w = await fixture([errand])
-    const one = w.client.actor(errand, 'one')
-    await one.start(undefined)
-    const ended = { code: 'NotFound', retryable: false, message: /ended.*'dropped'/ }
-    const waiting = assert.rejects(one.waitFor('paid', patience), ended)
-    const drop = () => one.ask({ type: 'DROP' }, { id: 'drop', until: 'paid', ...patience })
-    await assert.rejects(drop(), { ...ended, message: /'paid' .* 'dropped'; command 'drop' is applied/ })
-    await waiting
-    await assert.rejects(drop(), ended)
-    for (const until of ['paid', '#settled', () => false] as const)
-      await assert.rejects(one.waitFor(until, patience), ended)
-    const after = await one.ask({ type: 'DROP' }, { id: 'drop', until: 'done', ...patience })
-    assert.deepEqual([after.duplicate, after.snapshot.value], [true, 'dropped'])
-    await assert.rejects(one.ask({ type: 'PAY' }, { until: 'paid', ...patience }), ended)
-  })
+  for (const names of BOTH_NAMES)
+    test(`a wait fails when its actor ends in another state, and names that state (${names.label})`, async () => {
+      await using w = await fixture([errandUnder(names)])
+      const one = w.client.actor(errandUnder(names), 'one')
+      await one.start(undefined)
+      const ended = { code: 'NotFound', retryable: false, message: /ended.*'dropped'/ }
+      const waiting = assert.rejects(one.waitFor('paid', patience), ended)
+      const drop = () => one.ask({ type: 'DROP' }, { id: 'drop', until: 'paid', ...patience })
+      await assert.rejects(drop(), { ...ended, message: /'paid' .* 'dropped'; command 'drop' is applied/ })
+      await waiting
+      await assert.rejects(drop(), ended)
+      for (const until of ['paid', '#settled', () => false] as const)
+        await assert.rejects(one.waitFor(until, patience), ended)
+      const after = await one.ask({ type: 'DROP' }, { id: 'drop', until: 'done', ...patience })
+      assert.deepEqual([after.duplicate, after.snapshot.value], [true, 'dropped'])
+      await assert.rejects(
+        one.ask({ type: 'PAY' }, { until: 'paid', ...patience }),
+        names.isDeprecated ? ended : { code: 'NotHandled' },
+      )
+    })
 
   test('a wait for an actor that ended in an error fails with that error as cause', async () => {
     await using w = await fixture([payment])
@@ -472,9 +485,9 @@ function vainWaitsContract(fixture: FixtureMaker): void {
       )
   })
 
-  test('a wait fails with the error of a timer step that throws', async () => {
-    await using w = await fixture([alarm])
-    const one = w.client.actor(alarm, 'one')
+  test('a wait fails with the error of a timer step that throws (deprecated names)', async () => {
+    await using w = await fixture([alarmUnder(DEPRECATED_NAMES)])
+    const one = w.client.actor(alarmUnder(DEPRECATED_NAMES), 'one')
     await one.start(undefined)
     for (const how of ['AFTER', 'DELAYED'] as const) {
       await assert.rejects(
@@ -489,26 +502,42 @@ function vainWaitsContract(fixture: FixtureMaker): void {
       assert.equal(snapshot.value, 'off', 'it goes on otherwise')
     }
   })
+
+  test('a timer step that throws suspends its actor, which then refuses asks with that error', async () => {
+    const alarm = alarmUnder(NEW_NAMES)
+    await using w = await fixture([alarm])
+    const one = w.client.actor(alarm, 'one')
+    await one.start(undefined)
+    const { seq } = (await one.ask({ type: 'AFTER' })).snapshot
+    await until(async () => (await one.getSnapshot())!.seq > seq || undefined)
+    await assert.rejects(one.ask({ type: 'RESET' }), { message: /suspended.*no bell/s })
+  })
 }
 
 function endsContract(fixture: FixtureMaker): void {
-  test('terminate stops an actor in its state, is idempotent, and ends event handling', async () => {
-    await using w = await fixture([counter])
-    const c = w.client.actor(counter, 'c')
-    await c.send(add(1))
-    await c.terminate('enough')
-    await c.terminate('enough, I said')
-    const { status, context, value } = (await c.getSnapshot())!
-    assert.deepEqual([status, context.n, value], ['stopped', 1, 'counting'])
-    const after = await c.ask(add(1))
-    assert.deepEqual([after.handled, after.snapshot.context.n, after.snapshot.status], [false, 1, 'stopped'])
-    await w.crash()
-    assert.equal((await c.getSnapshot({ atSeq: 2 }))?.status, 'active')
-    assert.equal(JSON.parse(JSON.stringify(await c.getSnapshot())).status, 'stopped')
-    assert.equal((await c.start({ from: 1 })).created, false, 'its key is taken')
-    assert.equal((await historyOf(c)).filter(one => one.command.kind === 'operator').length, 1)
-    await assert.rejects(c.output(), { code: 'StepFailed', message: /stopped/ })
-  })
+  for (const names of BOTH_NAMES)
+    test(`terminate stops an actor in its state, is idempotent, and ends event handling (${names.label})`, async () => {
+      await using w = await fixture([counterUnder(names)])
+      const c = w.client.actor(counterUnder(names), 'c')
+      await c.send(add(1))
+      await c.terminate('enough')
+      await c.terminate('enough, I said')
+      const { status, context, value } = (await c.getSnapshot())!
+      assert.deepEqual([status, context.n, value], ['stopped', 1, 'counting'])
+      if (names.isDeprecated) {
+        const after = await c.ask(add(1))
+        assert.deepEqual(
+          [after.handled, after.snapshot.context.n, after.snapshot.status],
+          [false, 1, 'stopped'],
+        )
+      } else await assertTooLate(c.ask(add(1)), names)
+      await w.crash()
+      assert.equal((await c.getSnapshot({ atSeq: 2 }))?.status, 'active')
+      assert.equal(JSON.parse(JSON.stringify(await c.getSnapshot())).status, 'stopped')
+      assert.equal((await c.start({ from: names.isDeprecated ? 1 : 0 })).created, false, 'its key is taken')
+      assert.equal((await historyOf(c)).filter(one => one.command.kind === 'operator').length, 1)
+      await assert.rejects(c.output(), { code: 'StepFailed', message: /stopped/ })
+    })
 
   test('after the runtime stops, pending waits and new calls fail with retryable errors', async t => {
     await using w = await fixture([counter], { askTimeoutMs: 20_000 }, true)

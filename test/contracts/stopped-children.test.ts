@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
-import { type AnyDefinition, activity, defineActor, each, starts, workflow } from '../../runtime/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  defineMachine,
+  defineWorkflow,
+  each,
+  starts,
+} from '../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../support/engine-fixture.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
@@ -14,7 +21,7 @@ const act = activity(
 )
 const types = { events: {} as { type: 'CANCEL' } | { type: 'AGAIN' } | { type: 'END' } | { type: 'HELLO' } }
 
-const booking = workflow({
+const booking = defineWorkflow({
   type: 'booking',
   version: '1',
   types,
@@ -29,7 +36,7 @@ const booking = workflow({
   },
 })
 
-const trip = workflow({
+const trip = defineWorkflow({
   type: 'trip',
   version: '1',
   types,
@@ -40,7 +47,7 @@ const trip = workflow({
   },
 })
 
-const desk = defineActor({
+const desk = defineMachine({
   version: '1',
   retainMs: 1_000,
   machine: setup({
@@ -93,7 +100,7 @@ suite('a child workflow', () => {
   }
 
   test('gets the cancelEvent of its definition instead', async t => {
-    const polite = workflow({
+    const polite = defineWorkflow({
       type: 'polite',
       version: '1',
       types,
@@ -105,7 +112,7 @@ suite('a child workflow', () => {
         throw new Error('ended on request')
       },
     })
-    const host = workflow({
+    const host = defineWorkflow({
       type: 'host',
       version: '1',
       actors: { polite },
@@ -169,7 +176,7 @@ suite('a child workflow', () => {
 })
 
 test('an upgrade does not begin a workflow again while it runs the finally blocks of a stop', async t => {
-  const first = workflow({
+  const first = defineWorkflow({
     type: 'stay',
     version: '1',
     types,
@@ -186,7 +193,7 @@ test('an upgrade does not begin a workflow again while it runs the finally block
       yield* race({ held: hold(), cancelled: receive('CANCEL') })
     },
   })
-  const second = workflow({
+  const second = defineWorkflow({
     type: 'stay',
     version: '2',
     previous: [first],
@@ -232,7 +239,7 @@ test('an upgrade does not begin a workflow again while it runs the finally block
 })
 
 suite('an each that loses a race', () => {
-  const tour = workflow({
+  const tour = defineWorkflow({
     type: 'tour',
     version: '1',
     types,
@@ -321,7 +328,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
   })
 
   test('is refused for a started machine that has received its cancelEvent', async t => {
-    const door = defineActor({
+    const door = defineMachine({
       version: '1',
       cancelEvent: { type: 'CANCEL' },
       machine: setup({ types }).createMachine({
@@ -334,7 +341,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
         },
       }),
     })
-    const visit = workflow({
+    const visit = defineWorkflow({
       type: 'visit',
       version: '1',
       types,
@@ -369,7 +376,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
 
 suite('a reset to before a starts', () => {
   const define = (reopen?: 'failed') => {
-    const parcel = workflow({
+    const parcel = defineWorkflow({
       type: 'parcel',
       version: '1',
       types,
@@ -378,7 +385,7 @@ suite('a reset to before a starts', () => {
         if ((yield* receive(['END', 'CANCEL'])).type === 'CANCEL') throw new Error('lost')
       },
     })
-    const shipping = workflow({
+    const shipping = defineWorkflow({
       type: 'shipping',
       version: '1',
       actors: { parcel: starts(parcel) },
@@ -386,7 +393,7 @@ suite('a reset to before a starts', () => {
         yield* parcel({ key })
       },
     })
-    const order = workflow({
+    const order = defineWorkflow({
       type: 'order',
       version: '1',
       types: { events: {} as { type: 'SHIP'; key: string; byChild?: boolean } },

@@ -1,7 +1,7 @@
 /** The contract of workflows, for every kind of runtime and client. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, calls as callsTo, starts, workflow } from '../../runtime/index.js'
+import { activity, calls as callsTo, defineWorkflow, starts } from '../../runtime/index.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
@@ -25,7 +25,7 @@ function definitions(calls: Calls) {
   )
   const refund = activity(async ({ input }: { input: string }) => void calls.push(['refund', input]))
 
-  const deal = workflow({
+  const deal = defineWorkflow({
     type: 'deal',
     version: '1',
     actors: { quote, pay, refund },
@@ -63,7 +63,7 @@ function definitions(calls: Calls) {
     },
   })
 
-  const buyer = workflow({
+  const buyer = defineWorkflow({
     type: 'buyer',
     version: '1',
     actors: { deal: starts(deal) },
@@ -130,7 +130,7 @@ export function workflowContract(name: string, makeFixture: FixtureMaker): void 
     })
 
     test('a call gets its reply across a crash and continueAsNew, and fails when the workflow is cancelled', async () => {
-      const cart = workflow({
+      const cart = defineWorkflow({
         type: 'cart',
         version: '1',
         types: { events: {} as { type: 'ADD'; at: Date } | { type: 'GO' } | { type: 'IGNORED' } },
@@ -169,7 +169,7 @@ export function workflowContract(name: string, makeFixture: FixtureMaker): void 
     })
 
     test('workflows call another one across a crash, and each gets its own reply or rejection', async () => {
-      const counter = workflow({
+      const counter = defineWorkflow({
         type: 'counter',
         version: '1',
         types: { events: {} as { type: 'ADD'; by: number } | { type: 'GO' } },
@@ -185,7 +185,7 @@ export function workflowContract(name: string, makeFixture: FixtureMaker): void 
           }
         },
       })
-      const adder = workflow({
+      const adder = defineWorkflow({
         type: 'adder',
         version: '1',
         actors: { add: callsTo(counter) },
@@ -209,7 +209,7 @@ export function workflowContract(name: string, makeFixture: FixtureMaker): void 
 
     test('an actor that is started without waiting outlives its starter', async () => {
       const { deal } = definitions([])
-      const broker = workflow({
+      const broker = defineWorkflow({
         type: 'broker',
         version: '1',
         actors: { deal: starts(deal, { wait: false }) },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineActor } from 'perdure'
+import { activity, defineMachine } from 'perdure'
 import { createTestRuntime } from 'perdure/testing'
 import { orderMachine, profile } from './order.js'
 
@@ -14,10 +14,10 @@ test('nobody approves within 24 h: rejected, never charged', async () => {
     },
   })
   await using rt = await createTestRuntime({
-    actors: [defineActor({ machine }), profile],
+    actors: [defineMachine({ machine }), profile],
     now: '2026-01-01T00:00:00Z',
   })
-  const o = rt.actor(defineActor({ machine }), 'o-1')
+  const o = rt.actor(defineMachine({ machine }), 'o-1')
   await o.start({ orderId: 'o-1', customer: 'c', amount: 10 })
   await o.waitFor(s => s.matches('approval'))
   await rt.advance(24 * 3600_000 - 1)

@@ -1,4 +1,4 @@
-import { activity, asks, createRuntime, defineActor, ref } from 'perdure'
+import { activity, asks, createRuntime, defineMachine, ref } from 'perdure'
 import { assign, emit, sendTo, setup } from 'xstate'
 import { gateway } from './gateway.js'
 
@@ -98,7 +98,7 @@ export const orderMachine = setup({
     rejected: { type: 'final', tags: 'settled' },
   },
 })
-export const order = defineActor({ machine: orderMachine, version: '1' })
+export const order = defineMachine({ machine: orderMachine, version: '1' })
 const profileMachine = setup({
   types: {
     input: {} as { customer: string },
@@ -110,7 +110,7 @@ const profileMachine = setup({
   context: ({ input }) => ({ ...input, n: 0 }),
   on: { SCORE: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
 })
-export const profile = defineActor({
+export const profile = defineMachine({
   machine: profileMachine,
   create: key => ({ customer: key }),
   selectors: { risk: s => Math.min(1, s.context.n / 10) },

@@ -13,7 +13,7 @@ import { HEADER, headerFields, JSON_TYPE, MSGPACK_TYPE } from '../../cluster/wir
 import { readCommand, type StoredMessage } from '../../cluster/wire/read-command.js'
 import { readReply } from '../../cluster/wire/reply.js'
 import { TAGGED_JSON } from '../../runtime/api/http/paths.js'
-import { defineActor } from '../../runtime/index.js'
+import { defineMachine } from '../../runtime/index.js'
 import { engineFixture } from '../support/engine-fixture.js'
 import { type Dice, json, messagePack, mutated, plainValue, taggedJson, text } from './inputs.js'
 
@@ -103,7 +103,7 @@ export const replies: Target = dice => {
   return readReply(dice.oneIn(4) ? mutated(dice, frame) : frame).ok
 }
 
-const box = defineActor({
+const box = defineMachine({
   type: 'box',
   version: '1',
   create: () => undefined,

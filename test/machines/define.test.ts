@@ -19,7 +19,7 @@ import {
   spawnChild,
 } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
-import { activity, asks, defineActor, each } from '../../machines/index.js'
+import { activity, asks, defineMachine, defineStore, each } from '../../machines/index.js'
 
 const kid = setup({}).createMachine({ id: 'kid' })
 const machineOf = (config: object, implementations: object = {}): AnyStateMachine =>
@@ -29,7 +29,7 @@ const stateOf = (config: object, implementations: object = {}) =>
 
 function refusal(machine: AnyStateMachine): SetupError {
   try {
-    defineActor({ machine })
+    defineMachine({ machine })
   } catch (error) {
     assert.ok(error instanceof SetupError, String(error))
     assert.equal(error.code, 'InvalidDefinition')
@@ -337,7 +337,7 @@ const fine: readonly [what: string, machine: AnyStateMachine][] = [
           sum: fromTransition((n: number) => n, 0),
           ask: asks('other', 'n'),
           many: each(activity(async () => 1)),
-          store: defineActor({ type: 's', store: { context: { n: 0 }, on: { inc: context => context } } })
+          store: defineStore({ type: 's', store: { context: { n: 0 }, on: { inc: context => context } } })
             .machine,
         },
       },
@@ -355,5 +355,5 @@ const fine: readonly [what: string, machine: AnyStateMachine][] = [
 
 for (const [what, machine] of fine)
   test(`${what} is accepted`, () => {
-    defineActor({ machine })
+    defineMachine({ machine })
   })

@@ -9,19 +9,28 @@ import {
   type AnyDefinition,
   type Client,
   connect,
-  defineActor,
+  defineMachine,
+  defineWorkflow,
   PerdureError,
-  workflow,
 } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../support/names.js'
 import { createRuntime } from '../support/runtime-here.js'
 import { NEVER_MS } from '../support/timeouts.js'
 import { ended } from '../support/until.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
-const lamp = (states: 'two' | 'three', version: string, previous: readonly AnyDefinition[] = []) =>
-  defineActor({
+const counterUnder = perNames(names =>
+  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
+)
+const counter = counterUnder(NEW_NAMES)
+const lamp = (
+  states: 'two' | 'three',
+  version: string,
+  previous: readonly AnyDefinition[] = [],
+  names = NEW_NAMES,
+) =>
+  names.defineMachine({
     machine: setup({ types: { events: {} as { type: 'NEXT' } } }).createMachine({
       id: 'lamp',
       initial: 'off',
@@ -35,8 +44,10 @@ const lamp = (states: 'two' | 'three', version: string, previous: readonly AnyDe
     previous,
     create: () => undefined,
   })
-const lamp1 = lamp('two', '1')
-const lamp2 = lamp('three', '2', [lamp1])
+const lamp1Under = perNames(names => lamp('two', '1', [], names))
+const lamp1 = lamp1Under(NEW_NAMES)
+const lamp2Under = perNames(names => lamp('three', '2', [lamp1Under(names)], names))
+const lamp2 = lamp2Under(NEW_NAMES)
 
 /** A restartable runtime in a temporary directory, with a factory for its clients. */
 async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> = {}, verify = true) {
@@ -66,7 +77,7 @@ suite('connect', () => {
   test('a repeated send gets its first receipt without a replay, also over HTTP', async () => {
     let steps = 0
     const machine = setup({}).createMachine({ id: 'tally', on: { ADD: { guard: () => ++steps > 0 } } })
-    const tally = defineActor({ machine, version: '1', create: () => undefined })
+    const tally = defineMachine({ machine, version: '1', create: () => undefined })
     // Verification in the background would replay too.
     await using w = await place([tally], {}, false)
     await using client = await w.client([tally])
@@ -105,27 +116,35 @@ suite('connect', () => {
     rmSync(path, { recursive: true })
   })
 
-  test('refuses unknown types, mismatched versions or structures, and invalid options', async () => {
-    await using w = await place([counter, lamp2])
-    const stranger = defineActor({ machine: setup({}).createMachine({ id: 'ship' }), version: '1' })
-    await assert.rejects(w.client([stranger]), { code: 'NotFound', message: /'ship'.*'lamp', 'counter'/ })
-    await assert.rejects(w.client([lamp('three', '3')]), {
-      code: 'Unavailable',
-      retryable: false,
-      message: /runs lamp@2, lamp@1, this client was given lamp@3/,
+  for (const names of BOTH_NAMES)
+    test(`refuses unknown types, mismatched versions or structures, and invalid options (${names.label})`, async () => {
+      await using w = await place([counterUnder(names), lamp2Under(names)])
+      const stranger = names.defineMachine({ machine: setup({}).createMachine({ id: 'ship' }), version: '1' })
+      await assert.rejects(w.client([stranger]), { code: 'NotFound', message: /'ship'.*'lamp', 'counter'/ })
+      await assert.rejects(w.client([lamp('three', '3', [], names)]), {
+        code: 'Unavailable',
+        retryable: false,
+        message: /runs lamp@2, lamp@1, this client was given lamp@3/,
+      })
+      const changed = {
+        code: 'InvalidDefinition',
+        message:
+          /lamp@1 has a different structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
+      }
+      for (const edited of [
+        lamp('three', '1', [], names),
+        lamp('three', '2', [lamp('three', '1', [], names)], names),
+      ])
+        if (names.isDeprecated) await assert.rejects(w.client([edited]), changed)
+        else await (await w.client([edited]))[Symbol.asyncDispose]()
+      await assert.rejects(w.client([]), { code: 'InvalidDefinition' })
+      await assert.rejects(
+        connect({ actors: [counterUnder(names)], path: w.path, limits: { nothing: 1 } as object }),
+        {
+          code: 'InvalidDefinition',
+        },
+      )
     })
-    const changed = {
-      code: 'InvalidDefinition',
-      message:
-        /lamp@1 has a different structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
-    }
-    await assert.rejects(w.client([lamp('three', '1')]), changed)
-    await assert.rejects(w.client([lamp('three', '2', [lamp('three', '1')])]), changed)
-    await assert.rejects(w.client([]), { code: 'InvalidDefinition' })
-    await assert.rejects(connect({ actors: [counter], path: w.path, limits: { nothing: 1 } as object }), {
-      code: 'InvalidDefinition',
-    })
-  })
 
   test('several clients share a runtime, and closing one does not affect the others', async () => {
     await using w = await place([counter])
@@ -279,7 +298,7 @@ test('a stream beyond remoteStreamsMax is refused, and the others continue', asy
   assert.equal((await c!.waitFor(s => s.context.n === 1)).seq, 2)
 })
 
-const desk = workflow({
+const desk = defineWorkflow({
   type: 'desk',
   version: '1',
   types: { events: {} as { type: 'ASK' } | { type: 'ANSWER' } },

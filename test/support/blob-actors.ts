@@ -1,8 +1,9 @@
 /** Actors that pass blobs on, and helpers to make and compare blobs. */
 import { createHash } from 'node:crypto'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine, defineWorkflow, starts } from '../../runtime/index.js'
+import { activity, starts, defineWorkflow } from '../../runtime/index.js'
 import { until } from './until.js'
+import { NEW_NAMES } from './names.js'
 
 /** Bytes that repeat a text, by which they can be found in files. */
 export function bytesOf(text: string, size: number): Buffer<ArrayBuffer> {
@@ -32,7 +33,7 @@ export type ShelfEvent =
   | { type: 'NOTE'; text: string }
   | { type: 'CLEAR' | 'MAKE' | 'END' }
 
-export function shelfWith(options: { type: string; retainMs?: number; keep?: { entries: number } }) {
+export function shelfWith(options: { type: string; retainMs?: number; keep?: { entries: number } }, names = NEW_NAMES) {
   const machine = setup({
     types: {
       input: {} as { item?: Blob; isBroken?: boolean },
@@ -64,7 +65,7 @@ export function shelfWith(options: { type: string; retainMs?: number; keep?: { e
       ended: { type: 'final' },
     },
   })
-  return defineMachine({ ...options, version: '1', machine, create: () => ({}) })
+  return names.defineMachine({ ...options, version: '1', machine, create: () => ({}) })
 }
 
 export const shelf = shelfWith({ type: 'shelf' })

@@ -1,12 +1,17 @@
 /** Definitions that change within their version, for the tests of deploys. */
 import { setup } from 'xstate'
-import { type ActivityOptions, activity, defineMachine, defineWorkflow } from '../../runtime/index.js'
+import { type ActivityOptions, activity } from '../../runtime/index.js'
+import { NEW_NAMES } from './names.js'
 
 /** Each `PAY` calls a gateway that always fails, and records the number of the last attempt. `AUDIT` calls `audit`, if there is one. */
-export function paymentWith(options: ActivityOptions, { hasAudit = false, isVersioned = true } = {}) {
+export function paymentWith(
+  options: ActivityOptions,
+  { hasAudit = false, isVersioned = true } = {},
+  names = NEW_NAMES,
+) {
   const charge = activity(({ attempt }) => Promise.reject(new Error(String(attempt))), options)
   const audit = activity(async () => 'audited')
-  return defineWorkflow({
+  return names.defineWorkflow({
     type: 'payment',
     ...(isVersioned && { version: '1' }),
     types: { events: {} as { type: 'PAY' } | { type: 'AUDIT' } | { type: 'END' } },
@@ -33,7 +38,7 @@ export const attempts = (count: number, more: ActivityOptions = {}): ActivityOpt
 })
 
 /** `GO` ends it in the state `last`. */
-export function doorEndingIn(last: string, version = '1') {
+export function doorEndingIn(last: string, version = '1', names = NEW_NAMES) {
   const machine = setup({}).createMachine({
     id: 'door',
     context: { opened: 3 },
@@ -41,5 +46,5 @@ export function doorEndingIn(last: string, version = '1') {
     states: { open: { on: { GO: last } }, [last]: { type: 'final', tags: 'over' } },
     output: { last },
   })
-  return defineMachine({ machine, version })
+  return names.defineMachine({ machine, version })
 }

@@ -13,6 +13,7 @@ import { attemptToken } from '../../actors/model/attempt-token.js'
 import { causeOf } from '../../actors/model/problem.js'
 import { MSGPACK } from '../../runtime/api/http/paths.js'
 import { writeRequest } from '../../runtime/api/http/write-request.js'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import {
   activity,
   createRuntime,
@@ -21,6 +22,7 @@ import {
   defineStore,
   type RuntimeOptions,
 } from '../../runtime/index.js'
+import { sendUnawaited } from './engine-fixture.js'
 import { temporaryDirectory } from './journal-files.js'
 import { NEVER_MS, testLimits } from './timeouts.js'
 import { until } from './until.js'
@@ -138,7 +140,7 @@ export async function plantedRuntime(t: TestContext, options: Partial<RuntimeOpt
     await actor.start(planted() as never)
     await until(async () => (await runtime.count(payment, { retrying: true })) > retrying || undefined)
     await actor.send({ type: 'NOTE', card } as never)
-    await assert.rejects(actor.send({ type: 'BREAK', card } as never))
+    await sendUnawaited(runtime as EmbeddedRuntime, actor.id, { type: 'BREAK', card })
     for await (const letter of runtime.deadLetters.list())
       if (letter.address === `payment/${key}`) return letter.id
     return assert.fail('there is no dead letter')
@@ -166,6 +168,7 @@ export function sampleInput(name: VerbName, key: string, letter: string): Record
   ])
   return {
     ...Object.fromEntries(required),
+    ...(name === 'start' && { input: planted() }),
     ...('rerun' in input.properties && { rerun: true }),
     ...(name === 'problemMembers' && { id: causeOf('deadLetter', address, 'NOTE', new Error()).id }),
     ...((name === 'poll' || name === 'pause') && { timeoutMs: 0 }),

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
+import type { AnyEventObject } from 'xstate'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { StoredDeadLetter } from '../../actors/ports/journal.js'
 import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
@@ -52,6 +53,32 @@ export function listeningLogger(): HostLogger & { readonly logged: string[] } {
 
 export function deadLetters(rt: VirtualTimeRuntime): readonly StoredDeadLetter[] {
   return rt.engine.shard.journal.deadLetters(undefined, 1_000)
+}
+
+/** The message of the bug for which the actor is suspended, if it is. */
+export function suspendedBy(rt: VirtualTimeRuntime, address: string): string | undefined {
+  return rt.engine.shard.journal.read(address)?.record.quarantine?.suspension?.error.message
+}
+
+/** The stack of the last error in an actor's history: that of a failed step, or of a suspension. */
+export function lastStack(rt: VirtualTimeRuntime, address: string): string {
+  const errors = entriesAt(rt, address).map(({ command, error }) =>
+    command.kind === 'operator' && command.order.type === 'suspend' ? command.order.error : error,
+  )
+  return errors.findLast(error => error !== undefined)?.stack ?? ''
+}
+
+let unawaitedCount = 0
+
+/** Submits an event for which no sender waits, so that it is a dead letter if its step fails. */
+export function sendUnawaited(
+  { shard }: Pick<VirtualTimeRuntime['engine'], 'shard'>,
+  target: string,
+  event: AnyEventObject,
+  commandId = `unawaited-${++unawaitedCount}`,
+): Promise<unknown> {
+  const command = { kind: 'message', commandId, target, event } as const
+  return new Promise(settle => shard.inbox.offer({ command, bytes: 1, wantsNoReply: true, settle }))
 }
 
 /** Asserts that replaying each actor's entries gives its committed record. Returns the number of entries replayed. */

@@ -1,7 +1,8 @@
 /** An actor that runs one activity and stores its result or error. For tests of activities. */
 import { assign, setup } from 'xstate'
 import { type ActivityArguments, type ActivityOptions, activity } from '../../machines/index.js'
-import { defineMachine } from '../../runtime/index.js'
+
+import { NEW_NAMES } from './names.js'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 
@@ -14,7 +15,7 @@ export interface RecordedError {
 }
 
 /** `working` until the activity has ended, then `done` or `failed`. LEAVE cancels the invocation; AGAIN restarts it. */
-export function workerOf(run: Run, options?: ActivityOptions) {
+export function workerOf(run: Run, options?: ActivityOptions, names = NEW_NAMES) {
   const machine = setup({
     types: {
       input: {} as { arg?: unknown },
@@ -45,5 +46,5 @@ export function workerOf(run: Run, options?: ActivityOptions) {
       left: { on: { AGAIN: 'working' } },
     },
   })
-  return defineMachine({ machine, version: '1' })
+  return names.defineMachine({ machine, version: '1' })
 }

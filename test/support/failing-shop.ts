@@ -80,7 +80,8 @@ export const delivery = defineWorkflow({
   },
   *run(steps) {
     yield* steps.ship(steps.key)
-    if (steps.key.startsWith('late')) throw new SyntaxError('the label is unreadable')
+    if (steps.key.startsWith('late'))
+      throw Object.assign(new Error('the label is unreadable'), { name: 'LabelError' })
     return yield* steps.charge(steps.key)
   },
 })

@@ -1,6 +1,7 @@
 /** An actor that stores the text it receives in every part of a journal. */
 import { assign, emit, forwardTo, setup } from 'xstate'
-import { defineMachine } from '../../runtime/index.js'
+
+import { NEW_NAMES } from './names.js'
 
 type Note = { type: 'NOTE'; text: string }
 
@@ -43,8 +44,11 @@ const machine = setup({
   },
 })
 
-export function noteTakerWith(options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {}) {
-  return defineMachine({
+export function noteTakerWith(
+  options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {},
+  names = NEW_NAMES,
+) {
+  return names.defineMachine({
     machine,
     version: '1',
     create: () => ({}),

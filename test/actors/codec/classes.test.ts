@@ -5,7 +5,7 @@ import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { decode, encode, normalize, toJson, toReplyJson } from '../../../actors/codec/codec.js'
 import { digest } from '../../../actors/codec/digest.js'
-import { activity, defineActor, defineClass, workflow } from '../../../runtime/index.js'
+import { activity, defineClass, defineMachine, defineWorkflow } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
@@ -111,7 +111,7 @@ test('mistakes are reported', async t => {
 
 test('instances pass through schemas, activities, states and a crash', async () => {
   const tax = activity(async ({ input }: { input: Decimal }) => input.times('1.1'))
-  const invoice = workflow({
+  const invoice = defineWorkflow({
     type: 'invoice',
     actors: { tax },
     input: z.string().transform(text => new Decimal(text)),
@@ -138,7 +138,7 @@ test("a machine that changes an instance in its context in place fails in a test
       COPY: { actions: assign({ money: ({ context }) => new Money(context.money.amount.plus(1)) }) },
     },
   })
-  const wallet = defineActor({ type: 'wallet', machine, create: () => undefined })
+  const wallet = defineMachine({ type: 'wallet', machine, create: () => undefined })
   await using runtime = await createTestRuntime({ actors: [wallet], logger: { warn() {}, error() {} } })
   const handle = runtime.actor(wallet, 'a')
   ;(await handle.ask({ type: 'COPY' })).snapshot.context.money.double()

@@ -1,13 +1,13 @@
 /** Errors that an activity returns instead of throwing them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../runtime/index.js'
 import { engineFixture } from '../../support/engine-fixture.js'
 
 class Declined extends Error {}
 
 async function resultOf(run: () => Promise<unknown>) {
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     version: '1',
     actors: { run: activity(run) },

@@ -11,10 +11,11 @@ import {
   storedError,
   toWireError,
 } from '../../../actors/errors/wire-error.js'
-import { activity, calls, defineActor, each, starts, workflow } from '../../../runtime/index.js'
+import { activity, calls, each, starts } from '../../../runtime/index.js'
 import { runs } from '../../support/effort.js'
 import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 import { fieldsIn, type Generated, generatedError } from '../../support/generated-errors.js'
+import { BOTH_NAMES, type Names } from '../../support/names.js'
 import { until } from '../../support/until.js'
 
 test('an error is the same after it was stored, sent, kept as a value, and thrown again', () => {
@@ -30,7 +31,7 @@ test('an error is the same after it was stored, sent, kept as a value, and throw
 })
 
 /** Each actor's input is the index of its error. */
-function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
+function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, names: Names) {
   const fail = (index: number): never => {
     throw errors[index]!.thrown
   }
@@ -40,7 +41,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
     tokens.set(input, token)
     return elsewhere()
   }, once)
-  const child = workflow({
+  const child = names.defineWorkflow({
     type: 'child',
     version: '1',
     actors: { work },
@@ -52,7 +53,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
     context: ({ input }) => ({ index: input }),
     invoke: { src: 'work', input: ({ context }) => context.index },
   })
-  const server = workflow({
+  const server = names.defineWorkflow({
     type: 'server',
     version: '1',
     types: { events: {} as { type: 'ASK'; index: number } },
@@ -63,7 +64,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
       }
     },
   })
-  const parent = workflow({
+  const parent = names.defineWorkflow({
     type: 'parent',
     version: '1',
     types: { events: {} as { type: 'GO' } },
@@ -106,43 +107,51 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>) {
     child,
     server,
     parent,
-    catching: defineActor({ type: 'catching', version: '1', machine: catching }),
-    unhandling: defineActor({ type: 'unhandling', version: '1', machine: unhandling }),
-    throwing: defineActor({ type: 'throwing', version: '1', machine: throwing, create: () => undefined }),
+    catching: names.defineMachine({ type: 'catching', version: '1', machine: catching }),
+    unhandling: names.defineMachine({ type: 'unhandling', version: '1', machine: unhandling }),
+    throwing: names.defineMachine({
+      type: 'throwing',
+      version: '1',
+      machine: throwing,
+      create: () => undefined,
+    }),
   }
 }
 
-test('an error arrives at a workflow, a machine, a parent, a caller and a client, also after a crash', async () => {
-  const errors = fc.sample(generatedError, { seed: 2, numRuns: runs(100) })
-  const tokens = new Map<number, string>()
-  const actors = actorsOf(errors, tokens)
-  const { child, server, parent, catching, unhandling, throwing } = actors
-  await using rt = await engineFixture(Object.values(actors))
-  await rt.actor(server, 's').start()
-  for (const [index, { thrown }] of errors.entries()) {
-    await rt.actor(parent, `${index}`).start(index)
-    await rt.actor(catching, `${index}`).start(index)
-    await rt.actor(unhandling, `${index}`).start(index)
-    await rt.attempt(await until(() => tokens.get(index))).fail(thrown as Error)
-  }
-  await rt.advance(0)
-  await rt.crash()
+for (const names of BOTH_NAMES)
+  test(`an error arrives at a workflow, a machine, a parent, a caller and a client, also after a crash (${names.label})`, async () => {
+    const errors = fc.sample(generatedError, { seed: 2, numRuns: runs(100) })
+    const tokens = new Map<number, string>()
+    const actors = actorsOf(errors, tokens, names)
+    const { child, server, parent, catching, unhandling, throwing } = actors
+    await using rt = await engineFixture(Object.values(actors))
+    await rt.actor(server, 's').start()
+    for (const [index, { thrown }] of errors.entries()) {
+      await rt.actor(parent, `${index}`).start(index)
+      await rt.actor(catching, `${index}`).start(index)
+      await rt.actor(unhandling, `${index}`).start(index)
+      await rt.attempt(await until(() => tokens.get(index))).fail(thrown as Error)
+    }
+    await rt.advance(0)
+    await rt.crash()
 
-  const causeOf = (request: Promise<unknown>) => request.catch((error: Error) => error.cause)
-  for (const [index, { kept }] of errors.entries()) {
-    const key = `${index}`
-    await rt.actor(parent, key).send({ type: 'GO' })
-    const arrived = [
-      ...(await rt.actor(parent, key).output()),
-      (await rt.actor(catching, key).waitFor(({ context }) => context.error !== undefined)).context.error,
-      await causeOf(rt.actor(child, key).output()),
-      await causeOf(rt.actor(unhandling, key).output()),
-      await causeOf(rt.actor(server, 's').call({ type: 'ASK', index })),
-      await causeOf(rt.actor(throwing, key).send({ type: 'FAIL', index })),
-    ]
-    assert.equal(arrived.length, 12)
-    for (const [path, error] of arrived.entries())
-      assert.deepEqual({ index, path, error: fieldsIn(error) }, { index, path, error: kept })
-  }
-  assertRefolds(rt)
-})
+    const causeOf = (request: Promise<unknown>) => request.catch((error: Error) => error.cause)
+    for (const [index, { kept }] of errors.entries()) {
+      const key = `${index}`
+      await rt.actor(parent, key).send({ type: 'GO' })
+      const arrived = [
+        ...(await rt.actor(parent, key).output()),
+        (await rt.actor(catching, key).waitFor(({ context }) => context.error !== undefined)).context.error,
+        await causeOf(rt.actor(child, key).output()),
+        await causeOf(rt.actor(unhandling, key).output()),
+        await causeOf(rt.actor(server, 's').call({ type: 'ASK', index })),
+        await causeOf(rt.actor(throwing, key).send({ type: 'FAIL', index })),
+      ]
+      assert.equal(arrived.length, 12)
+      // Under the new names a machine gets values as they were thrown, which the tests of the executors compare with XState.
+      for (const [path, error] of arrived.entries())
+        if (names.isDeprecated || path !== 7)
+          assert.deepEqual({ index, path, error: fieldsIn(error) }, { index, path, error: kept })
+    }
+    assertRefolds(rt)
+  })

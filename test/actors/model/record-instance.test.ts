@@ -8,7 +8,7 @@ import { CURRENT_FORMAT, FIRST_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorInstance } from '../../../runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
 const kid = setup({
@@ -96,7 +96,7 @@ const machine = setup({
 
 for (const executor of ['compiled', 'reference'] as const)
   test(`a later child with the same id does not get the event, also after a crash: ${executor}`, async () => {
-    const parent = defineActor({ machine, version: '1', executor })
+    const parent = defineMachine({ machine, version: '1', executor })
     await using runtime = await engineFixture([parent])
     const p = runtime.actor(parent, 'p')
     const send = async (...events: Parameters<typeof p.send>[0][]) => {
@@ -135,7 +135,7 @@ for (const executor of ['compiled', 'reference'] as const)
 class Steps {
   format = FIRST_FORMAT
   readonly #instances = new Map<string, ActorInstance>()
-  readonly #bindings = new Bindings([defineActor({ machine, version: '1' })])
+  readonly #bindings = new Bindings([defineMachine({ machine, version: '1' })])
   #position = 0
 
   take(command: Command): void {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, raise, sendParent, sendTo, setup, spawnChild } from 'xstate'
 import { compareSortKeys } from '../../../actors/model/sort-key.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 
 const timed = {
@@ -44,7 +44,7 @@ const family = setup({
 
 for (const executor of ['compiled', 'reference'] as const)
   test(`a child's timers fire in XState's order among those of its parent: ${executor}`, async () => {
-    const definition = defineActor({ machine: family, version: '1', executor })
+    const definition = defineMachine({ machine: family, version: '1', executor })
     await using runtime = new VirtualTimeRuntime({ actors: [definition] })
     const handle = runtime.actor(definition, 'one')
     const fired = async () => (await handle.getSnapshot())!.context.fired

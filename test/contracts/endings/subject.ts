@@ -5,9 +5,9 @@
 import {
   type ActivityArguments,
   activity,
+  defineWorkflow,
   type RuntimeOptions,
   type Step,
-  workflow,
 } from '../../../runtime/index.js'
 
 /** Where the attempt runs, and what the code does when it gets `GO`. */
@@ -70,7 +70,7 @@ export class Subject {
   }
 
   /** Ends only if the slot is free. */
-  readonly probe = workflow({
+  readonly probe = defineWorkflow({
     type: 'probe',
     actors: this.#actors,
     *run({ work }) {
@@ -79,7 +79,7 @@ export class Subject {
   })
 
   definition(options: object = {}) {
-    return workflow({
+    return defineWorkflow({
       type: 'subject',
       version: '1',
       types: { events: {} as Incoming },

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { childAddress } from '../../../actors/model/address.js'
 import { snapshotOf } from '../../../runtime/core/engine/step/actor-instance.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../../simulation/random.js'
 import { familyOf, outside } from './machines.js'
@@ -134,7 +134,7 @@ async function walkTogether(
       return {
         walk,
         executor,
-        definition: defineActor({ machine: walk.machine, type, version: '1', executor }),
+        definition: defineMachine({ machine: walk.machine, type, version: '1', executor }),
       }
     }),
   )

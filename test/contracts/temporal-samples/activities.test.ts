@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type ActivityArguments, activity, createWorker, workflow } from '../../../runtime/index.js'
+import { type ActivityArguments, activity, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { ownServices } from '../../support/own-services.js'
@@ -27,7 +27,7 @@ test("a queue for one worker's machine: a file is processed where it was downloa
       (services as object as Machine).disk.get(input.file),
     { queue: input => input.host },
   )
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     version: '1',
     actors: { download, read },
@@ -68,7 +68,7 @@ test("a queue for one worker's machine: a file is processed where it was downloa
 const greet = activity(async ({ input, services }: ActivityArguments<string>) =>
   (services as object as { greeting(name: string): string }).greeting(input),
 )
-const greeter = workflow({
+const greeter = defineWorkflow({
   type: 'greeter',
   version: '1',
   actors: { greet },

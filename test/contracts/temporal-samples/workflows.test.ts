@@ -1,13 +1,13 @@
 /** What Temporal's samples about workflow code show, as Perdure workflows. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Task, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, type Task } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 const step = activity(async ({ input }: { input: string }) => input)
 
 test('updates with a validator', async () => {
-  const counter = workflow({
+  const counter = defineWorkflow({
     type: 'counter',
     types: { events: {} as { type: 'ADD'; n: number } },
     context: { count: 0 },
@@ -28,7 +28,7 @@ test('updates with a validator', async () => {
 })
 
 test('safe message handlers across continueAsNew', async () => {
-  const pool = workflow({
+  const pool = defineWorkflow({
     type: 'pool',
     actors: { step },
     types: { events: {} as { type: 'ASSIGN' } },
@@ -52,7 +52,7 @@ test('safe message handlers across continueAsNew', async () => {
 })
 
 test('a clean-up that cannot be cancelled', async () => {
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     actors: { step },
     *run({ step, shield, sleep }) {
@@ -80,14 +80,14 @@ test('a clean-up that cannot be cancelled', async () => {
 })
 
 test('a sliding window of children', async () => {
-  const record = workflow({
+  const record = defineWorkflow({
     type: 'record',
     *run({ sleep }, seconds: number) {
       yield* sleep(seconds * 1_000)
       return Date.now()
     },
   })
-  const batch = workflow({
+  const batch = defineWorkflow({
     type: 'batch',
     actors: { record },
     *run({ record, begin, race, all }, durations: number[]) {

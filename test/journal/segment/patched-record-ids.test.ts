@@ -12,7 +12,7 @@ import { byMember } from '../../../runtime/core/engine/commit/extension.js'
 import { durableState, OpenCommit } from '../../../runtime/core/engine/commit/open-commit.js'
 import { Stepper } from '../../../runtime/core/engine/commit/stepper.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
@@ -86,7 +86,7 @@ test('a replica whose record lacks an id refuses new ones', () => {
 
 test('commits hold all ids while a member reads only format 6', () => {
   const bindings = new Bindings([
-    defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
+    defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
   ])
   function repeatsFirstId(format: number): boolean {
     const writer = commitForm.writer()

@@ -13,8 +13,8 @@ import {
   startModelServer,
   status,
 } from '../../../examples/agents/model-server.js'
-import { agent } from '../../../machines/agent/index.js'
-import { workflow } from '../../../machines/index.js'
+import { defineAgent } from '../../../machines/agent/index.js'
+import { defineWorkflow } from '../../../machines/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 import { agentFixture, type TestSettings } from '../../support/agent-fixture.js'
 import { historyOf } from '../../support/engine-fixture.js'
@@ -148,8 +148,8 @@ suite('an agent', () => {
 
   test('is called by a workflow', async () => {
     await using server = await startModelServer([says('Plan'), says('Risks')])
-    const planner = agent({ type: 'planner', version: '1', model: modelAt(server.url) })
-    const report = workflow({
+    const planner = defineAgent({ type: 'planner', version: '1', model: modelAt(server.url) })
+    const report = defineWorkflow({
       type: 'report',
       version: '1',
       actors: { planner },
@@ -175,6 +175,6 @@ suite('an agent', () => {
       tokenBudget: -1,
     }
     for (const problem of [/temprature.*'temperature'/, /toolCallers.*not supported/, /tokenBudget.*-1/])
-      assert.throws(() => agent(settings), problem)
+      assert.throws(() => defineAgent(settings), problem)
   })
 })

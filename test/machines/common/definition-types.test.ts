@@ -12,7 +12,15 @@ import {
   sendTo,
   setup,
 } from 'xstate'
-import { type AnyDefinition, activity, asks, defineActor, each, ref } from '../../../machines/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  asks,
+  defineMachine,
+  defineStore,
+  each,
+  ref,
+} from '../../../machines/index.js'
 
 type Same<One, Other> = [One] extends [Other] ? ([Other] extends [One] ? true : false) : false
 const holds = <Claim extends true>(claim?: Claim) => claim
@@ -21,7 +29,7 @@ const charge = activity(async ({ input }: { input: { amount: number } }) => ({
   receiptId: `r${input.amount}`,
 }))
 
-const order = defineActor({
+const order = defineMachine({
   machine: setup({
     types: {
       input: {} as { orderId: string },
@@ -54,7 +62,7 @@ const added: StandardSchemaV1<{ by: number }> = {
   '~standard': { version: 1, vendor: 'test', validate: value => ({ value: value as { by: number } }) },
 }
 
-const ledger = defineActor({
+const ledger = defineStore({
   type: 'ledger',
   store: {
     context: (input: { owner: string }) => ({ owner: input.owner, total: 0 }),
@@ -76,7 +84,7 @@ holds<Same<EmittedFrom<Ledger>, { type: 'added'; by: number }>>()
 holds<Same<SnapshotFrom<Ledger>['context'], { owner: string; total: number }>>()
 holds<Same<ReturnType<typeof ledger.selectors.total>, number>>()
 
-const counter = defineActor({
+const counter = defineStore({
   type: 'counter',
   store: createStore({
     context: { n: 0 },
@@ -91,20 +99,20 @@ const all: readonly AnyDefinition[] = [order, ledger, counter]
 function mistakes(): void {
   // @ts-expect-error no such selector
   asks(order, 'nope')
-  defineActor({
+  defineStore({
     type: 't',
     store: { context: { n: 0 }, on: {} },
     // @ts-expect-error not the store's context
     selectors: { m: snapshot => snapshot.context.m },
   })
   // @ts-expect-error not the machine's context
-  defineActor({ machine: order.machine, selectors: { m: snapshot => snapshot.context.m } })
+  defineMachine({ machine: order.machine, selectors: { m: snapshot => snapshot.context.m } })
   // @ts-expect-error not a state of the machine
-  defineActor({ machine: order.machine, selectors: { m: snapshot => snapshot.matches('nope') } })
+  defineMachine({ machine: order.machine, selectors: { m: snapshot => snapshot.matches('nope') } })
   // @ts-expect-error not the machine's input
-  defineActor({ machine: order.machine, create: key => ({ id: key }) })
+  defineMachine({ machine: order.machine, create: key => ({ id: key }) })
   // @ts-expect-error a store needs a type
-  defineActor({ store: { context: { n: 0 }, on: { inc: (context: { n: number }) => context } } })
+  defineStore({ store: { context: { n: 0 }, on: { inc: (context: { n: number }) => context } } })
   // @ts-expect-error no such policy
   activity(async () => 1, { retry: { tries: 3 } })
 

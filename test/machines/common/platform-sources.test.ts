@@ -4,7 +4,13 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '../../../machines/index.js'
-import { type AnyDefinition, activity, defineActor, workflow } from '../../../runtime/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+} from '../../../runtime/index.js'
 import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 const context = { at: 1_700_000_000_123, seed: 42 }
@@ -26,7 +32,7 @@ test('a workflow has the same values after a crash and in a fork, and its activi
   const use = activity(async (_: { input: string[] }) => {
     for (const value of draw()) drawn.add(value)
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { use },
@@ -62,9 +68,9 @@ test('machines, stores and workflows replay, and actors at the same position and
   })
   const store = { context: () => ({ id: threeIds() }), on: {} }
   const definitions = [
-    defineActor({ machine, version: '1' }),
-    defineActor({ type: 'store', version: '1', store }),
-    workflow({
+    defineMachine({ machine, version: '1' }),
+    defineStore({ type: 'store', version: '1', store }),
+    defineWorkflow({
       type: 'workflow',
       version: '1',
       context: { id: '' },

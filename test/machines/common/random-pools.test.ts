@@ -7,8 +7,9 @@ import { test } from 'node:test'
 import { runInThisContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
 import { runDeterministically } from '../../../machines/index.js'
-import { defineActor, workflow } from '../../../runtime/index.js'
+import { defineMachine, defineWorkflow, workflow } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
 
 const FILLS: Record<string, (size: number) => Buffer> = {
   getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),
@@ -99,7 +100,7 @@ test('a pool that is kept as a string is recognized in a file that a loader has 
   assert.notEqual(first?.after, second?.after)
 })
 
-test('a service gets other ids from the pool after a workflow was replayed, with one warning', async () => {
+test('a service gets other ids from the pool after a workflow was replayed, with one warning (deprecated names)', async () => {
   let newId = library(FILLS.getRandomValues!)
   const order = workflow({
     type: 'order',
@@ -129,7 +130,7 @@ test('a service gets other ids from the pool after a workflow was replayed, with
 test('a pool gets real bytes also if the workflow fills many smaller buffers after it', async () => {
   const tokenAfterStart = async () => {
     const newId = library(FILLS.getRandomValues!)
-    const keys = workflow({
+    const keys = defineWorkflow({
       type: 'keys',
       version: '1',
       *run({ sleep }) {
@@ -146,7 +147,7 @@ test('a pool gets real bytes also if the workflow fills many smaller buffers aft
 })
 
 test('a workflow that keeps large buffers of its own sees the same bytes in every step and in a replay', async () => {
-  const keys = workflow({
+  const keys = defineWorkflow({
     type: 'keys',
     version: '1',
     types: { events: {} as { type: 'GO' } },
@@ -178,7 +179,7 @@ test("a large buffer in a machine's context keeps the bytes of its step, without
       return { keys: new Map([['a', key]]), hex: Buffer.from(key).toString('hex') }
     }),
   })
-  const vault = defineActor({ type: 'vault', version: '1', machine })
+  const vault = defineMachine({ type: 'vault', version: '1', machine })
   const { messages, logger } = warnings()
   await using runtime = await createTestRuntime({ actors: [vault], logger })
   const { context } = (await runtime.actor(vault, 'v').start(undefined)).snapshot
@@ -187,8 +188,8 @@ test("a large buffer in a machine's context keeps the bytes of its step, without
 })
 
 /** The warnings of a workflow that keeps a value in its context, and is replayed. */
-async function warningsOf(draw: () => unknown): Promise<string[]> {
-  const keeping = workflow({
+async function warningsOf(draw: () => unknown, names = NEW_NAMES): Promise<string[]> {
+  const keeping = names.defineWorkflow({
     type: 'keeping',
     version: '1',
     types: { events: {} as { type: 'GO' } },
@@ -225,20 +226,20 @@ test('a TypeScript file that a loader has transformed fills a Buffer without a w
   assert.deepEqual(await warningsOf(runInThisContext(code, { filename })), [])
 })
 
-test('a replay that changes the context of a workflow causes one warning', async () => {
+test('a replay that changes the context of a workflow causes one warning (deprecated names)', async () => {
   const span: { id?: number } = {}
   const messages = await warningsOf(() => {
     span.id ??= Math.random()
     return Math.random()
-  })
+  }, DEPRECATED_NAMES)
   assert.equal(messages.length, 1)
   assert.match(messages.join(), /a replay has changed the workflow's context/)
   const same = () => [randomBytes(256), new Date(), new Map([[1, new RangeError('late')]]), undefined]
-  assert.doesNotMatch((await warningsOf(same)).join(), /a replay has changed/)
+  assert.doesNotMatch((await warningsOf(same, DEPRECATED_NAMES)).join(), /a replay has changed/)
 })
 
 test('a condition of receive sees the bytes that its workflow has drawn', async () => {
-  const challenge = workflow({
+  const challenge = defineWorkflow({
     type: 'challenge',
     version: '1',
     types: { events: {} as { type: 'ANSWER'; hex: string } },
@@ -256,7 +257,7 @@ test('a condition of receive sees the bytes that its workflow has drawn', async 
 })
 
 test('a step that may fill a pool from Math.random causes one warning, and many small steps none', async () => {
-  const drawing = workflow({
+  const drawing = defineWorkflow({
     type: 'drawing',
     version: '1',
     *run({ sleep }, length: number) {

@@ -14,9 +14,9 @@ test('a machine from another copy of xstate is refused with the paths of both co
     const program = join(folder, 'orders.mjs')
     writeFileSync(
       program,
-      `import { defineActor } from '${new URL('../../../machines/index.js', import.meta.url)}'
+      `import { defineMachine } from '${new URL('../../../machines/index.js', import.meta.url)}'
        import { createMachine } from 'xstate'
-       defineActor({ machine: createMachine({ id: 'order' }), version: '1' })`,
+       defineMachine({ machine: createMachine({ id: 'order' }), version: '1' })`,
     )
     await assert.rejects(import(pathToFileURL(program).href), ({ code, message }) => {
       assert.equal(code, 'InvalidDefinition')

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createActor, type OutputFrom, setup, toPromise } from 'xstate'
-import { activity, defineActor, each, workflow } from '../../../machines/index.js'
+import { activity, defineMachine, defineStore, defineWorkflow, each } from '../../../machines/index.js'
 import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 interface Item {
@@ -42,7 +42,7 @@ const payment = setup({
 
 const many = each(payment, { concurrency: 2 })
 
-const batch = defineActor({
+const batch = defineMachine({
   machine: setup({
     types: {
       input: {} as readonly Item[],
@@ -117,7 +117,7 @@ test('leaving the state stops all children, and an empty list is done at once', 
 })
 
 test('a workflow can call each() of a machine definition or of a workflow as a step', async () => {
-  const double = workflow({
+  const double = defineWorkflow({
     type: 'double',
     version: '1',
     *run({ sleep }, n: number) {
@@ -126,10 +126,10 @@ test('a workflow can call each() of a machine definition or of a workflow as a s
       return 2 * n
     },
   })
-  const whole = workflow({
+  const whole = defineWorkflow({
     type: 'whole',
     version: '1',
-    actors: { doubles: each(double), payments: each(defineActor({ machine: payment, version: '1' })) },
+    actors: { doubles: each(double), payments: each(defineMachine({ machine: payment, version: '1' })) },
     *run({ doubles, payments }) {
       const results = yield* doubles([1, 2, 3])
       const [first] = yield* payments([items[0]!])
@@ -162,6 +162,6 @@ test('each of a machine also works under plain createActor', async () => {
 })
 
 test('each of a store is refused, since a store never ends', () => {
-  const store = defineActor({ type: 'ledger', store: { context: {}, on: {} }, version: '1' })
+  const store = defineStore({ type: 'ledger', store: { context: {}, on: {} }, version: '1' })
   assert.throws(() => each(store), /the store 'ledger' never ends/)
 })

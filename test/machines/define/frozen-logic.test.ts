@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
 
 interface Context {
@@ -47,7 +47,7 @@ const machine = setup({
 
 for (const executor of ['compiled', 'reference'] as const)
   test(`a guard or an assign that mutates state or event fails, ${executor}`, async () => {
-    const cart = defineActor({ machine, version: '1', executor })
+    const cart = defineMachine({ machine, version: '1', executor })
     await using runtime = await createTestRuntime({ actors: [cart] })
     const actor = runtime.actor(cart, 'c')
     await actor.start(undefined)
@@ -73,7 +73,7 @@ test('the error names the line of the mutation', async () => {
     context: { n: 0 },
     on: { UP: { actions: assign(({ context }) => ({ n: ++context.n })) } },
   })
-  const cart = defineActor({ machine, version: '1' })
+  const cart = defineMachine({ machine, version: '1' })
   await using runtime = await createTestRuntime({ actors: [cart] })
   const actor = runtime.actor(cart, 'c')
   await actor.start(undefined)

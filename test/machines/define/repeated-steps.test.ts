@@ -1,7 +1,7 @@
 /** Which finished activities an upgrade by `migrate` would run again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../runtime/index.js'
 import { engineFixture, gate } from '../../support/engine-fixture.js'
 import { HOUR, startOld } from '../../support/versioned-orders.js'
 
@@ -12,7 +12,7 @@ const shared = {
   types: { events: {} as { type: 'APPROVE' | 'RATE' } },
 }
 
-const v1 = workflow({
+const v1 = defineWorkflow({
   ...shared,
   version: '1',
   *run({ reserve, charge, ship, receive, sleep }) {
@@ -32,7 +32,7 @@ interface Resuming {
 
 /** The preview for an order that waits for its rating. */
 async function previewOf(resuming: Resuming) {
-  const v2 = workflow({
+  const v2 = defineWorkflow({
     ...shared,
     version: '2',
     previous: [v1],
@@ -76,7 +76,7 @@ test('cannot tell behind a new activity, whose result is not known', async () =>
 test('any call of a busy workflow may run again', async () => {
   const actors = { reserve: step, charge: activity(() => gate().opened), ship: step }
   const version = (name: string, previous: readonly never[] = []) =>
-    workflow({
+    defineWorkflow({
       type: 'order',
       version: name,
       previous,
@@ -98,7 +98,7 @@ test('any call of a busy workflow may run again', async () => {
 
 /** An order of version 1 has been charged, and waits for its approval. */
 async function previewOfMovedCharge({ oldChargesAgain }: { oldChargesAgain: boolean }) {
-  const old = workflow({
+  const old = defineWorkflow({
     ...shared,
     version: '1',
     *run({ charge, receive }) {
@@ -107,7 +107,7 @@ async function previewOfMovedCharge({ oldChargesAgain }: { oldChargesAgain: bool
       if (oldChargesAgain) yield* charge()
     },
   })
-  const v2 = workflow({
+  const v2 = defineWorkflow({
     ...shared,
     version: '2',
     previous: [old],

@@ -8,8 +8,9 @@ import { limits } from '../../../actors/limits/limits.js'
 import { openJournal } from '../../../journal/index.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
-import { activity, type Client, connect, ref, workflow } from '../../../runtime/index.js'
+import { activity, type Client, connect, defineWorkflow, ref } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
+import { BOTH_NAMES } from '../../support/names.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 const DAY = 86_400_000
@@ -24,7 +25,7 @@ const fail = activity(
 
 suite('a workflow', () => {
   test('runs its steps, and resumes after each crash', async () => {
-    const sums = workflow({
+    const sums = defineWorkflow({
       type: 'sums',
       version: '1',
       actors: { double },
@@ -57,35 +58,38 @@ suite('a workflow', () => {
     )
   })
 
-  test('receives timely events, buffers early ones, and times out on missing ones', async () => {
-    const asked = workflow({
-      type: 'asked',
-      version: '1',
-      types: { events: {} as { type: 'YES'; by: string } | { type: 'NO' } | { type: 'LATER' } },
-      *run({ receive }) {
-        const first = yield* receive(['YES', 'NO'])
-        const second = yield* receive('LATER', { timeoutMs: 0 })
-        const third = yield* receive('NO', { timeoutMs: DAY })
-        return [first, second, third]
-      },
+  for (const names of BOTH_NAMES)
+    test(`receives timely events, buffers early ones, and times out on missing ones (${names.label})`, async () => {
+      const asked = names.defineWorkflow({
+        type: 'asked',
+        version: '1',
+        types: { events: {} as { type: 'YES'; by: string } | { type: 'NO' } | { type: 'LATER' } },
+        *run({ receive }) {
+          const first = yield* receive(['YES', 'NO'])
+          const second = yield* receive('LATER', { timeoutMs: 0 })
+          const third = yield* receive('NO', { timeoutMs: DAY })
+          return [first, second, third]
+        },
+      })
+      await using runtime = await createTestRuntime({ actors: [asked] })
+      const actor = runtime.actor(asked, 'a')
+      await actor.start()
+      assert.ok((await actor.getSnapshot())?.hasTag('YES'))
+      assert.equal((await actor.waitFor('#YES')).value, 'receive')
+      assert.equal((await actor.waitFor('receive')).value, 'receive')
+      // Under the new names, any name may be that of an inline step.
+      if (names.isDeprecated)
+        await assert.rejects(actor.waitFor('recieve'), { code: 'InvalidEvent', message: /'receive'/ })
+      await actor.send({ type: 'LATER' })
+      await runtime.crash()
+      await actor.send({ type: 'YES', by: 'ann' })
+      await runtime.crash()
+      await runtime.advance(DAY)
+      assert.deepEqual(await actor.output(), [{ type: 'YES', by: 'ann' }, { type: 'LATER' }, undefined])
     })
-    await using runtime = await createTestRuntime({ actors: [asked] })
-    const actor = runtime.actor(asked, 'a')
-    await actor.start()
-    assert.ok((await actor.getSnapshot())?.hasTag('YES'))
-    assert.equal((await actor.waitFor('#YES')).value, 'receive')
-    assert.equal((await actor.waitFor('receive')).value, 'receive')
-    await assert.rejects(actor.waitFor('recieve'), { code: 'InvalidEvent', message: /'receive'/ })
-    await actor.send({ type: 'LATER' })
-    await runtime.crash()
-    await actor.send({ type: 'YES', by: 'ann' })
-    await runtime.crash()
-    await runtime.advance(DAY)
-    assert.deepEqual(await actor.output(), [{ type: 'YES', by: 'ann' }, { type: 'LATER' }, undefined])
-  })
 
   test('can catch the error of a failed step and compensate', async () => {
-    const saga = workflow({
+    const saga = defineWorkflow({
       type: 'saga',
       version: '1',
       actors: { double, fail },
@@ -109,7 +113,7 @@ suite('a workflow', () => {
   })
 
   test('takes the winner of a race and stops the others, whose finally blocks run steps', async () => {
-    const racing = workflow({
+    const racing = defineWorkflow({
       type: 'racing',
       version: '1',
       actors: { double },
@@ -137,7 +141,7 @@ suite('a workflow', () => {
   })
 
   test('runs allSettled with limited concurrency, and collects the failures', async () => {
-    const many = workflow({
+    const many = defineWorkflow({
       type: 'many',
       version: '1',
       actors: { double, fail },
@@ -156,7 +160,7 @@ suite('a workflow', () => {
   })
 
   test('continues as new, with the same random numbers with and without crashes', async () => {
-    const forever = workflow({
+    const forever = defineWorkflow({
       type: 'forever',
       version: '1',
       types: { events: {} as { type: 'NEXT' }, context: {} as { dice: number[] } },
@@ -195,7 +199,7 @@ suite('a workflow', () => {
       states: { on: { after: { 1000: 'off' } }, off: { type: 'final' } },
       output: ({ context }) => context.n + 1,
     })
-    const inner = workflow({
+    const inner = defineWorkflow({
       type: 'inner',
       version: '1',
       actors: { light },
@@ -206,7 +210,7 @@ suite('a workflow', () => {
         return lit
       },
     })
-    const outer = workflow({
+    const outer = defineWorkflow({
       type: 'outer',
       version: '1',
       actors: { inner },
@@ -228,7 +232,7 @@ suite('a workflow', () => {
 
 suite('a workflow whose code changes while it runs', () => {
   const versions = (greets: boolean) =>
-    workflow({
+    defineWorkflow({
       type: 'guest',
       version: '1',
       types: { events: {} as { type: 'GO' }, context: {} as { seen: string[] } },
@@ -253,8 +257,11 @@ suite('a workflow whose code changes while it runs', () => {
       await old.stop()
       const runtime = await createRuntime({ actors: [after], path })
       await runtime.actor(after, 'late').start()
-      for (const key of ['early', 'late'])
-        for (let n = 0; n < 3; n++) await runtime.actor(after, key).send({ type: 'GO' })
+      for (const [key, left] of [
+        ['early', 2],
+        ['late', 3],
+      ] as const)
+        for (let n = 0; n < left; n++) await runtime.actor(after, key).send({ type: 'GO' })
       assert.deepEqual(await runtime.actor(after, 'early').output(), ['bye'])
       assert.deepEqual(await runtime.actor(after, 'late').output(), ['hello', 'bye'])
       await runtime.stop()
@@ -270,7 +277,7 @@ suite('a workflow whose code changes while it runs', () => {
 
 suite('a mistake in a workflow', () => {
   const refusal = async (run: (steps: never) => Generator, message: RegExp) => {
-    const wrong = workflow({ type: 'wrong', version: '1', actors: { double }, run: run as never })
+    const wrong = defineWorkflow({ type: 'wrong', version: '1', actors: { double }, run: run as never })
     await using runtime = await createTestRuntime({ actors: [wrong] })
     await assert.rejects(runtime.actor(wrong, 'w').start(undefined as never), { code: 'StepFailed', message })
   }
@@ -303,13 +310,13 @@ suite('a mistake in a workflow', () => {
 
   test('is reported: an actor named like a built-in step', () => {
     assert.throws(
-      () => workflow({ type: 'x', actors: { sleep: double } as never, *run() {} }),
+      () => defineWorkflow({ type: 'x', actors: { sleep: double } as never, *run() {} }),
       /actors.sleep: this is the name of a function that run gets/,
     )
   })
 })
 
-const talk = workflow({
+const talk = defineWorkflow({
   type: 'talk',
   version: '1',
   types: { events: {} as { type: 'SAY'; what: string }, context: {} as { said: string[] } },
@@ -322,7 +329,7 @@ const talk = workflow({
   },
 })
 
-const host = workflow({
+const host = defineWorkflow({
   type: 'host',
   version: '1',
   actors: { talk },

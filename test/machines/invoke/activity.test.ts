@@ -13,7 +13,7 @@ import {
   type ActivityOptions,
   activity,
   asks,
-  defineActor,
+  defineMachine,
   each,
   machineLogic,
   ref,
@@ -225,7 +225,7 @@ test('under plain createActor an activity runs once', async () => {
 })
 
 test('asks declares its actor type and selector', async () => {
-  const profile = defineActor({
+  const profile = defineMachine({
     machine: setup({}).createMachine({ id: 'profile' }),
     selectors: { risk: () => 0.5 },
   })

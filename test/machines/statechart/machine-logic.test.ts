@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { and, assign, createMachine, setup } from 'xstate'
 import { behavior } from '../../../actors/model/definition.js'
-import { defineActor, machineLogic, referenceLogic } from '../../../machines/index.js'
+import { defineMachine, defineStore, machineLogic, referenceLogic } from '../../../machines/index.js'
 import { contextAt } from '../../contracts/logic.contract.js'
 
 /** Simulate a future XState: a built-in guard and a built-in action that the compiler does not know. */
@@ -10,7 +10,7 @@ const strangeGuard = Object.assign(() => true, { check: () => true })
 const strangeAction = Object.assign(() => {}, { type: 'xstate.new', resolve: () => [] })
 
 const executorOf = (machine: unknown, given: object = {}) =>
-  defineActor({ machine, type: 't', version: '1', ...given } as never)[behavior].executor
+  defineMachine({ machine, type: 't', version: '1', ...given } as never)[behavior].executor
 
 test('a definition reports its executor: compiled, unless it asks for the reference', () => {
   const machine = createMachine({ id: 'm' })
@@ -19,7 +19,7 @@ test('a definition reports its executor: compiled, unless it asks for the refere
     kind: 'reference',
     reason: 'the definition asks for it',
   })
-  const store = defineActor({
+  const store = defineStore({
     type: 's',
     version: '1',
     store: { context: {}, on: { inc: (context: object) => context } },

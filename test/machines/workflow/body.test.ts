@@ -6,11 +6,11 @@ import {
   type ActivityOptions,
   type AnyDefinition,
   activity,
-  defineActor,
+  defineMachine,
+  defineWorkflow,
   each,
   starts,
   type Task,
-  workflow,
 } from '../../../runtime/index.js'
 import { assertRefolds, engineFixture, gate, historyOf } from '../../support/engine-fixture.js'
 import { until } from '../../support/until.js'
@@ -28,7 +28,7 @@ async function fixture(t: TestContext, actors: readonly AnyDefinition[], limits 
 
 suite('begin', () => {
   test('within all, the tasks belong to the code that waits for the all', async t => {
-    const flow = workflow({
+    const flow = defineWorkflow({
       type: 'flow',
       actors: { echo },
       *run({ echo, begin, all }) {
@@ -41,7 +41,7 @@ suite('begin', () => {
   })
 
   test('a task may stop itself; waiting for itself and an async function are mistakes', async t => {
-    const flow = workflow({
+    const flow = defineWorkflow({
       type: 'flow',
       *run({ begin, sleep }, how: 'stop' | 'await' | 'async') {
         if (how === 'async') yield* begin((async () => {}) as never)
@@ -63,7 +63,7 @@ suite('begin', () => {
   })
 
   test('the error of a task that nothing waits for is logged at once', async t => {
-    const flow = workflow({
+    const flow = defineWorkflow({
       type: 'flow',
       *run({ begin, sleep }) {
         yield* begin(function* () {
@@ -81,14 +81,14 @@ suite('begin', () => {
 })
 
 test('an upgrade waits for a shield', async t => {
-  const old = workflow({
+  const old = defineWorkflow({
     type: 'flow',
     version: '1',
     *run({ shield, sleep }) {
       yield* shield(sleep(1_000))
     },
   })
-  const newer = workflow({ type: 'flow', version: '2', previous: [old], migrate: () => {}, *run() {} })
+  const newer = defineWorkflow({ type: 'flow', version: '2', previous: [old], migrate: () => {}, *run() {} })
   const { rt } = await fixture(t, [newer])
   await rt.engine.service.submit({
     kind: 'start',
@@ -101,7 +101,7 @@ test('an upgrade waits for a shield', async t => {
 })
 
 test('log writes each line once, with the values that it had then', async t => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     types: { events: {} as { type: 'GO' } },
     *run({ log, receive }) {
@@ -128,7 +128,7 @@ test('log writes each line once, with the values that it had then', async t => {
 })
 
 test('actors named log, reply, begin and shield replace the tools, in the types too', async t => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors: { log: echo, reply: echo, begin: echo, shield: echo },
     *run({ log, reply, begin, shield }) {
@@ -157,7 +157,7 @@ suite("onStop: 'wait'", () => {
       },
       { onStop: 'wait', ...options },
     )
-    const flow = workflow({
+    const flow = defineWorkflow({
       type: 'flow',
       actors: {
         one: reserve,
@@ -226,7 +226,7 @@ suite("onStop: 'wait'", () => {
 })
 
 test('a stopped each of an each waits for the clean-up of the innermost workflows', async t => {
-  const item = workflow({
+  const item = defineWorkflow({
     type: 'item',
     *run({ sleep }, _: number) {
       try {
@@ -236,7 +236,7 @@ test('a stopped each of an each waits for the clean-up of the innermost workflow
       }
     },
   })
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors: { grid: each(each(item) as never) },
     *run({ grid }) {
@@ -256,8 +256,8 @@ test('a stopped each of an each waits for the clean-up of the innermost workflow
 
 test('cancel gives an actor its cancelEvent, ends any other at once, and counts once for an id', async t => {
   const machine = createMachine({ initial: 'on', states: { on: { on: { QUIT: 'off' } }, off: {} } })
-  const polite = defineActor({ type: 'polite', machine, cancelEvent: { type: 'QUIT' } })
-  const plain = defineActor({ type: 'plain', machine })
+  const polite = defineMachine({ type: 'polite', machine, cancelEvent: { type: 'QUIT' } })
+  const plain = defineMachine({ type: 'plain', machine })
   const { rt } = await fixture(t, [polite, plain])
   const [first, second] = [rt.actor(polite, 'a'), rt.actor(plain, 'a')]
   await assert.rejects(first.cancel('too early'), { code: 'NotFound' })
@@ -273,7 +273,7 @@ test('cancel gives an actor its cancelEvent, ends any other at once, and counts 
 })
 
 test('a start without waiting reports an actor that fails to start, and the option cancel', async t => {
-  const broken = defineActor({
+  const broken = defineMachine({
     type: 'broken',
     machine: createMachine({
       context: () => {
@@ -281,7 +281,7 @@ test('a start without waiting reports an actor that fails to start, and the opti
       },
     }),
   })
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors: { start: starts(broken, { wait: false }) },
     *run({ start, allSettled }) {

@@ -5,7 +5,14 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { type AnyDefinition, activity, asks, defineActor, ref, workflow } from '../../../runtime/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  asks,
+  defineMachine,
+  defineWorkflow,
+  ref,
+} from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../../support/engine-fixture.js'
 import { ask } from '../../support/http-fixture.js'
 
@@ -22,7 +29,7 @@ const options = {
   create: () => undefined,
 }
 
-const desk = workflow({
+const desk = defineWorkflow({
   ...options,
   version: '1',
   accepts: {
@@ -43,7 +50,7 @@ const desk = workflow({
       else if (event.what === 'restart') yield* continueAsNew()
       else if (event.what === 'close') context.isOpen = false
       else if (event.what === 'copy') reply({ ...event })
-      else throw new RangeError('it broke')
+      else throw Object.assign(new Error('it broke'), { name: 'DeskError' })
     }
   },
 })
@@ -91,7 +98,7 @@ test('large replies do not fill the state, and are read from the history for a r
 })
 
 test('only the first of reply and reject counts, and a rejection is kept like a reply', async t => {
-  const judge = workflow({
+  const judge = defineWorkflow({
     type: 'judge',
     version: '1',
     types: { events: {} as { type: 'ASK'; first: 'reply' | 'reject' | 'nothing'; text: string } },
@@ -135,7 +142,7 @@ test('continueAsNew waits for a shield, an awaited attempt and the clean-up of a
     { onStop: 'wait' },
   )
   const note = activity(async ({ input }: { input: string }) => void seen.push(input))
-  const trip = workflow({
+  const trip = defineWorkflow({
     type: 'trip',
     actors: { book, note },
     types: { events: {} as { type: 'BOOK' } | { type: 'RESTART' } | { type: 'PAY' } },
@@ -191,11 +198,11 @@ test('a call that can get no reply fails and says why', async t => {
   await unanswered({ type: 'HOLD' }, () => handle.reset({ toSeq: 1, reason: 'a test' }), /was reset/)
   await unanswered({ type: 'LATER' }, () => handle.terminate('a test'), /without replying.*'stopped'/)
   await handle.reset({ toSeq: 1, reason: 'a test' })
-  await unanswered({ type: 'HOLD' }, () => handle.send({ type: 'DO', what: 'throw' }), /RangeError: it broke/)
+  await unanswered({ type: 'HOLD' }, () => handle.send({ type: 'DO', what: 'throw' }), /DeskError: it broke/)
 })
 
 test('calls in the mailbox and replies survive an upgrade', async t => {
-  const newer = workflow({
+  const newer = defineWorkflow({
     ...options,
     version: '2',
     previous: [desk],
@@ -220,7 +227,7 @@ test('calls in the mailbox and replies survive an upgrade', async t => {
 })
 
 test('a reply to a copy of the event, and a call to a machine, are errors', async t => {
-  const idle = defineActor({ machine: createMachine({ id: 'idle' }), create: () => undefined })
+  const idle = defineMachine({ machine: createMachine({ id: 'idle' }), create: () => undefined })
   const { rt, handle } = await fixture(t, [desk, idle])
   await assert.rejects(handle.call({ type: 'DO', what: 'copy' }), /pass the event itself, not a copy/)
   await assert.rejects(rt.actor(idle, 'i').call({ type: 'A' }), {
@@ -230,7 +237,7 @@ test('a reply to a copy of the event, and a call to a machine, are errors', asyn
 })
 
 test('accepts stores nothing that it refuses, keeps the events of actors as dead letters, and cannot change the context', async t => {
-  const sender = workflow({
+  const sender = defineWorkflow({
     type: 'sender',
     *run({ sendTo, sleep }) {
       sendTo(ref('desk', 'd'), { type: 'ECHO' })
@@ -253,7 +260,7 @@ test('accepts stores nothing that it refuses, keeps the events of actors as dead
 })
 
 test('asks passes its argument to the selector', async t => {
-  const asker = workflow({
+  const asker = defineWorkflow({
     type: 'asker',
     actors: { holds: asks(desk, 'holds') },
     *run({ holds }) {

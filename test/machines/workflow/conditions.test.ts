@@ -1,8 +1,9 @@
 /** `receive` with `where` and `until`. The workflow model has them in joins, tasks and stops. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
+import { activity, type Step, type WorkflowSteps } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
 import { retryAll } from '../../support/retry-fixture.js'
 
 type Scan = { type: 'SCAN'; place: string }
@@ -11,8 +12,8 @@ type Steps = WorkflowSteps<{ work: typeof work }, undefined, Scan, undefined, Sc
 const work = activity(async () => {}, { retry: { attempts: 1 } })
 const HOUR = 3_600_000
 
-async function started(body: (steps: Steps) => Step<unknown>, doWork = async () => {}) {
-  const parcel = workflow({
+async function started(body: (steps: Steps) => Step<unknown>, doWork = async () => {}, names = NEW_NAMES) {
+  const parcel = names.defineWorkflow({
     type: 'parcel',
     version: '1',
     actors: { work },
@@ -91,42 +92,56 @@ test('a mailbox that is full of other events refuses more of those, and takes th
   assert.deepEqual(await run.at('p').output(), { type: 'SCAN', place: 'door' })
 })
 
-test('changed code must accept the recorded event; a fork is compared under the key of its original', async () => {
-  let places = ['door']
-  await using run = await started(function* ({ receive, key }) {
-    const where = ({ place }: Scan) => places.some(one => place === `${one} of ${key}`)
-    return [yield* receive('SCAN', { where }), yield* receive('SCAN', { where })].map(({ place }) => place)
+for (const names of BOTH_NAMES)
+  test(`changed code must accept the recorded event; a fork is compared under the key of its original (${names.label})`, async () => {
+    let places = ['door']
+    await using run = await started(
+      function* ({ receive, key }) {
+        const where = ({ place }: Scan) => places.some(one => place === `${one} of ${key}`)
+        return [yield* receive('SCAN', { where }), yield* receive('SCAN', { where })].map(
+          ({ place }) => place,
+        )
+      },
+      undefined,
+      names,
+    )
+    for (const place of ['van of p', 'door of p']) await run.scan(place)
+    await run.at('p').fork('q')
+    places = ['van']
+    await run.runtime.crash()
+    for (const key of ['p', 'q'])
+      await assert.rejects(
+        run.at(key).ask({ type: 'SCAN', place: `van of ${key}` }),
+        /step 'receive' another input/,
+      )
+    places = ['van', 'door']
+    await run.runtime.crash()
+    for (const key of ['p', 'q']) await run.scan(`door of ${key}`, key)
+    assert.deepEqual(await run.at('p').output(), ['door of p', 'van of p'])
+    assert.deepEqual(await run.at('q').output(), ['door of p', 'door of q'])
   })
-  for (const place of ['van of p', 'door of p']) await run.scan(place)
-  await run.at('p').fork('q')
-  places = ['van']
-  await run.runtime.crash()
-  for (const key of ['p', 'q'])
-    await assert.rejects(run.scan(`van of ${key}`, key), /step 'receive' another input/)
-  places = ['van', 'door']
-  await run.runtime.crash()
-  for (const key of ['p', 'q']) await run.scan(`door of ${key}`, key)
-  assert.deepEqual(await run.at('p').output(), ['door of p', 'van of p'])
-  assert.deepEqual(await run.at('q').output(), ['door of p', 'door of q'])
-})
 
-test('a condition that throws or has an effect fails that event, and the workflow goes on', async () => {
-  await using run = await started(function* ({ receive, emit, patched, log }) {
-    let count = 0
-    const conditions: Record<string, (event: Scan) => unknown> = {
-      'not a function': event => (event as unknown as () => void)(),
-      'read only': event => Object.assign(event, { place: '' }),
-      'random values': () => Math.random(),
-      'use random': () => crypto.randomUUID(),
-      'use emit': emit,
-      'use log': () => log.info('seen'),
-      'use patched': () => patched('change'),
-      'a promise': async () => true,
-      'then refused': () => ++count === 1,
-      door: () => true,
-    }
-    return (yield* receive('SCAN', { where: event => conditions[event.place]?.(event) as boolean })).place
-  })
+test('a condition that throws or has an effect fails that event, and the workflow goes on (deprecated names)', async () => {
+  await using run = await started(
+    function* ({ receive, emit, patched, log }) {
+      let count = 0
+      const conditions: Record<string, (event: Scan) => unknown> = {
+        'not a function': event => (event as unknown as () => void)(),
+        'read only': event => Object.assign(event, { place: '' }),
+        'random values': () => Math.random(),
+        'use random': () => crypto.randomUUID(),
+        'use emit': emit,
+        'use log': () => log.info('seen'),
+        'use patched': () => patched('change'),
+        'a promise': async () => true,
+        'then refused': () => ++count === 1,
+        door: () => true,
+      }
+      return (yield* receive('SCAN', { where: event => conditions[event.place]?.(event) as boolean })).place
+    },
+    undefined,
+    DEPRECATED_NAMES,
+  )
   const tools = ['random', 'emit', 'log', 'patched'].map(tool => `use ${tool}`)
   for (const text of ['not a function', 'read only', 'random values', ...tools, 'a promise', 'then refused'])
     await assert.rejects(run.scan(text), {

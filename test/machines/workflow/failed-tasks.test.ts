@@ -1,14 +1,15 @@
 /** What operators see of a failed task, and what they can do about it. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type AnyDefinition, activity, workflow } from '../../../runtime/index.js'
+import { type AnyDefinition, activity, defineWorkflow } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, retryFailed } from '../../support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 type Add = { type: 'ADD'; sku: string }
 
-function shop(t: TestContext) {
+function shop(t: TestContext, names = NEW_NAMES) {
   const soldOut = new Set(['gone'])
   const reserve = activity(
     async ({ input }: { input: string }) => {
@@ -16,7 +17,7 @@ function shop(t: TestContext) {
     },
     { retry: { attempts: 1 } },
   )
-  const cart = workflow({
+  const cart = names.defineWorkflow({
     type: 'cart',
     types: { events: {} as Add | { type: 'PAY' } },
     actors: { reserve },
@@ -99,8 +100,8 @@ test('with two tasks for a call, of which one fails, it is rejected only if the 
   assertRefolds(rt)
 })
 
-test('a caller that a task has left waiting in format 5 gets its error at the next step in format 6', t => {
-  const run = new SteppedWorkflow(shop(t).cart as AnyDefinition, 5)
+test('a caller that a task has left waiting in format 5 gets its error at the next step in format 6 (deprecated names)', t => {
+  const run = new SteppedWorkflow(shop(t, DEPRECATED_NAMES).cart as AnyDefinition, 5)
   const call = (id: string) =>
     run.step({ type: 'event', event: { type: 'ADD', sku: id }, call: { id, hash: id } })
   call('gone')
@@ -114,7 +115,7 @@ test('a caller that a task has left waiting in format 5 gets its error at the ne
 
 for (const when of ['before', 'after'] as const)
   test(`a call that the code receives ${when} an unrelated task has failed is served later`, async t => {
-    const desk = workflow({
+    const desk = defineWorkflow({
       type: 'desk',
       types: { events: {} as { type: 'ASK' } },
       *run({ begin, receive, reply, sleep, allSettled }) {

@@ -1,7 +1,7 @@
 /** Watching generators leaves those of data as they are, also when they take steps between their items. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Step, workflow } from '../../../runtime/index.js'
+import { defineWorkflow, type Step } from '../../../runtime/index.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const types = { events: {} as { type: 'PAGE' } }
@@ -15,7 +15,7 @@ function* nextOf(stream: Iterable<number | { kind: string }>): Step<number | und
 }
 
 test('a generator that takes steps between its items may be read item by item, also after its end', () => {
-  const paging = workflow({
+  const paging = defineWorkflow({
     type: 'w',
     types,
     *run({ receive }) {
@@ -40,7 +40,7 @@ test('a generator of the host that a workflow has read from is unchanged', () =>
     for (let value: unknown = 'first'; ; ) value = yield value
   }
   const echo = echoing()
-  const reading = workflow({
+  const reading = defineWorkflow({
     type: 'w',
     types,
     *run({ receive }) {

@@ -1,13 +1,20 @@
 /** The code after a `shield` that a stop has waited for. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, ref, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
+import {
+  activity,
+  defineWorkflow,
+  ref,
+  type Step,
+  type WorkflowSteps,
+  workflow,
+} from '../../../runtime/index.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const actors = { rent: activity(async () => 'server'), release: activity(async (_: { input: string }) => {}) }
 const types = { emitted: {} as { type: 'RENTED' | 'RELEASED' } }
 
-const build = workflow({
+const build = defineWorkflow({
   type: 'build',
   actors,
   types,
@@ -38,7 +45,7 @@ test('a finally block right after the shield gets its result, and only that bloc
   assert.equal(run.snapshot.status, 'stopped')
 })
 
-test('a shield that ended in format 5 replays without its result, and one that ends later has it', () => {
+test('a shield that ended in format 5 replays without its result, and one that ends later has it (deprecated names)', () => {
   const flow = workflow({
     type: 'flow',
     actors,
@@ -68,7 +75,7 @@ test('a shield that ended in format 5 replays without its result, and one that e
 })
 
 test('a compensation that passes its error on is still stopped, and the finally blocks of a recursion all run', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     *run({ release, shield }) {
@@ -94,7 +101,7 @@ test('a compensation that passes its error on is still stopped, and the finally 
 
 test('code that runs to its end after a shield is stopped with a warning, and a step before that end lets it undo its work', () => {
   for (const hasStep of [false, true]) {
-    const flow = workflow({
+    const flow = defineWorkflow({
       type: 'flow',
       actors,
       *run({ rent, release, shield, sleep }) {
@@ -125,7 +132,7 @@ test('code that runs to its end after a shield is stopped with a warning, and a 
 })
 
 test('the first message after a shield is where the stop takes effect, so the context does not note it as sent', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     types,
@@ -159,7 +166,7 @@ test('the first message after a shield is where the stop takes effect, so the co
 })
 
 test('a loop that catches every error is stopped all the same, with a warning', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     types,
@@ -179,7 +186,7 @@ test('a loop that catches every error is stopped all the same, with a warning', 
 })
 
 test('a function that fails in a finally block after a shield fails the workflow, and no catch block around it runs', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     types,
@@ -217,7 +224,7 @@ for (const [how, passOn, status] of [
   ['not at all', undefined, 'stopped'],
 ] as const)
   test(`a workflow whose clean-up after a shield catches an error and passes it on ${how} ends as ${status}`, () => {
-    const flow = workflow({
+    const flow = defineWorkflow({
       type: 'flow',
       actors,
       types,
@@ -253,7 +260,7 @@ for (const [how, passOn, status] of [
 
 test('a clean-up after a shield that passes the error of its step to a function that throws it fails the workflow', () => {
   const run = new SteppedWorkflow(
-    workflow({
+    defineWorkflow({
       type: 'flow',
       actors,
       types,
@@ -280,7 +287,7 @@ test('a clean-up after a shield that passes the error of its step to a function 
 })
 
 test('a clean-up after a shield that throws at the result of a step fails the workflow, and one without a throw does not', () => {
-  const checked = workflow({
+  const checked = defineWorkflow({
     type: 'flow',
     actors,
     types,
@@ -297,7 +304,7 @@ test('a clean-up after a shield that throws at the result of a step fails the wo
       }
     },
   })
-  const unchecked = workflow({
+  const unchecked = defineWorkflow({
     type: 'flow',
     actors,
     types,
@@ -326,7 +333,7 @@ type Steps = WorkflowSteps<typeof actors>
 
 /** Cancels a workflow during a join, and then finishes the calls of `rent`. Returns what its `finally` block sees. */
 function canceledDuring(join: (steps: Steps) => Step<unknown>, rents: readonly string[], format = 6) {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     *run(steps) {
@@ -384,7 +391,7 @@ test('a stopped all that lacks a result passes on none, with a warning', () => {
 })
 
 test('a stop does not replace a failed assertion of a clean-up', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     actors,
     *run({ release, shield }) {

@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
-import { type AnyDefinition, activity, defineClass, workflow } from '../../../runtime/index.js'
+import { type AnyDefinition, activity, defineClass, defineWorkflow } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '../../support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
 import { createRuntime } from '../../support/runtime-here.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
@@ -14,14 +15,14 @@ const echo = activity(async ({ input }: { input: unknown }) => input)
 const types = { events: {} as { type: 'NEXT' } | { type: 'OTHER' } }
 const NEXT = { type: 'NEXT' } as const
 
-function payouts(t: TestContext) {
+function payouts(t: TestContext, names = NEW_NAMES) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-inputs-'))
   t.after(() => rmSync(path, { recursive: true }))
   const paid: string[] = []
   const logger = listeningLogger()
   const pay = activity(async ({ input }: { input: string }) => void paid.push(input))
   const payout = (partners: readonly string[], changedInput: 'stop' | 'warn' = 'stop') =>
-    workflow({
+    names.defineWorkflow({
       type: 'payout',
       version: '1',
       types,
@@ -39,25 +40,28 @@ function payouts(t: TestContext) {
   return { paid, logged: logger.logged, payout, deploy }
 }
 
-test('a changed list stops a waiting run before it pays anyone, and the old code continues it', async t => {
-  const { paid, payout, deploy } = payouts(t)
-  const [first, changed] = [payout(['bob', 'cy']), payout(['ann', 'bob', 'cy'])]
-  {
+for (const names of BOTH_NAMES)
+  test(`a changed list stops a waiting run before it pays anyone, and the old code continues it (${names.label})`, async t => {
+    const { paid, payout, deploy } = payouts(t, names)
+    const [first, changed] = [payout(['bob', 'cy']), payout(['ann', 'bob', 'cy'])]
+    {
+      await using runtime = await deploy(first)
+      await runtime.actor(first, 'may').start(undefined, { until: '#NEXT' })
+    }
+    {
+      await using runtime = await deploy(changed)
+      await assert.rejects(runtime.actor(changed, 'may').ask(NEXT), {
+        code: names.isDeprecated ? 'StepFailed' : 'Unavailable',
+        message: names.isDeprecated
+          ? /step 'pay' another input.*patched.*changedInput: 'warn'.*variables then take the new value/
+          : /step 'pay' another input.*patched/,
+      })
+    }
     await using runtime = await deploy(first)
-    await runtime.actor(first, 'may').start(undefined, { until: '#NEXT' })
-  }
-  {
-    await using runtime = await deploy(changed)
-    await assert.rejects(runtime.actor(changed, 'may').send(NEXT), {
-      code: 'StepFailed',
-      message: /step 'pay' another input.*patched.*changedInput: 'warn'.*variables then take the new value/,
-    })
-  }
-  await using runtime = await deploy(first)
-  for (const _ of [1, 2]) await runtime.actor(first, 'may').send(NEXT)
-  await runtime.actor(first, 'may').output()
-  assert.deepEqual(paid, ['may bob', 'may cy'])
-})
+    for (const _ of [1, 2]) await runtime.actor(first, 'may').send(NEXT)
+    await runtime.actor(first, 'may').output()
+    assert.deepEqual(paid, ['may bob', 'may cy'])
+  })
 
 test("with changedInput: 'warn' the run continues, and is named once however often it is loaded", async t => {
   const { paid, logged, payout, deploy } = payouts(t)
@@ -79,23 +83,24 @@ test("with changedInput: 'warn' the run continues, and is named once however oft
   assert.equal(logged.filter(line => /another input.*It continues/.test(line)).length, 1)
 })
 
-test('forks whose inputs contain their keys continue, and still notice a changed list', async t => {
-  const { paid, payout, deploy } = payouts(t)
-  const [first, changed] = [payout(['bob', 'cy', 'di']), payout(['ann', 'cy', 'di'])]
-  {
-    await using runtime = await deploy(first)
-    await runtime.actor(first, 'a').start(undefined, { until: '#NEXT' })
-    await runtime.actor(first, 'a').fork('b')
-    await runtime.actor(first, 'b').ask(NEXT, { until: 'pay' })
-    await runtime.actor(first, 'b').waitFor('#NEXT')
-    for (const key of ['c', 'd']) await runtime.actor(first, 'b').fork(key)
-    for (const _ of [1, 2]) await runtime.actor(first, 'c').send(NEXT)
-    await runtime.actor(first, 'c').output()
-  }
-  await using runtime = await deploy(changed)
-  await assert.rejects(runtime.actor(changed, 'd').send(NEXT), /step 'pay' another input/)
-  assert.deepEqual(paid, ['a bob', 'b cy', 'c di'])
-})
+for (const names of BOTH_NAMES)
+  test(`forks whose inputs contain their keys continue, and still notice a changed list (${names.label})`, async t => {
+    const { paid, payout, deploy } = payouts(t, names)
+    const [first, changed] = [payout(['bob', 'cy', 'di']), payout(['ann', 'cy', 'di'])]
+    {
+      await using runtime = await deploy(first)
+      await runtime.actor(first, 'a').start(undefined, { until: '#NEXT' })
+      await runtime.actor(first, 'a').fork('b')
+      await runtime.actor(first, 'b').ask(NEXT, { until: 'pay' })
+      await runtime.actor(first, 'b').waitFor('#NEXT')
+      for (const key of ['c', 'd']) await runtime.actor(first, 'b').fork(key)
+      for (const _ of [1, 2]) await runtime.actor(first, 'c').send(NEXT)
+      await runtime.actor(first, 'c').output()
+    }
+    await using runtime = await deploy(changed)
+    await assert.rejects(runtime.actor(changed, 'd').ask(NEXT), /step 'pay' another input/)
+    assert.deepEqual(paid, ['a bob', 'b cy', 'c di'])
+  })
 
 class Cents {
   readonly amount: number
@@ -121,7 +126,7 @@ test('unchanged code is not stopped by a crash before every step, nor after a re
     },
     { retry: { attempts: 1 } },
   )
-  const varied = workflow({
+  const varied = defineWorkflow({
     type: 'varied',
     types,
     actors: { echo, load, decline },
@@ -168,8 +173,12 @@ test('unchanged code is not stopped by a crash before every step, nor after a re
   assertRefolds(runtime)
 })
 
-const fanOut = (items: readonly unknown[], options: { concurrency?: number; changedInput?: 'warn' } = {}) =>
-  workflow({
+const fanOut = (
+  items: readonly unknown[],
+  options: { concurrency?: number; changedInput?: 'warn' } = {},
+  names = NEW_NAMES,
+) =>
+  names.defineWorkflow({
     type: 'w',
     types,
     actors: { echo },
@@ -211,7 +220,7 @@ test('steps that changed code yields earlier are compared with their own inputs'
 
 test('durations may change, and a receive may take more types, but not lose that of its recorded event', () => {
   const waiting = (ms: number, awaited: ('NEXT' | 'OTHER')[]) =>
-    workflow({
+    defineWorkflow({
       type: 'w',
       types,
       *run({ receive, sleep }) {
@@ -225,13 +234,16 @@ test('durations may change, and a receive may take more types, but not lose that
   assert.match(run.problemUnder(waiting(5, ['OTHER']))!.message, /'receive' another input/)
 })
 
-test('steps of format 5 are not compared, and later steps of the same run are', () => {
-  const run = new SteppedWorkflow(fanOut([1, 2, 3], { concurrency: 1 }), 5)
+test('steps of format 5 are not compared, and later steps of the same run are (deprecated names)', () => {
+  const run = new SteppedWorkflow(fanOut([1, 2, 3], { concurrency: 1 }, DEPRECATED_NAMES), 5)
   run.finish('echo')
   run.format = 6
   run.finish('echo.2')
-  assert.equal(run.problemUnder(fanOut([8, 9, 3], { concurrency: 1 })), undefined)
-  assert.match(run.problemUnder(fanOut([1, 2, 9], { concurrency: 1 }))!.message, /'echo\.3' another input/)
+  assert.equal(run.problemUnder(fanOut([8, 9, 3], { concurrency: 1 }, DEPRECATED_NAMES)), undefined)
+  assert.match(
+    run.problemUnder(fanOut([1, 2, 9], { concurrency: 1 }, DEPRECATED_NAMES))!.message,
+    /'echo\.3' another input/,
+  )
 })
 
 test('a hash takes five bytes, and is written once however long its step is pending', () => {

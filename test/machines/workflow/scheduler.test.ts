@@ -1,31 +1,34 @@
 /** A branch ends once, however it is stopped. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '../../../runtime/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../support/names.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
-const restarting = workflow({
-  type: 'w',
-  types: { events: {} as { type: 'WIN' | 'NEVER' | 'CLEANED' } },
-  *run({ all, begin, continueAsNew, race, receive }) {
-    function* waitThen(cleanUp: () => Generator<{ kind: string }, unknown, unknown>) {
-      try {
-        yield* receive('NEVER')
-      } finally {
-        yield* cleanUp()
+const restartingUnder = perNames(names =>
+  names.defineWorkflow({
+    type: 'w',
+    types: { events: {} as { type: 'WIN' | 'NEVER' | 'CLEANED' } },
+    *run({ all, begin, continueAsNew, race, receive }) {
+      function* waitThen(cleanUp: () => Generator<{ kind: string }, unknown, unknown>) {
+        try {
+          yield* receive('NEVER')
+        } finally {
+          yield* cleanUp()
+        }
       }
-    }
-    yield* begin(waitThen(() => receive('CLEANED')))
-    yield* race({
-      winner: receive('WIN'),
-      failing: waitThen(() => assert.fail('the refund failed')),
-      restarting: waitThen(() => all([continueAsNew()])),
-    })
-  },
-})
+      yield* begin(waitThen(() => receive('CLEANED')))
+      yield* race({
+        winner: receive('WIN'),
+        failing: waitThen(() => assert.fail('the refund failed')),
+        restarting: waitThen(() => all([continueAsNew()])),
+      })
+    },
+  }),
+)
 
-function afterRestart(format: number): SteppedWorkflow {
-  const run = new SteppedWorkflow(restarting, format)
+function afterRestart(format: number, names = NEW_NAMES): SteppedWorkflow {
+  const run = new SteppedWorkflow(restartingUnder(names), format)
   run.send('WIN')
   run.send('CLEANED')
   return run
@@ -37,13 +40,13 @@ test('the error of a clean-up is not lost when another clean-up continues as new
   assert.match(Object(error).message, /the refund failed/)
 })
 
-test('a run of format 5 that has lost such an error still continues as new', () => {
-  assert.equal(afterRestart(5).snapshot.status, 'active')
+test('a run of format 5 that has lost such an error still continues as new (deprecated names)', () => {
+  assert.equal(afterRestart(5, DEPRECATED_NAMES).snapshot.status, 'active')
 })
 
 /** Its task has called `continueAsNew`, which waits for a shield and then for the clean-up of another task. */
 function renewing(format: number): SteppedWorkflow {
-  const definition = workflow({
+  const definition = defineWorkflow({
     type: 'w',
     types: { events: {} as { type: 'RENEW' | 'NEVER' | 'LOCKED' } | { type: 'CLEANED' | 'FAIL' } },
     context: { released: [] as string[] },
@@ -108,7 +111,7 @@ for (const [format, released] of [
   [5, []],
 ] as const)
   test(`format ${format}: a canceled workflow that calls continueAsNew in a finally block releases ${released[0] ?? 'nothing'}`, () => {
-    const definition = workflow({
+    const definition = defineWorkflow({
       type: 'w',
       context: { released: [] as string[] },
       *run({ context, continueAsNew, sleep }) {
@@ -131,7 +134,7 @@ for (const [format, released] of [
 
 test('a task that calls continueAsNew does not interrupt the clean-up of a canceled workflow', () => {
   const run = new SteppedWorkflow(
-    workflow({
+    defineWorkflow({
       type: 'w',
       types: { events: {} as { type: 'RENEW' | 'REFUNDED' } },
       context: { released: [] as string[] },
@@ -171,7 +174,7 @@ type Steps = WorkflowSteps<typeof actors>
 const DECLINED = { type: 'error', id: 'refund', error: { name: 'Error', message: 'declined' } } as const
 
 function stepped(run: (steps: Steps) => Step<unknown>, format = 6): SteppedWorkflow {
-  const definition = workflow({
+  const definition = defineWorkflow({
     type: 'w',
     actors,
     *run(steps) {
@@ -442,7 +445,7 @@ test('a clean-up that fails or continues as new is not reported as interrupted',
 })
 
 test('a finally block around a hand-written iterator has no effect on a restart', () => {
-  const definition = workflow({
+  const definition = defineWorkflow({
     type: 'w',
     types: { events: {} as { type: 'RENEW' } },
     *run({ begin, continueAsNew, log, receive, sleep }, carried: unknown) {

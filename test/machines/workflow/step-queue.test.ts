@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { itemsOf } from '../../../actors/util/shared-list.js'
-import { activity, each, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, each } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
@@ -17,7 +17,7 @@ const LIMITS = {
 const double = activity(async ({ input }: { input: number }) => input * 2)
 const cleaned: number[] = []
 const clean = activity(async ({ input }: { input: number }) => void cleaned.push(input))
-const slow = workflow({
+const slow = defineWorkflow({
   type: 'slow',
   version: '1',
   actors: { clean },
@@ -32,7 +32,7 @@ const slow = workflow({
 })
 
 test('calls beyond the limits start in order when others end, also after a crash, a reset and in a fork', async () => {
-  const wide = workflow({
+  const wide = defineWorkflow({
     type: 'wide',
     version: '1',
     actors: { double, slow },
@@ -64,7 +64,7 @@ test('calls beyond the limits start in order when others end, also after a crash
 })
 
 test('a queued call that loses a race, or is left by continueAsNew, never starts', async () => {
-  const stopped = workflow({
+  const stopped = defineWorkflow({
     type: 'stopped',
     version: '1',
     actors: { slow },
@@ -98,7 +98,7 @@ test('a queued call that loses a race, or is left by continueAsNew, never starts
 
 test('each of more sleeps than an actor has timers ends at its time', async () => {
   const delays = range(60).map(index => 10 + ((index * 37) % 50) * 10)
-  const sleepy = workflow({
+  const sleepy = defineWorkflow({
     type: 'sleepy',
     version: '1',
     *run({ sleep, all }) {
@@ -128,7 +128,7 @@ const options = {
   actors: { text },
   types: { events: {} as { type: 'GO' } | { type: 'NOTE'; index: number } },
 } as const
-const long = workflow({
+const long = defineWorkflow({
   ...options,
   version: '1',
   context: { sum: 0 },
@@ -162,7 +162,7 @@ test('recorded steps beyond the limit of a state survive a crash, a reset and a 
 })
 
 test('an `each` of many items is measured against the limit of the record, and forked', async () => {
-  const some = workflow({
+  const some = defineWorkflow({
     type: 'some',
     version: '1',
     actors: { texts: each(text, { concurrency: 8 }) },

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { transformSync } from '@swc/core'
-import { activity, type Step, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, type Step } from '../../../runtime/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
+import { BOTH_NAMES } from '../../support/names.js'
 
 const TARGET = /set the compiler's target to ES2015 or later/
 
@@ -17,26 +18,34 @@ const options = { type: 'booking', version: '1', actors: { note } }
 const logger = { warn() {}, error() {} }
 
 test('a compiled run is refused by its definition', () => {
-  assert.throws(() => workflow({ ...options, run: hold }), { code: 'InvalidDefinition', message: TARGET })
+  assert.throws(() => defineWorkflow({ ...options, run: hold }), {
+    code: 'InvalidDefinition',
+    message: TARGET,
+  })
 })
 
 test('one that the definition cannot recognize is refused at the start of the workflow', async () => {
-  const booking = workflow({ ...options, run: steps => hold(steps) })
+  const booking = defineWorkflow({ ...options, run: steps => hold(steps) })
   await using runtime = await createTestRuntime({ actors: [booking], logger })
   await assert.rejects(runtime.actor(booking, 'b').start(), TARGET)
 })
 
-test('a workflow does not go on after it was canceled within a compiled helper', async () => {
-  const booking = workflow({
-    ...options,
-    *run(steps) {
-      yield* hold(steps)
-      yield* steps.note('charge')
-    },
+for (const names of BOTH_NAMES)
+  test(`a workflow does not go on after it was canceled within a compiled helper (${names.label})`, async () => {
+    const booking = names.defineWorkflow({
+      ...options,
+      *run(steps) {
+        yield* hold(steps)
+        yield* steps.note('charge')
+      },
+    })
+    await using runtime = await createTestRuntime({ actors: [booking], logger })
+    await runtime.actor(booking, 'b').start()
+    const canceled = runtime.actor(booking, 'b').cancel('the customer has left')
+    await assert.rejects(
+      names.isDeprecated ? canceled : canceled.then(() => runtime.actor(booking, 'b').output()),
+      TARGET,
+    )
+    await runtime.advance('1h')
+    assert.deepEqual(runtime.calls('note'), [])
   })
-  await using runtime = await createTestRuntime({ actors: [booking], logger })
-  await runtime.actor(booking, 'b').start()
-  await assert.rejects(runtime.actor(booking, 'b').cancel('the customer has left'), TARGET)
-  await runtime.advance('1h')
-  assert.deepEqual(runtime.calls('note'), [])
-})

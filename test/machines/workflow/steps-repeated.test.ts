@@ -1,8 +1,9 @@
 /** A step runs once. To yield it again is a mistake, except in a run that has done so before format 6. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
-import { deadLetters, engineFixture, entriesAt } from '../../support/engine-fixture.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '../../../runtime/index.js'
+import { deadLetters, engineFixture, lastStack } from '../../support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../support/names.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
 const charge = activity(
@@ -13,18 +14,20 @@ const charge = activity(
 )
 const types = { events: {} as { type: 'BID' } }
 type Steps = WorkflowSteps<{ charge: typeof charge }, void, { type: 'BID' }>
-const defined = (run: (steps: Steps) => Step<unknown>) =>
-  workflow({ type: 'w', types, actors: { charge }, run })
+const defined = (run: (steps: Steps) => Step<unknown>, names = NEW_NAMES) =>
+  names.defineWorkflow({ type: 'w', types, actors: { charge }, run })
 const AGAIN = /yielded a second time.*yield\* begin\(/
 
-const retrying = defined(function* ({ charge }) {
-  const attempt = charge()
-  for (;;)
-    try {
-      yield* attempt
-      return 'paid'
-    } catch {}
-})
+const retryingUnder = perNames(names =>
+  defined(function* ({ charge }) {
+    const attempt = charge()
+    for (;;)
+      try {
+        yield* attempt
+        return 'paid'
+      } catch {}
+  }, names),
+)
 
 const auction = defined(function* ({ race, receive, sleep }) {
   const deadline = sleep('1d')
@@ -32,18 +35,19 @@ const auction = defined(function* ({ race, receive, sleep }) {
     if ((yield* race({ bid: receive('BID'), deadline })).first === 'deadline') return bids
 })
 
-test('a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake', async () => {
-  await using runtime = await engineFixture([retrying])
-  const actor = runtime.actor(retrying, 'a')
-  await actor.start()
-  await assert.rejects(actor.output(), {
-    code: 'StepFailed',
-    message: /the step 'charge' was yielded a second time/,
+for (const names of BOTH_NAMES)
+  test(`a declined charge that a retry loop yields again does not succeed, and the loop cannot catch the mistake (${names.label})`, async () => {
+    await using runtime = await engineFixture([retryingUnder(names)])
+    const actor = runtime.actor(retryingUnder(names), 'a')
+    await actor.start()
+    await assert.rejects(actor.output(), {
+      code: 'StepFailed',
+      message: /the step 'charge' was yielded a second time/,
+    })
+    assert.equal((await actor.getSnapshot())?.status, 'active')
+    assert.equal(deadLetters(runtime).length, names.isDeprecated ? 1 : 0)
+    assert.match(lastStack(runtime, 'w/a').split('\n')[1] ?? '', /steps-repeated\.test/)
   })
-  assert.equal((await actor.getSnapshot())?.status, 'active')
-  assert.equal(deadLetters(runtime).length, 1)
-  assert.match(entriesAt(runtime, 'w/a').at(-1)?.error?.stack?.split('\n')[1] ?? '', /steps-repeated\.test/)
-})
 
 test('a sleep that has lost one race does not win the next', () => {
   assert.throws(() => new SteppedWorkflow(auction).send('BID'), /the step 'sleep' was yielded a second time/)
@@ -102,7 +106,7 @@ test('a declined payment in a generator function does not succeed when a retry l
     }
 })
 
-test('a run of format 5 that has repeated the call of a generator function still replays', () => {
+test('a run of format 5 that has repeated the call of a generator function still replays (deprecated names)', () => {
   const polling = defined(function* (steps) {
     const once = payOrThrow(steps)
     for (let round = 0; round < 3; round++) {
@@ -110,7 +114,7 @@ test('a run of format 5 that has repeated the call of a generator function still
       yield* steps.receive('BID')
     }
     return 'over'
-  })
+  }, DEPRECATED_NAMES)
   const run = new SteppedWorkflow(polling, 5)
   run.finish('charge', 'accepted')
   run.send('BID')
@@ -166,7 +170,7 @@ test('a task may be yielded any number of times', () => {
   assert.equal(run.snapshot.output, 3)
 })
 
-test('a run of format 5 that has repeated a step goes on doing so, with a warning', () => {
+test('a run of format 5 that has repeated a step goes on doing so, with a warning (deprecated names)', () => {
   const polling = defined(function* ({ charge, receive }) {
     const once = charge()
     for (let round = 0; round < 4; round++) {
@@ -174,7 +178,7 @@ test('a run of format 5 that has repeated a step goes on doing so, with a warnin
       yield* receive('BID')
     }
     return 'over'
-  })
+  }, DEPRECATED_NAMES)
   const run = new SteppedWorkflow(polling, 5)
   run.finish('charge')
   assert.deepEqual(run.send('BID').logs, [])
@@ -184,15 +188,15 @@ test('a run of format 5 that has repeated a step goes on doing so, with a warnin
   assert.equal(run.snapshot.output, 'over')
 })
 
-test('a run of format 5 that has not repeated its step yet is stopped when it does', () => {
-  const run = new SteppedWorkflow(retrying, 5)
+test('a run of format 5 that has not repeated its step yet is stopped when it does (deprecated names)', () => {
+  const run = new SteppedWorkflow(retryingUnder(DEPRECATED_NAMES), 5)
   run.format = 6
   const error = { name: 'Error', message: 'declined' }
   assert.throws(() => run.step({ type: 'error', id: 'charge', error }), AGAIN)
 })
 
 test('a call that returned before its first step warns when it is yielded again', () => {
-  const flow = workflow({
+  const flow = defineWorkflow({
     type: 'flow',
     types: { events: {} as { type: 'BID' } },
     *run({ receive, sleep }) {

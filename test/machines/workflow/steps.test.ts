@@ -4,8 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type AnyDefinition, activity, workflow } from '../../../runtime/index.js'
-import { engineFixture, entriesAt, listeningLogger } from '../../support/engine-fixture.js'
+import { type AnyDefinition, activity, defineWorkflow } from '../../../runtime/index.js'
+import { engineFixture, lastStack, listeningLogger } from '../../support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES } from '../../support/names.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
@@ -18,8 +19,8 @@ function deploys(t: TestContext) {
     createRuntime({ actors: [definition], path, logger: listeningLogger() })
 }
 
-const waitingFor = (...awaited: ('GO' | 'NEXT')[]) =>
-  workflow({
+const waitingFor = (awaited: ('GO' | 'NEXT')[], names = NEW_NAMES) =>
+  names.defineWorkflow({
     type: 'w',
     version: '1',
     types,
@@ -28,27 +29,28 @@ const waitingFor = (...awaited: ('GO' | 'NEXT')[]) =>
     },
   })
 
-test('a receive that was changed refuses the old event, and accepts the new one', async t => {
-  const deploy = deploys(t)
-  const [first, renamed] = [waitingFor('GO'), waitingFor('NEXT')]
-  {
+for (const names of BOTH_NAMES)
+  test(`a receive that was changed refuses the old event, and accepts the new one (${names.label})`, async t => {
+    const deploy = deploys(t)
+    const [first, renamed] = [waitingFor(['GO'], names), waitingFor(['NEXT'], names)]
+    {
+      await using runtime = await deploy(first)
+      for (const key of ['a', 'b']) await runtime.actor(first, key).start()
+    }
+    {
+      await using runtime = await deploy(renamed)
+      await assert.rejects(runtime.actor(renamed, 'a').ask({ type: 'GO' }), /'receive GO'.*'receive NEXT'/)
+      assert.equal((await runtime.actor(renamed, 'b').ask({ type: 'NEXT' })).snapshot.output, 'NEXT')
+    }
     await using runtime = await deploy(first)
-    for (const key of ['a', 'b']) await runtime.actor(first, key).start()
-  }
-  {
-    await using runtime = await deploy(renamed)
-    await assert.rejects(runtime.actor(renamed, 'a').send({ type: 'GO' }), /'receive GO'.*'receive NEXT'/)
-    assert.equal((await runtime.actor(renamed, 'b').ask({ type: 'NEXT' })).snapshot.output, 'NEXT')
-  }
-  await using runtime = await deploy(first)
-  assert.equal((await runtime.actor(first, 'a').ask({ type: 'GO' })).snapshot.output, 'GO')
-})
+    assert.equal((await runtime.actor(first, 'a').ask({ type: 'GO' })).snapshot.output, 'GO')
+  })
 
 test('a patch calls an activity that was added to the version', async t => {
   const deploy = deploys(t)
-  const first = waitingFor('GO')
+  const first = waitingFor(['GO'])
   const patchedWith = (addedActors: 'echo'[]) =>
-    workflow({
+    defineWorkflow({
       type: 'w',
       version: '1',
       types,
@@ -69,25 +71,26 @@ test('a patch calls an activity that was added to the version', async t => {
   assert.equal(await runtime.actor(second, 'a').output(), 'patched')
 })
 
-test('a forgotten yield* after an activity fails output(), and its line is recorded', async () => {
-  const forgetful = workflow({
-    type: 'w',
-    actors: { echo },
-    *run({ echo }) {
-      yield* echo('first')
-      echo('forgotten')
-    },
+for (const names of BOTH_NAMES)
+  test(`a forgotten yield* after an activity fails output(), and its line is recorded (${names.label})`, async () => {
+    const forgetful = names.defineWorkflow({
+      type: 'w',
+      actors: { echo },
+      *run({ echo }) {
+        yield* echo('first')
+        echo('forgotten')
+      },
+    })
+    await using runtime = await engineFixture([forgetful])
+    const actor = runtime.actor(forgetful, 'a')
+    await actor.start()
+    for (const when of ['before the mistake', 'after it'])
+      await assert.rejects(actor.output(), { code: 'StepFailed', message: /yield\* echo/ }, when)
+    assert.match(lastStack(runtime, 'w/a').split('\n')[1] ?? '', /steps\.test/)
   })
-  await using runtime = await engineFixture([forgetful])
-  const actor = runtime.actor(forgetful, 'a')
-  await actor.start()
-  for (const when of ['before the mistake', 'after it'])
-    await assert.rejects(actor.output(), { code: 'StepFailed', message: /yield\* echo/ }, when)
-  assert.match(entriesAt(runtime, 'w/a').at(-1)?.error?.stack?.split('\n')[1] ?? '', /steps\.test/)
-})
 
 test('a receive whose deadline has passed does not wait', async () => {
-  const late = workflow({
+  const late = defineWorkflow({
     type: 'w',
     types,
     *run({ receive }) {
@@ -105,7 +108,7 @@ for (const [tool, args, message] of [
   ['race', [{ *trip() {} }], /call it, as in trip\(\)/],
 ] as const)
   test(`wrong arguments are named: ${message.source}`, async () => {
-    const wrong = workflow({
+    const wrong = defineWorkflow({
       type: 'w',
       *run(tools) {
         yield* Reflect.apply(tools[tool], undefined, args)
@@ -117,5 +120,5 @@ for (const [tool, args, message] of [
 
 test('an async run is refused when it is defined', () => {
   for (const run of [async () => {}, async function* () {}])
-    assert.throws(() => workflow({ type: 'w', run: run as never }), /yield\* in place of await/)
+    assert.throws(() => defineWorkflow({ type: 'w', run: run as never }), /yield\* in place of await/)
 })

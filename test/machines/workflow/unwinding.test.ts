@@ -1,7 +1,7 @@
 /** What a stopped branch runs, and which events stay. The reference interpreter (test/contracts/workflow-model.test.ts) tries their combinations. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
 
 const DAY = 86_400_000
@@ -15,7 +15,7 @@ type Event = { type: 'CANCEL' } | { type: 'GO' } | { type: 'A'; n: number } | { 
 type Steps = WorkflowSteps<{ act: typeof act }, void, Event>
 
 async function started(t: TestContext, run: (steps: Steps) => Step<unknown>) {
-  const definition = workflow({
+  const definition = defineWorkflow({
     type: 'w',
     version: '1',
     types: { events: {} as Event },
@@ -209,7 +209,7 @@ suite('an event', () => {
 })
 
 test('a full mailbox is worked off by continueAsNew, with more effects than one step may have', async t => {
-  const meter = workflow({
+  const meter = defineWorkflow({
     type: 'meter',
     version: '1',
     types: { events: {} as Event, emitted: {} as { type: 'SEEN' } },

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { behavior } from '../../../actors/model/definition.js'
 import type { ShardQueues } from '../../../runtime/features/queues/shard-queues.js'
-import { type ActivityOptions, activity, workflow } from '../../../runtime/index.js'
+import { type ActivityOptions, activity, defineWorkflow } from '../../../runtime/index.js'
 import { type VirtualTimeOptions, VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { runs } from '../../support/effort.js'
 import { assertRefolds, listeningLogger } from '../../support/engine-fixture.js'
@@ -40,7 +40,7 @@ const inputsOf = (tasks: readonly { input: unknown }[]) => tasks.map(({ input })
 test('each key has the concurrency to itself, also through a crash, and belongs to its activity', async t => {
   const options = { queue: 'mail', concurrency: 2, limitKey: thousands }
   const job = queuedJob(options)
-  const other = workflow({
+  const other = defineWorkflow({
     type: 'other',
     version: '1',
     actors: { post: activity(async (_: { input: number }) => 0, options) },
@@ -113,7 +113,7 @@ const changedRoutes: [string, ActivityOptions<number>, ActivityOptions<number>, 
 ]
 for (const [what, before, after, expected] of changedRoutes)
   test(`an attempt beyond queueOffersMax moves when an upgrade changes its ${what}`, async t => {
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '2',
       previous: [queuedJob({ queue: 'mail', ...before })],
@@ -207,7 +207,7 @@ test('thousands of keys and queues leave nothing in memory', async t => {
     limitKey: n => `tenant-${n}`,
     queue: n => `host-${n % 50}`,
   })
-  const many = workflow({
+  const many = defineWorkflow({
     type: 'many',
     version: '1',
     actors: { run },

@@ -5,7 +5,7 @@ import type { Backlog } from '../../../runtime/core/engine/ports/queues.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { KeyTurns } from '../../../runtime/features/queues/key-turns.js'
 import { limitScopes } from '../../../runtime/features/queues/limit-scopes.js'
-import { type AnyDefinition, activity, each, workflow } from '../../../runtime/index.js'
+import { type AnyDefinition, activity, defineWorkflow, each } from '../../../runtime/index.js'
 import { engineFixture } from '../../support/engine-fixture.js'
 
 /** Activities that never end, with one slot for each tenant. */
@@ -24,7 +24,7 @@ type Limited = ReturnType<ReturnType<typeof tenants>['limited']>
 
 /** Calls the activity for two tenants, directly and through `each`. */
 function caller(type: string, send: Limited, more: { version?: string; previous?: AnyDefinition[] } = {}) {
-  return workflow({
+  return defineWorkflow({
     type,
     version: '1',
     ...more,

@@ -3,7 +3,7 @@
  * on one event; and a cart, which is a store.
  */
 import { assign, setup } from 'xstate'
-import { activity, defineActor } from '../../../runtime/index.js'
+import { activity, defineMachine, defineStore } from '../../../runtime/index.js'
 
 /** Simulates a deploy that fixes the failure on BREAK. */
 const isFixed = process.env.SHOP_IS_FIXED === 'yes'
@@ -67,13 +67,13 @@ const orderMachine = setup({
   },
 })
 
-export const order = defineActor({
+export const order = defineMachine({
   machine: orderMachine,
   version: '1',
   selectors: { amount: ({ context }) => context.amount },
 })
 
-export const cart = defineActor({
+export const cart = defineStore({
   type: 'cart',
   version: '1',
   create: () => undefined,

@@ -16,7 +16,7 @@ import { fraudAgent } from '../../../../examples/orders/actors/fraud-agent.js'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
 import { riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import { toStately } from '../../../../machines/statechart/diagram/export.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import { randomStatechart } from '../../../contracts/logic-random-statechart.js'
 import { runs } from '../../../support/effort.js'
 
@@ -29,7 +29,7 @@ function imported(text: string): AnyStateMachine {
 }
 
 function exported(machine: AnyStateMachine): AnyStateMachine {
-  return imported(toStately(defineActor({ machine, type: 'any', version: '1' })))
+  return imported(toStately(defineMachine({ machine, type: 'any', version: '1' })))
 }
 
 /** The structure of a machine: its states, and the targets, guards and action counts of its transitions. */
@@ -123,7 +123,7 @@ suite('the export for Stately Studio', () => {
   })
 
   test('gives inline guards and actions descriptive names', () => {
-    const text = toStately(defineActor({ machine: orderMachine, version: '1' }))
+    const text = toStately(defineMachine({ machine: orderMachine, version: '1' }))
     assert.match(text, /^export const orderMachine = createMachine\(\{/m)
     assert.match(text, /"guard": "isNew && isEarly"/)
     assert.match(text, /"assign\(.*verdict.*\)"/)

@@ -7,13 +7,13 @@ import { orderMachine } from '../../../../examples/orders/actors/order.js'
 import { riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import { toMermaid } from '../../../../machines/statechart/diagram/export.js'
 import { type GraphState, graphView } from '../../../../machines/statechart/diagram/graph-view.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import { randomStatechart } from '../../../contracts/logic-random-statechart.js'
 import { anyCharacter } from '../../../support/any-value.js'
 import { runs } from '../../../support/effort.js'
 
 const drawn = (machine: Parameters<typeof graphView>[0]) =>
-  toMermaid(defineActor({ machine, type: 'any', version: '1' }))
+  toMermaid(defineMachine({ machine, type: 'any', version: '1' }))
 
 /** The number of states and arrows that the diagram should have. */
 function sizeOf(state: GraphState): { states: number; arrows: number } {

@@ -6,7 +6,7 @@ import { limits } from '../../../../actors/limits/limits.js'
 import { messagesOf } from '../../../../runtime/addons/inspector/messages.js'
 import { Redactor } from '../../../../runtime/addons/inspector/redactor.js'
 import { inspectionOf } from '../../../../runtime/hosts/inspector-options.js'
-import { activity, defineActor, ref } from '../../../../runtime/index.js'
+import { activity, defineMachine, ref } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { lineOf } from './orders.js'
 
@@ -16,7 +16,7 @@ const redactor = new Redactor(inspection, { warn: () => {} })
 /** A runtime that records the inspector messages of every step as text. */
 function recordingRuntime() {
   let failures = 2
-  const job = defineActor({
+  const job = defineMachine({
     machine: setup({
       types: { events: {} as { type: 'GO' | 'WAIT' | 'CALL' | 'BOOM' } },
       actors: {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { defineActor, type ListOptions } from '../../../../runtime/index.js'
+import { defineMachine, type ListOptions } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 async function listed(rt: VirtualTimeRuntime, query: ListOptions): Promise<string[]> {
   const ids: string[] = []
   for await (const one of rt.list(counter, query)) ids.push(one.id)

@@ -12,17 +12,18 @@ import { type Limits, limitsWith } from '../../../../actors/limits/limits.js'
 import { type ControlApi, controlApi } from '../../../../runtime/api/control/control-api.js'
 import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
 import type { EmbeddedRuntime } from '../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
+import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 
-const counter = defineActor({
+const counter = defineMachine({
   machine: counterMachine,
   version: '1',
   create: () => ({ from: 0 }),
   selectors: { n: s => s.context.n },
 })
-const family = defineActor({
+const family = defineMachine({
   machine: setup({ actors: { kid: counterMachine } }).createMachine({
     id: 'family',
     invoke: { src: 'kid', id: 'kid/ü', input: { from: 3 } },
@@ -47,6 +48,7 @@ async function twoWays() {
   const remote = apiTo(at.path)
   return {
     path: at.path,
+    runtime,
     direct: runtime.api,
     remote: remote as Api,
     async [Symbol.asyncDispose]() {
@@ -80,7 +82,7 @@ suite('the API through the control socket', () => {
     await w.direct.ask({ address: 'counter/b%20%C3%BC', event })
     await w.direct.start({ address: 'family/f', input: undefined })
     await w.direct.send({ address, event: { ...event, n: 3 } })
-    await assert.rejects(w.direct.send({ address, event: { type: 'BREAK', why: 'so' } }))
+    await sendUnawaited(w.runtime, address, { type: 'BREAK', why: 'so' })
     const reads: ((api: Api) => Promise<unknown>)[] = [
       api => api.describe(),
       // Materializing between the two calls changes the byte count.
@@ -147,8 +149,7 @@ suite('the API through the control socket', () => {
 
   test('dead letters are listed and dropped, and the journal is backed up', async () => {
     await using w = await twoWays()
-    for (const why of ['one', 'two'])
-      await assert.rejects(w.remote.send({ address: 'counter/a', event: { type: 'BREAK', why } }))
+    for (const why of ['one', 'two']) await sendUnawaited(w.runtime, 'counter/a', { type: 'BREAK', why })
     const [one, two] = await w.remote.deadLetters({})
     await assert.rejects(w.remote.retryDeadLetter({ id: 'none' }), { code: 'NotFound' })
     await w.remote.dropDeadLetter({ id: one!.id, reason: 'seen' })

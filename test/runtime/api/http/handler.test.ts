@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { behavior } from '../../../../actors/model/definition.js'
 import { stateHashOf } from '../../../../machines/index.js'
+import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { codeOf, HttpFixture, parcel, strict } from '../../../support/http-fixture.js'
 
 const P = '/actors/parcel/p-1'
@@ -13,7 +14,9 @@ suite('the HTTP handler', () => {
     assert.equal(born.status, 201)
     assert.equal(born.body.ok, true)
     assert.equal(born.body.created, true)
-    const again = await fixture.ask(`${P}/start`, { body: { input: { to: 'Bob' } } })
+    const other = await fixture.ask(`${P}/start`, { body: { input: { to: 'Bob' } } })
+    assert.deepEqual([other.status, codeOf(other)], [409, 'AlreadyExists'])
+    const again = await fixture.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     assert.deepEqual([again.status, again.body.created], [200, false])
 
     const asked = await fixture.ask(`${P}/ask`, { body: { type: 'WEIGH', grams: 5 } })
@@ -162,6 +165,7 @@ suite('the HTTP handler', () => {
         type: 'parcel',
         version: '2',
         previous: [],
+        editable: ['2'],
         fingerprints: { 2: parcel[behavior].fingerprint },
         stateHashes: { 2: stateHashOf(parcel[behavior].outline()) },
         selectors: ['by', 'odd', 'fails'],
@@ -173,6 +177,7 @@ suite('the HTTP handler', () => {
         type: 'strict',
         version: '1',
         previous: [],
+        editable: ['1'],
         fingerprints: { 1: strict[behavior].fingerprint },
         stateHashes: { 1: stateHashOf(strict[behavior].outline()) },
         selectors: [],
@@ -189,7 +194,7 @@ suite('the HTTP handler', () => {
 
   test('keeps dead letters until someone retries or drops them', async () => {
     await using fixture = await HttpFixture.open()
-    for (const n of [-1, -2]) await fixture.ask('/actors/strict/s/send', { body: { type: 'ADD', n } })
+    for (const n of [-1, -2]) await sendUnawaited(fixture.rt.engine, 'strict/s', { type: 'ADD', n })
     const letters = (await fixture.ask('/dead-letters')).body.deadLetters as Record<string, unknown>[]
     assert.deepEqual(
       letters.map(one => [one.address, one.kind, one.event]),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { verbNames, verbOf } from '../../../../actors/contract/contract.js'
+import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { HttpFixture } from '../../../support/http-fixture.js'
 
 suite('the OpenAPI document', () => {
@@ -38,7 +39,7 @@ suite('the OpenAPI document', () => {
     const { schemas } = body.components as {
       schemas: Record<string, { properties: object; required: string[] }>
     }
-    await fixture.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
+    await sendUnawaited(fixture.rt.engine, 'strict/s', { type: 'ADD', n: -1 })
     const [letter] = (await fixture.ask('/dead-letters')).body.deadLetters as { id: string }[]
     const answers: Record<string, Record<string, unknown>> = {
       describeReply: (await fixture.ask('/')).body,

@@ -5,13 +5,13 @@ import { test } from 'node:test'
 import type { Api } from '../../../../actors/contract/contract.js'
 import { UnavailableError } from '../../../../actors/errors/errors.js'
 import { RemoteService } from '../../../../runtime/api/remote/remote-service.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture, gate } from '../../../support/engine-fixture.js'
 import { verbTransport } from '../../../support/verb-transport.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 function remoteOf({ engine: { bindings, service } }: VirtualTimeRuntime, verbs: Partial<Api>): RemoteService {
   const { clock, limits } = service

@@ -8,10 +8,10 @@ import { limits } from '../../../../actors/limits/limits.js'
 import { order as demoOrder } from '../../../../examples/orders/actors/definitions.js'
 import { openJournal } from '../../../../journal/index.js'
 import { offlineApi } from '../../../../runtime/api/verbs/offline-api.js'
-import { activity, defineActor, workflow } from '../../../../runtime/index.js'
+import { activity, defineMachine, defineStore, defineWorkflow } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 
-const parcel = defineActor({
+const parcel = defineMachine({
   machine: createMachine({
     id: 'parcel',
     initial: 'packed',
@@ -38,11 +38,11 @@ const machine = setup({ actors: { parcel: parcel.machine }, guards: { isLarge: (
 const unconvertible = {
   '~standard': { version: 1, vendor: 'own', validate: (value: unknown) => ({ value }) },
 } as const
-const sale = defineActor({
+const sale = defineMachine({
   machine,
   version: '2',
   previous: [
-    defineActor({
+    defineMachine({
       version: '1',
       machine: createMachine({ id: 'sale', initial: 'old', states: { old: {} } }),
     }),
@@ -52,14 +52,14 @@ const sale = defineActor({
     NOTE: unconvertible,
   },
 })
-const mailing = workflow({
+const mailing = defineWorkflow({
   type: 'mailing',
   version: '1',
   input: z.object({ to: z.string() }),
   actors: { mail: activity(async () => 'sent', { queue: 'mail', retry: { attempts: 3 }, attemptMs: 1_000 }) },
   *run() {},
 })
-const cart = defineActor({
+const cart = defineStore({
   type: 'cart',
   version: '1',
   store: { context: {}, on: { add: context => context } },

@@ -9,7 +9,7 @@ import type { ActorView } from '../../../../actors/contract/views.js'
 import { limits } from '../../../../actors/limits/limits.js'
 import type { ActorEvent } from '../../../../actors/model/command.js'
 import { openJournal } from '../../../../journal/index.js'
-import { activity, defineActor } from '../../../../machines/index.js'
+import { activity, defineMachine } from '../../../../machines/index.js'
 import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
 import { offlineView } from '../../../../runtime/core/views/offline-view.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
@@ -59,9 +59,10 @@ suite('the API of a running runtime', () => {
     assert.deepEqual(given(), [1])
     assert.equal((await api.get({ address: P, atSeq: 5 }))?.seq, 5)
     const pages = given()
+    // The fold goes on to the next digest, which shows whether the code has changed.
     assert.equal(
       pages.reduce((sum, count) => sum + count, 0),
-      5,
+      rt.engine.service.limits.digestEvery,
     )
     assert.ok(Math.max(...pages) <= 3, `pages of ${pages}`)
     assert.equal((await api.history({ address: P })).length, 40, 'short pages are not the end')
@@ -281,7 +282,7 @@ suite('the API of a running runtime', () => {
         { src: 'part', id: 'part' },
       ],
     })
-    const definition = defineActor({ machine: job, version: '1' })
+    const definition = defineMachine({ machine: job, version: '1' })
     const runtime = await createRuntime({ actors: [definition], path })
     const { api } = runtime as unknown as Engine
     await api.start({ address: 'job/j' })

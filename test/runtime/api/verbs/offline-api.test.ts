@@ -10,7 +10,7 @@ import type { ActorView } from '../../../../actors/contract/views.js'
 import { PerdureError } from '../../../../actors/errors/errors.js'
 import { limits } from '../../../../actors/limits/limits.js'
 import { openJournal } from '../../../../journal/index.js'
-import { defineActor } from '../../../../machines/index.js'
+import { defineStore } from '../../../../machines/index.js'
 import { controlApi } from '../../../../runtime/api/control/control-api.js'
 import { offlineApi } from '../../../../runtime/api/verbs/offline-api.js'
 import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
@@ -177,7 +177,7 @@ describe('the offline API', () => {
 })
 
 describe('a damaged record, read offline', () => {
-  const tally = defineActor({
+  const tally = defineStore({
     type: 'tally',
     version: '1',
     snapshotEvery: 2,

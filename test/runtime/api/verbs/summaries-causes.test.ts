@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import Database from 'better-sqlite3'
 import type { ProblemView } from '../../../../actors/contract/problems.js'
 import { journalFiles } from '../../../../journal/index.js'
-import { activity, createRuntime, workflow } from '../../../../runtime/index.js'
+import { activity, createRuntime, defineWorkflow } from '../../../../runtime/index.js'
 import { requestFor } from '../../../support/contract-requests.js'
 import { temporaryDirectory } from '../../../support/journal-files.js'
 import { testLimits } from '../../../support/timeouts.js'
@@ -20,7 +20,7 @@ test('a 503 and a 401 are retried apart, and a released id or row stands for bot
     },
     { retry: { attempts: 1 } },
   )
-  const bill = workflow({
+  const bill = defineWorkflow({
     type: 'bill',
     version: '1',
     actors: { charge },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { retrySummary } from '../../../../actors/contract/retry-summary.js'
-import { activity, createRuntime, workflow } from '../../../../runtime/index.js'
+import { activity, createRuntime, defineWorkflow } from '../../../../runtime/index.js'
 import { directoryFindings } from '../../../../runtime/tools/cli/doctor/directory-findings.js'
 import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, retryFailed } from '../../../support/engine-fixture.js'
@@ -17,7 +17,7 @@ async function renewCard(): Promise<void> {
 }
 
 function leaseOf(options: object = {}) {
-  return workflow({
+  return defineWorkflow({
     type: 'lease',
     version: '1',
     types: { events: {} as { type: 'RENEW' } | { type: 'LOOK' } | { type: 'NOTE' } },
@@ -25,7 +25,7 @@ function leaseOf(options: object = {}) {
     ...options,
     *run({ renew, begin, receive, allSettled }, failsAtOnce: boolean) {
       const task = yield* begin(function* () {
-        if (failsAtOnce) throw new TypeError('no plan')
+        if (failsAtOnce) throw Object.assign(new Error('no plan'), { name: 'PlanError' })
         yield* receive('RENEW')
         yield* renew()
       })
@@ -37,7 +37,7 @@ function leaseOf(options: object = {}) {
 }
 
 const lease = leaseOf()
-const tenancy = workflow({
+const tenancy = defineWorkflow({
   type: 'tenancy',
   actors: { lease },
   *run({ lease }) {
@@ -99,7 +99,7 @@ test('an upgrade by migrate replaces it by what the new run has', async t => {
     await handle.send({ type: 'RENEW' })
     assert.deepEqual(await listed(), ONE)
     await handle.upgrade()
-    assert.deepEqual(await listed(), failsAtOnce ? ['failed (task) TypeError 1'] : [])
+    assert.deepEqual(await listed(), failsAtOnce ? ['failed (task) PlanError 1'] : [])
   }
 })
 
@@ -107,9 +107,9 @@ for (const type of ['lease', 'tenancy'])
   test(`a retry leaves a running ${type === 'lease' ? 'workflow' : 'child'}, and says why`, async t => {
     const { rt, api, listed, handle } = virtual(t)
     await (type === 'lease' ? handle.start(true) : rt.actor(tenancy, 't').start())
-    assert.deepEqual(await listed(), ['failed (task) TypeError 1'])
+    assert.deepEqual(await listed(), ['failed (task) PlanError 1'])
     const { id, example } = (await api().problems({})).problems[0]!
-    assert.deepEqual(example.error, { name: 'TypeError', message: 'no plan' })
+    assert.deepEqual(example.error, { name: 'PlanError', message: 'no plan' })
     const { left, reasons } = await retrySummary(
       page => api().problemMembers({ id, ...page }),
       address => api().previewRetry({ address }),

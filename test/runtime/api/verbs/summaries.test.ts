@@ -6,6 +6,7 @@ import { beforeEach, suite, test } from 'node:test'
 import type { ProblemMember, ProblemView } from '../../../../actors/contract/problems.js'
 import { causeOf } from '../../../../actors/model/problem.js'
 import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
+import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { delivery, order, refund, shop, shopActors } from '../../../support/failing-shop.js'
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} }
@@ -39,7 +40,7 @@ function open() {
       await runtime.advance(1_000)
     },
     note: (key: string, text: string) =>
-      assert.rejects(runtime.actor(order, key).send({ type: 'NOTE', text })),
+      sendUnawaited(runtime.engine, `order/${key}`, { type: 'NOTE', text }),
     /** Returns the batch's context at its end. */
     async retryAll({ id: problem, type }: ProblemView, meanwhile?: () => Promise<void>) {
       const batch = `/actors/perdure:batch/${++batches}`
@@ -136,7 +137,7 @@ suite('problems', () => {
     const [gateway, label] = await fixture.problems()
     assert.deepEqual(
       [gateway!.kind, gateway!.activity, gateway!.count, label!.name],
-      ['failed', 'charge', 2, 'SyntaxError'],
+      ['failed', 'charge', 2, 'LabelError'],
     )
     assert.match(gateway!.example.error!.stack!, /chargeCard/)
     shop.isDown = false

@@ -20,13 +20,13 @@ import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
 import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
 import { shardFeatures } from '../../../../runtime/features/built-in.js'
 import { EmbeddedRuntime } from '../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { activity, defineActor, ref, workflow } from '../../../../runtime/index.js'
+import { activity, defineMachine, defineWorkflow, ref } from '../../../../runtime/index.js'
 import { noise } from '../../../support/journal-commits.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 import { until } from '../../../support/until.js'
 
-const note = defineActor({
+const note = defineMachine({
   version: '1',
   create: () => undefined,
   machine: setup({
@@ -83,7 +83,7 @@ suite('a shard host', () => {
   })
 
   test('answers the last command of poison detection, even if it sends many messages', async () => {
-    const spread = defineActor({
+    const spread = defineMachine({
       version: '1',
       create: () => undefined,
       machine: setup({}).createMachine({
@@ -122,7 +122,7 @@ suite('a shard host', () => {
       wasStepped.push(journal.read('note/n') !== undefined)
       return new Promise(() => {})
     })
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       actors: { work },

@@ -2,34 +2,38 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineActor, defineMachine } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { alarmMachine } from '../../../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture, historyOf, listeningLogger } from '../../../support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../support/names.js'
 
-const counter = defineActor({
-  machine: counterMachine,
-  version: '1',
-  create: () => ({ from: 0 }),
-  selectors: { at: (_, nowMs) => nowMs },
-})
+const counterUnder = perNames(names =>
+  names.defineMachine({
+    machine: counterMachine,
+    version: '1',
+    create: () => ({ from: 0 }),
+    selectors: { at: (_, nowMs) => nowMs },
+  }),
+)
+const counter = counterUnder(NEW_NAMES)
 const add = (n: number): CounterEvent => ({ type: 'ADD', n })
 
 suite('an in-process actor handle', () => {
-  test('creates the actor once when started several times concurrently', async () => {
-    await using rt = await engineFixture([counter])
-    const c = rt.actor(counter, 'c')
-    const answers = await Promise.all([1, 2, 3].map(from => c.start({ from })))
-    assert.deepEqual(
-      answers.map(one => [one.created, one.snapshot.context.n]),
-      [
-        [true, 1],
-        [false, 1],
-        [false, 1],
-      ],
-    )
-  })
+  for (const names of BOTH_NAMES)
+    test(`creates the actor once when started several times concurrently (${names.label})`, async () => {
+      await using rt = await engineFixture([counterUnder(names)])
+      const c = rt.actor(counterUnder(names), 'c')
+      const answers = await Promise.allSettled([1, 1, 2, 3].map(from => c.start({ from })))
+      const withOtherInput = names.isDeprecated ? [false, 1] : 'AlreadyExists'
+      assert.deepEqual(
+        answers.map(one =>
+          one.status === 'fulfilled' ? [one.value.created, one.value.snapshot.context.n] : one.reason.code,
+        ),
+        [[true, 1], [false, 1], withOtherInput, withOtherInput],
+      )
+    })
 
   test('passes the time of the engine to selectors', async () => {
     await using rt = await engineFixture([counter])
@@ -109,7 +113,7 @@ test('mutating a snapshot does not affect the actor', async () => {
     context: { items: [] },
     on: { PUSH: { actions: assign({ items: ({ context }) => [...context.items, context.items.length] }) } },
   })
-  const list = defineActor({
+  const list = defineMachine({
     machine,
     version: '1',
     selectors: { reversed: snapshot => snapshot.context.items.reverse() },
@@ -126,7 +130,7 @@ test('mutating a snapshot does not affect the actor', async () => {
 })
 
 test('mutating the tags of a snapshot affects neither the actor nor lists', async () => {
-  const lamp = defineActor({
+  const lamp = defineMachine({
     machine: setup({ types: { tags: {} as 'lit' | 'broken', events: {} as { type: 'LOOK' } } }).createMachine(
       {
         id: 'lamp',
@@ -146,7 +150,7 @@ test('mutating the tags of a snapshot affects neither the actor nor lists', asyn
   for await (const { id } of rt.list(lamp, { tag: 'broken' })) assert.fail(id)
 })
 
-test('a timer step that throws rejects waitFor and output, but does not end subscriptions', async () => {
+test('a timer step that throws rejects waitFor and output, but does not end subscriptions (deprecated names)', async () => {
   const alarm = defineActor({ machine: alarmMachine, version: '1' })
   await using rt = await engineFixture([alarm])
   const one = rt.actor(alarm, 'one')

@@ -10,14 +10,14 @@ import {
   UnknownTypeError,
 } from '../../../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
-import { type ActorHandle, defineActor } from '../../../../runtime/index.js'
+import { type ActorHandle, defineMachine } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
 import { deadLetters, engineFixture, historyOf } from '../../../support/engine-fixture.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', selectors: { n: s => s.context.n } })
-const strict = defineActor({ machine: counterMachine, version: '1', type: 'strict', unhandled: 'refuse' })
-const stranger = defineActor({ machine: counterMachine, version: '1', type: 'stranger' })
+const counter = defineMachine({ machine: counterMachine, version: '1', selectors: { n: s => s.context.n } })
+const strict = defineMachine({ machine: counterMachine, version: '1', type: 'strict', unhandled: 'refuse' })
+const stranger = defineMachine({ machine: counterMachine, version: '1', type: 'stranger' })
 
 type Counter = ActorHandle<typeof counterMachine, typeof counter.selectors>
 type ErrorClass = new (...args: never[]) => PerdureError

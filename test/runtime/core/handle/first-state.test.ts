@@ -4,12 +4,12 @@ import { suite, test } from 'node:test'
 import type { Address } from '../../../../actors/model/address.js'
 import { BaseClient } from '../../../../runtime/api/client/base-client.js'
 import type { ActorService } from '../../../../runtime/core/handle/service.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture, gate } from '../../../support/engine-fixture.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 /** The runtime's service with reads delayed by `held`. Notifications are not delayed. */
 function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorService {

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Api } from '../../../../actors/contract/contract.js'
 import { listAddresses } from '../../../../runtime/core/handle/list-addresses.js'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 
 for (const delayMs of [0, 3, 20_000])

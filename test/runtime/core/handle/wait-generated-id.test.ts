@@ -1,11 +1,11 @@
 /** What a `Timeout` says of the id that it names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineActor } from '../../../../runtime/index.js'
+import { createRuntime, defineMachine } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { temporaryDirectory } from '../../../support/journal-files.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 test('a timeout in an embedded runtime warns only of an id that the runtime has generated', async () => {
   await using rt = await createRuntime({ actors: [counter], path: temporaryDirectory().path })

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { register } from 'prom-client'
 import type { EmbeddedRuntime } from '../../../../runtime/hosts/embedded/embedded-runtime.js'
 import { PerdureError } from '../../../../runtime/index.js'
+import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { failFirst, ledger, watchedOrder } from '../../../support/engine-watched.js'
 import { Scrape } from '../../../support/prometheus-text.js'
 import { createRuntime } from '../../../support/runtime-here.js'
@@ -35,7 +36,7 @@ async function trade(runtime: EmbeddedRuntime): Promise<void> {
   for (const handle of handles) await handle.start(undefined)
   for (const handle of handles) await handle.waitFor(snapshot => snapshot.matches('packed'))
   const [one] = handles
-  await assert.rejects(one!.send({ type: 'BOOM' }, { id: 'boom' }))
+  await sendUnawaited(runtime, one!.id, { type: 'BOOM' })
   await one!.send({ type: 'PING' }, { id: 'ping' })
   await one!.send({ type: 'PING' }, { id: 'ping' })
   await one!.send({ type: 'GHOST' })

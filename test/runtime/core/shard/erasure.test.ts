@@ -6,9 +6,10 @@ import { limits } from '../../../../actors/limits/limits.js'
 import { verifyJournal } from '../../../../runtime/core/engine/verify/verify.js'
 import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
 import type { EmbeddedRuntime } from '../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { connect, createRuntime, defineActor, starts } from '../../../../runtime/index.js'
+import { connect, createRuntime, defineMachine, starts } from '../../../../runtime/index.js'
 import { withJournal } from '../../../../runtime/tools/cli/sources/offline.js'
 import { slowTest } from '../../../support/effort.js'
+import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { temporaryDirectory } from '../../../support/journal-files.js'
 import { person } from '../../../support/note-taker.js'
 import { filesWith } from '../../../support/stored-text.js'
@@ -31,8 +32,8 @@ test('erases key, states, events, attributes, children and dead letters; other a
       bob.send({ type: 'NOTE', text: 'public' }),
     ])
   await Promise.allSettled([
-    erased.send({ type: 'FAIL', text: 'secret-' }),
-    bob.send({ type: 'FAIL', text: 'public' }),
+    sendUnawaited(runtime, erased.id, { type: 'FAIL', text: 'secret-' }),
+    sendUnawaited(runtime, bob.id, { type: 'FAIL', text: 'public' }),
   ])
   await runtime.compact()
   assert.notDeepEqual(filesWith(path, 'secret-'), [])
@@ -50,7 +51,7 @@ test('erases key, states, events, attributes, children and dead letters; other a
   assert.equal((await erased.ask({ type: 'NOTE', text: 'new' })).snapshot.context.notes, 1)
 })
 
-const host = defineActor({
+const host = defineMachine({
   version: '1',
   machine: setup({ actors: { guest: starts(person) } }).createMachine({
     id: 'host',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineActor } from '../../../../runtime/index.js'
+import { defineMachine } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineFixture } from '../../../support/engine-fixture.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ENTRIES = 200
 const READERS = 20
 

@@ -13,8 +13,8 @@ import {
   connect,
   createRuntime,
   createWorker,
-  defineActor,
-  workflow,
+  defineMachine,
+  defineWorkflow,
 } from '../../../../runtime/index.js'
 import { testLimits } from '../../../support/timeouts.js'
 import { until } from '../../../support/until.js'
@@ -51,7 +51,7 @@ for (const client of ['the runtime', 'a client'])
         done: { type: 'final', entry: emit({ type: 'DONE' }) },
       },
     })
-    const job = defineActor({ machine, version: '1' })
+    const job = defineMachine({ machine, version: '1' })
     const common = { path, logger, limits: testLimits }
     // As in a service that makes them on first use.
     const first = <Made>(make: () => Made) => tenant.run('the first request', make)
@@ -92,7 +92,7 @@ for (const client of ['the runtime', 'a client'])
 
 test('an activity has the context that the interceptor enters, and no later activity inherits it', async t => {
   const read = activity(async () => tenant.getStore() ?? 'none')
-  const report = workflow({
+  const report = defineWorkflow({
     type: 'report',
     version: '1',
     actors: { read },
@@ -124,7 +124,7 @@ test("the condition of a wait runs in the waiting request's context", async t =>
     initial: 'closed',
     states: { closed: { on: { OPEN: 'open' } }, open: {} },
   })
-  const door = defineActor({ machine, version: '1' })
+  const door = defineMachine({ machine, version: '1' })
   await using runtime = await createRuntime({ actors: [door], path: directory(t), limits: testLimits })
   const handle = runtime.actor(door, 'd')
   await handle.start(undefined)

@@ -20,7 +20,7 @@ import { httpHandler } from '../../../../runtime/api/http/handler.js'
 import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
 import { forwardingApi } from '../../../../runtime/core/views/forwarding-api.js'
 import type { EmbeddedRuntime } from '../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { connect, defineActor } from '../../../../runtime/index.js'
+import { connect, defineMachine } from '../../../../runtime/index.js'
 import { slowTest } from '../../../support/effort.js'
 import { ask } from '../../../support/http-fixture.js'
 import { createRuntime } from '../../../support/runtime-here.js'
@@ -32,8 +32,8 @@ const itemMachine = createMachine({
   context: { who: 'child' },
   on: { GO: { actions: assign({ who: 'child again' }) } },
 })
-const item = defineActor({ machine: itemMachine, version: '1', selectors: { x: s => s.context.who } })
-const order = defineActor({
+const item = defineMachine({ machine: itemMachine, version: '1', selectors: { x: s => s.context.who } })
+const order = defineMachine({
   machine: setup({ actors: { item: itemMachine } }).createMachine({
     id: 'order',
     invoke: { id: 'item', src: 'item', onError: {} },

@@ -9,7 +9,7 @@ import type { PublishedView } from '../../../../actors/contract/views.js'
 import { limits, limitsWith } from '../../../../actors/limits/limits.js'
 import type { OrderEntry, OrderEvent } from '../../../../examples/orders/actors/order-events.js'
 import { openJournal, type SqliteJournal } from '../../../../journal/index.js'
-import { defineActor } from '../../../../machines/index.js'
+import { defineMachine } from '../../../../machines/index.js'
 import { controlApi } from '../../../../runtime/api/control/control-api.js'
 import { offlineApi } from '../../../../runtime/api/verbs/offline-api.js'
 import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
@@ -155,7 +155,7 @@ describe('the published events of an order', () => {
 
 it('an event keeps the data that it was published with, whatever the code emits by now', async () => {
   const emitting = (cents: number) =>
-    defineActor({
+    defineMachine({
       machine: setup({ types: { emitted: {} as { type: 'PAID'; cents: number } } }).createMachine({
         id: 'till',
         on: { PAY: { actions: emit(() => ({ type: 'PAID', cents })) } },
@@ -181,7 +181,7 @@ it('an event keeps the data that it was published with, whatever the code emits 
 })
 
 describe('a long list of published events', () => {
-  const counter = defineActor({
+  const counter = defineMachine({
     machine: counterMachine,
     version: '1',
     create: () => ({ from: 0 }),

@@ -6,9 +6,9 @@ import { pino } from 'pino'
 import { z } from 'zod'
 import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import { callsTools, modelAt, startModelServer } from '../../../../examples/agents/model-server.js'
-import { agent } from '../../../../machines/agent/index.js'
+import { defineAgent } from '../../../../machines/agent/index.js'
 import { inStack, inText } from '../../../../runtime/core/views/redacted-value.js'
-import { activity, workflow } from '../../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../../runtime/index.js'
 import { perdure } from '../../../scenarios/cli/terminal.js'
 import {
   declined,
@@ -141,7 +141,7 @@ test("what the inspector hides is hidden in the console, and in the handler only
 
 test("an agent's tool calls are redacted in its messages, and hidden while they are streamed", async t => {
   await using model = await startModelServer(() => callsTools(['pay', { card: SECRET }]))
-  const clerk = agent({
+  const clerk = defineAgent({
     type: 'clerk',
     stream: true,
     version: '1',
@@ -172,7 +172,7 @@ test('a failed workflow shows a redacted field by no route, in no export, and on
   const charge = activity(async (_: { input: unknown }) => Promise.reject(declined()), {
     retry: { attempts: 2, initialMs: 1 },
   })
-  const failing = workflow({
+  const failing = defineWorkflow({
     type: 'payment',
     version: '1',
     actors: { check, charge },

@@ -20,10 +20,11 @@ import {
   type AnyDefinition,
   activity,
   createWorker,
-  defineActor,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
   each,
   starts,
-  workflow,
 } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
 import { isFull } from '../../../support/effort.js'
@@ -49,8 +50,8 @@ const machine = setup({ types: { input: {} as { failures: number } }, actors: { 
     closed: { type: 'final' },
   },
 })
-const v1 = defineActor({ type: 'order', version: '1', machine })
-const parcel = workflow({
+const v1 = defineMachine({ type: 'order', version: '1', machine })
+const parcel = defineWorkflow({
   type: 'parcel',
   version: '1',
   *run({ receive }, _: { to: string }) {
@@ -58,7 +59,7 @@ const parcel = workflow({
     return 'packed'
   },
 })
-const trip = workflow({
+const trip = defineWorkflow({
   type: 'trip',
   version: '1',
   actors: { parcel, ship: starts(parcel), book: each(charge, { concurrency: 1 }), charge },
@@ -73,9 +74,9 @@ const trip = workflow({
   },
 })
 const counter = { context: { n: 0 }, on: { ADD: ({ n }: { n: number }) => ({ n: n + 1 }) } }
-const tally = defineActor({ type: 'tally', version: '1', store: counter })
-const short = defineActor({ type: 'short', version: '1', store: counter, keep: { entries: 10 } })
-const hanging = workflow({
+const tally = defineStore({ type: 'tally', version: '1', store: counter })
+const short = defineStore({ type: 'short', version: '1', store: counter, keep: { entries: 10 } })
+const hanging = defineWorkflow({
   type: 'hanging',
   version: '1',
   actors: {
@@ -173,7 +174,7 @@ test('a machine has a row for each state, timer and activity, and a bar for each
 test('without the code, or with other code, the entries alone give the rows', async () => {
   const address = await charged('o-2', 1)
   await runtime.advance('5m')
-  const other = defineActor({ type: 'order', version: '1', machine: createMachine({}) })
+  const other = defineMachine({ type: 'order', version: '1', machine: createMachine({}) })
   const { rows, incomplete } = await atRest().timeline({ address })
   assert.match(incomplete!, /the definition of 'order' is not loaded/)
   assert.deepEqual(rows.map(line).slice(3, 6), [
@@ -352,7 +353,7 @@ test('attempts name their worker, also after an upgrade', async t => {
       busy: { invoke: { src: 'render', input: 7, onDone: 'idle' } },
     },
   })
-  const old = defineActor({ type: 'press', version: '1', machine: printing })
+  const old = defineMachine({ type: 'press', version: '1', machine: printing })
   const options = {
     type: 'press',
     version: '2',
@@ -360,7 +361,7 @@ test('attempts name their worker, also after an upgrade', async t => {
     snapshotEvery: 1,
     migrate: (one: never) => one,
   }
-  const press = defineActor({ ...options, previous: [old] } as never) as typeof old
+  const press = defineMachine({ ...options, previous: [old] } as never) as typeof old
   const first = await createRuntime({ actors: [old], path })
   await first.actor(old, 'p').start(undefined)
   await first.stop()

@@ -4,10 +4,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { activity, defineActor, workflow } from '../../../../machines/index.js'
+import { activity, defineMachine, defineWorkflow } from '../../../../machines/index.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 
-const account = defineActor({
+const account = defineMachine({
   version: '1',
   machine: setup({
     types: {
@@ -141,7 +141,7 @@ suite('a batch', () => {
   })
 
   test('cancels actors, whose clean-up gets the reason and is not waited for', async () => {
-    const offer = workflow({
+    const offer = defineWorkflow({
       type: 'offer',
       context: { reason: '' },
       *run({ sleep, cancelReason, context }) {
@@ -172,7 +172,7 @@ suite('a batch', () => {
       },
       { retry: { initialMs: 3_600_000, maxMs: 3_600_000 } },
     )
-    const job = defineActor({
+    const job = defineMachine({
       version: '1',
       machine: setup({ actors: { work } }).createMachine({
         id: 'job',

@@ -1,13 +1,13 @@
 /** Generated sequences of pause, downtime, trigger, backfill and change give the ticks of a reference table. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../machines/index.js'
+import { defineWorkflow } from '../../../../machines/index.js'
 import { Random } from '../../../simulation/random.js'
 import { isSoak, runs } from '../../../support/effort.js'
 import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
 import { type TablePlan, TickTable } from '../../../support/tick-table.js'
 
-const job = workflow({
+const job = defineWorkflow({
   type: 'job',
   version: '1',
   types: { events: {} as { type: 'DONE' } },

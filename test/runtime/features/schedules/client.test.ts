@@ -6,13 +6,13 @@ import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { activity, defineActor, workflow } from '../../../../machines/index.js'
+import { activity, defineMachine, defineStore, defineWorkflow } from '../../../../machines/index.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { assertRefolds, crashFor, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
 import { until } from '../../../support/until.js'
 
 const HOUR = 3_600_000
-const report = defineActor({
+const report = defineMachine({
   version: '1',
   machine: setup({
     types: {
@@ -222,7 +222,7 @@ async function endAll(runtime: TestRuntime): Promise<void> {
 suite('ticks that wait', () => {
   test('have no running activity, and go on when the actor ends, is terminated or is erased', async () => {
     const work = activity(async () => 'worked')
-    const worker = workflow({
+    const worker = defineWorkflow({
       type: 'worker',
       version: '1',
       actors: { work },
@@ -306,7 +306,7 @@ suite('ticks that wait', () => {
   })
 
   test('wait for an actor of the type that the schedule had before, and for none of another schedule', async () => {
-    const other = defineActor({ type: 'other', version: '1', store: { context: {}, on: {} } })
+    const other = defineStore({ type: 'other', version: '1', store: { context: {}, on: {} } })
     await using runtime = await engineFixture([report, other])
     await runtime.schedule('s', hourly)
     for (const key of ['s-1', 's-1-2026-01-01T00:00:00Z', 's-x'])
@@ -361,7 +361,7 @@ suite('triggers and backfills', () => {
   })
 
   test('a backfill counts and starts only ticks that have no actor, also where a start could reopen one', async () => {
-    const again = defineActor({ machine: report.machine, version: '1', reopen: 'ended' })
+    const again = defineMachine({ machine: report.machine, version: '1', reopen: 'ended' })
     await using runtime = await engineFixture([again])
     const schedule = await runtime.schedule('s', { ...hourly, start: again, overlap: 'allow' })
     await runtime.advance(2 * HOUR)
@@ -388,7 +388,7 @@ suite('triggers and backfills', () => {
 })
 
 suite('a plan', () => {
-  const strict = defineActor({
+  const strict = defineStore({
     type: 'strict',
     version: '1',
     schemas: { input: z.object({ at: z.number().max(at(1).getTime()), for: z.string() }) },

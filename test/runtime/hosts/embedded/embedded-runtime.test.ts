@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { type AnyDefinition, defineActor } from '../../../../runtime/index.js'
+import { type AnyDefinition, defineMachine } from '../../../../runtime/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '../../../support/names.js'
 import { createRuntime } from '../../../support/runtime-here.js'
 
 suite('versions', () => {
@@ -37,19 +38,19 @@ suite('versions', () => {
     initial: 'on',
     states: { on: { on: { GO: { actions: assign({ n: ({ context }) => context.n + 100 }) } } } },
   })
-  const of = (machine: typeof plusOne, version: string, previous: AnyDefinition[] = []) =>
-    defineActor({ machine, version, previous, create: () => undefined })
+  const of = (machine: typeof plusOne, version: string, previous: AnyDefinition[] = [], names = NEW_NAMES) =>
+    names.defineMachine({ machine, version, previous, create: () => undefined })
 
-  test('a changed structure under the same version is refused, with advice', async () => {
-    const first = await run(of(plusOne, '1'))
-    await first.actor(of(plusOne, '1'), 'c').send({ type: 'GO' })
+  test('a changed structure under the same version is refused, with advice (deprecated names)', async () => {
+    const first = await run(of(plusOne, '1', [], DEPRECATED_NAMES))
+    await first.actor(of(plusOne, '1', [], DEPRECATED_NAMES), 'c').send({ type: 'GO' })
     await first.stop()
-    await assert.rejects(run(of(withStates as unknown as typeof plusOne, '1')), {
+    await assert.rejects(run(of(withStates as unknown as typeof plusOne, '1', [], DEPRECATED_NAMES)), {
       code: 'InvalidDefinition',
       message: /counter@1 has another structure.*states was added.*new version.*'previous'/,
     })
     // The refusal changed nothing: the directory is unlocked, and the original definition still starts.
-    const runtime = await run(of(plusOne, '1'))
+    const runtime = await run(of(plusOne, '1', [], DEPRECATED_NAMES))
     await runtime.stop()
     assert.deepEqual(warnings, [])
   })
@@ -60,7 +61,7 @@ suite('versions', () => {
       if (before === undefined) delete process.env.NODE_ENV
       else process.env.NODE_ENV = before
     })
-    const nameless = defineActor({ machine: plusOne, create: () => undefined })
+    const nameless = defineMachine({ machine: plusOne, create: () => undefined })
     await (await run(nameless)).stop()
     process.env.NODE_ENV = 'production'
     await assert.rejects(run(nameless), {

@@ -10,7 +10,8 @@ import { openJournal } from '../../../../journal/index.js'
 import type { ActivityOptions } from '../../../../machines/index.js'
 import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
 import { EventTimeEmbedded } from '../../../../runtime/hosts/embedded/event-time.js'
-import { type AnyDefinition, activity, defineActor } from '../../../../runtime/index.js'
+import { type AnyDefinition, activity, defineMachine } from '../../../../runtime/index.js'
+import { BOTH_NAMES, NEW_NAMES } from '../../../support/names.js'
 import { createEventTimeRuntime } from '../../../support/runtime-here.js'
 import { until } from '../../../support/until.js'
 
@@ -20,10 +21,11 @@ const resting = setup({ types: { events: {} as { type: 'GO' } } }).createMachine
   on: { GO: {} },
   states: { asleep: { after: { 1000: 'awake' } }, awake: {} },
 })
-const nap = (version: string) => defineActor({ machine: resting, version, create: () => undefined })
+const nap = (version: string, names = NEW_NAMES) =>
+  names.defineMachine({ machine: resting, version, create: () => undefined })
 
 /** Always has a timer pending, so `finish()` never completes. */
-const pulse = defineActor({
+const pulse = defineMachine({
   version: '1',
   create: () => undefined,
   machine: setup({ types: { events: {} as { type: 'GO' } } }).createMachine({
@@ -43,7 +45,7 @@ function elsewhereActor(tokens: string[], policy: ActivityOptions) {
     },
     { retry: { attempts: 2, initialMs: 1 }, ...policy },
   )
-  return defineActor({
+  return defineMachine({
     version: '1',
     create: () => undefined,
     machine: setup({
@@ -84,24 +86,54 @@ suite('event time', () => {
   })
   afterEach(() => rmSync(path, { recursive: true, force: true }))
 
-  test('an actor whose version is missing keeps its timer and does not block others', async () => {
-    const before = await begin(nap('1'))
-    for (const key of ['a', 'b', 'c'])
-      await before.replay(nap('1'), key, { type: 'GO' }, { id: '1', at: 1000 })
-    await before.stop()
-    const other = nap('2')
-    const without = await begin(other, { dueActorsPageMax: 2 })
-    await without.replay(other, 'z', { type: 'GO' }, { id: '1', at: 9000 })
-    await without.finish()
-    assert.equal((await without.actor(other, 'z').getSnapshot())?.value, 'awake')
-    assert.ok(warnings.length > 0, 'its absence is logged')
-    await without.stop()
-    const again = nap('1')
-    const after = await begin(again)
-    await after.finish()
-    assert.equal((await after.actor(again, 'a').getSnapshot())?.value, 'awake')
-    await after.stop()
+  test('after a fix, the timers of suspended actors fire before their next events, and before finish() resolves', async () => {
+    const offer = (isFixed: boolean) =>
+      defineMachine({
+        version: '1',
+        create: () => undefined,
+        machine: setup({}).createMachine({
+          id: 'offer',
+          initial: 'open',
+          states: {
+            open: { after: { 1000: { guard: () => isFixed || assert.fail('a bug'), target: 'reminded' } } },
+            reminded: { after: { 1000: 'expired' }, on: { ACCEPT: 'accepted' } },
+            expired: {},
+            accepted: {},
+          },
+        }),
+      })
+    const [broken, fixed] = [offer(false), offer(true)]
+    const keys = Array.from({ length: 30 }, (_, n) => `k${n}`)
+    {
+      await using runtime = await begin(broken)
+      await Promise.all(keys.map(key => runtime.replay(broken, key, { type: 'OPEN' }, { at: 0 })))
+      await runtime.finish()
+    }
+    await using runtime = await begin(fixed)
+    await Promise.all([runtime.replay(fixed, 'k9', { type: 'ACCEPT' }, { at: 5000 }), runtime.finish()])
+    for (const key of keys)
+      assert.equal((await runtime.actor(fixed, key).getSnapshot())?.value, 'expired', key)
   })
+
+  for (const names of BOTH_NAMES)
+    test(`an actor whose version is missing keeps its timer and does not block others (${names.label})`, async () => {
+      const before = await begin(nap('1', names))
+      for (const key of ['a', 'b', 'c'])
+        await before.replay(nap('1', names), key, { type: 'GO' }, { id: '1', at: 1000 })
+      await before.stop()
+      const other = nap('2', names)
+      const without = await begin(other, { dueActorsPageMax: 2 })
+      await without.replay(other, 'z', { type: 'GO' }, { id: '1', at: 9000 })
+      await without.finish()
+      assert.equal((await without.actor(other, 'z').getSnapshot())?.value, 'awake')
+      assert.ok(warnings.length > 0, 'its absence is logged')
+      await without.stop()
+      const again = nap('1', names)
+      const after = await begin(again)
+      await after.finish()
+      assert.equal((await after.actor(again, 'a').getSnapshot())?.value, 'awake')
+      await after.stop()
+    })
 
   test('pending and later calls are rejected when the runtime stops', async () => {
     const runtime = await begin(pulse)
@@ -161,7 +193,7 @@ suite('event time', () => {
       initial: 'busy',
       states: { busy: { after: { 1000: 'over' } }, over: { type: 'final' } },
     })
-    const parent = defineActor({
+    const parent = defineMachine({
       version: '1',
       create: () => undefined,
       machine: setup({

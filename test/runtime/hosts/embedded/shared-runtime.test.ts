@@ -16,19 +16,24 @@ import {
   createRuntime,
   createWorker,
   defineActor,
+  defineMachine,
+  defineWorkflow,
   type Runtime,
   type RuntimeOptions,
-  workflow,
 } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
+import { DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '../../../support/names.js'
 import { TIMEOUT_MS, testLimits } from '../../../support/timeouts.js'
 import { until } from '../../../support/until.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counterUnder = perNames(names =>
+  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
+)
+const counter = counterUnder(NEW_NAMES)
 
 /** A workflow whose output says which code ran its activity. */
-const greeterOf = (code: string) =>
-  workflow({
+const greeterOf = (code: string, names: Names) =>
+  names.defineWorkflow({
     type: 'greeter',
     version: '1',
     actors: { greet: activity(async () => code) },
@@ -36,9 +41,9 @@ const greeterOf = (code: string) =>
       return yield* greet()
     },
   })
-const greeter = greeterOf('none')
+const greeterUnder = perNames(names => greeterOf('none', names))
 
-function directory() {
+function directory(names = NEW_NAMES) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-shared-'))
   const started: AsyncDisposable[] = []
   const logged: string[] = []
@@ -48,13 +53,13 @@ function directory() {
     path,
     logged,
     async start(code: string, ifHeld: RuntimeOptions['ifHeld'], more: Partial<RuntimeOptions> = {}) {
-      const actors = [counter, greeterOf(code), ...(more.actors ?? [])]
+      const actors = [counterUnder(names), greeterOf(code, names), ...(more.actors ?? [])]
       const limits = { ...testLimits, remoteReplyMsMax: TIMEOUT_MS }
       const common = { path, ifHeld, limits, logger: { warn: log, error: log } }
       const runtime = await createRuntime({ ...common, ...more, actors })
       started.push(runtime)
       const runningCode = async () => {
-        const handle = runtime.actor(greeter, `g-${greetings++}`)
+        const handle = runtime.actor(greeterUnder(names), `g-${greetings++}`)
         await handle.start(undefined)
         return handle.output()
       }
@@ -84,7 +89,12 @@ suite("ifHeld: 'take'", () => {
       states: { closed: { on: { OPEN: 'open' } }, open: {} },
     })
     const gateOf = (version: string, previous: AnyDefinition[] = []) =>
-      defineActor({ machine, version, previous, selectors: { opens: state => state.can({ type: 'OPEN' }) } })
+      defineMachine({
+        machine,
+        version,
+        previous,
+        selectors: { opens: state => state.can({ type: 'OPEN' }) },
+      })
     const gate = gateOf('1')
     const old = await data.start('old', 'take', { actors: [gate] })
     // A process warns once of each version, and may repeat this test.
@@ -105,7 +115,7 @@ suite("ifHeld: 'take'", () => {
     const { path } = data
     const logger = { warn() {}, error() {} }
     const nameOf = (code: string) => activity(async () => code, { queue: 'names' })
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       actors: { name: nameOf('none') },
@@ -201,7 +211,7 @@ suite("ifHeld: 'take'", () => {
   for (const when of ['before', 'after'])
     test(`in a hot reload, stops a worker whose URL first reaches this process ${when} it`, async t => {
       await using data = directory()
-      const job = workflow({
+      const job = defineWorkflow({
         type: 'job',
         version: '1',
         actors: { name: activity(async () => 'none', { queue: 'names' }) },
@@ -246,7 +256,7 @@ suite("ifHeld: 'take'", () => {
 
   test('lets a worker that starts between two owners wait for the second', async () => {
     await using data = directory()
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       actors: { name: activity(async () => 'none', { queue: 'names' }) },
@@ -272,7 +282,7 @@ suite("ifHeld: 'take'", () => {
     })
     await using data = directory()
     const double = activity(async ({ input }: ActivityArguments<number>) => 2 * input, { queue: 'math' })
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       actors: { double },
@@ -321,8 +331,8 @@ suite("ifHeld: 'take'", () => {
     assert.equal(await old.actor(job, 'j').output(), 42)
   })
 
-  test('leaves the directory to the old runtime if the new code is refused, or the new runtime cannot start', async () => {
-    await using data = directory()
+  test('leaves the directory to the old runtime if the new code is refused, or the new runtime cannot start (deprecated names)', async () => {
+    await using data = directory(DEPRECATED_NAMES)
     const lamp = (states: object) =>
       defineActor({
         machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {}, ...states } }),
@@ -355,7 +365,7 @@ suite("ifHeld: 'take'", () => {
 
   test('stores and reads blobs as the owner and as a client, also over HTTP', async () => {
     await using data = directory()
-    const echo = workflow({
+    const echo = defineWorkflow({
       type: 'echo',
       version: '1',
       *run({ sleep }, file: Blob) {

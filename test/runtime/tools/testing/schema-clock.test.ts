@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { workflow } from '../../../../runtime/index.js'
+import { defineWorkflow } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 
 const future = z.number().refine(at => at > Date.now(), 'it is in the past')
@@ -13,7 +13,7 @@ const now = '2001-01-01T00:00:00Z'
 for (const kind of ['parses', 'checks'] as const)
   test(`a schema that ${kind} has the test's time, by a handle, HTTP, a batch and a schedule`, async () => {
     const schemas = { input: z.object({ due: future }), events: { MOVE: z.object({ due: future }) } }
-    const meeting = workflow({
+    const meeting = defineWorkflow({
       type: 'meeting',
       types: { events: {} as { type: 'MOVE'; due: number } },
       ...((kind === 'parses' ? schemas : { schemas }) as object),
@@ -47,7 +47,7 @@ test("an asynchronous schema gives defaults of the test's time, and a new id eac
   const input = z
     .object({ at: z.number().default(() => Date.now()), id: z.string().default(() => newId()) })
     .refine(async () => true)
-  const note = workflow({
+  const note = defineWorkflow({
     type: 'note',
     input,
     *run({ sleep }, parsed) {
@@ -74,7 +74,7 @@ test("a schema has the test's time after an await too, and the code beside it do
     await paused
     return due > Date.now() && new Date(due) > new Date()
   }, 'it is in the past')
-  const meeting = workflow({
+  const meeting = defineWorkflow({
     type: 'meeting',
     input,
     *run({ sleep }) {
@@ -94,7 +94,7 @@ test("a schema has the test's time after an await too, and the code beside it do
 test('a schema that never ends leaves the global Date as it was once the runtime has stopped', async () => {
   const { Date: before } = globalThis
   const input = z.number().refine(() => new Promise<boolean>(() => {}))
-  const stuck = workflow({ type: 'stuck', input, *run() {} })
+  const stuck = defineWorkflow({ type: 'stuck', input, *run() {} })
   const runtime = await createTestRuntime({ actors: [stuck] })
   const started = assert.rejects(runtime.actor(stuck, 'a').start(1), { code: 'Unavailable' })
   assert.notEqual(globalThis.Date, before)

@@ -1,7 +1,7 @@
 /** How long `advance` waits for activities. The tests control the real time that the runtime reads. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, workflow } from '../../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../../runtime/index.js'
 import { createTestRuntime, type TestRuntimeOptions } from '../../../../runtime/tools/testing/index.js'
 import { realTime } from '../../../../runtime/tools/testing/virtual-clock.js'
 
@@ -24,7 +24,7 @@ async function afterADay(
   const save = activity(() => new Promise<void>(end => (running = { endsAt: elapsed + takesMs, end })), {
     retry: { attempts: 1 },
   })
-  const invoice = workflow({
+  const invoice = defineWorkflow({
     type: 'invoice',
     actors: { save },
     *run({ save }) {
@@ -56,7 +56,7 @@ test('advance returns although one activity follows another without end', async 
 })
 
 test('timers fire at their times while two calls of advance overlap', async () => {
-  const hourly = workflow({
+  const hourly = defineWorkflow({
     type: 'hourly',
     *run({ sleep }) {
       const hours: number[] = []

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { createMachine } from 'xstate'
-import { activity, createWorker, defineActor, workflow } from '../../../../runtime/index.js'
+import { activity, createWorker, defineMachine, defineWorkflow } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 
 const DAY = 86_400_000
@@ -22,7 +22,7 @@ const flaky = activity(
   { retry: { initialMs: '1h' } },
 )
 
-const trial = workflow({
+const trial = defineWorkflow({
   type: 'trial',
   actors: { flaky },
   types: { events: {} as { type: 'PAY' } | { type: 'NOTE' } },
@@ -35,7 +35,7 @@ const trial = workflow({
   },
 })
 
-const light = defineActor({
+const light = defineMachine({
   machine: createMachine({
     id: 'light',
     initial: 'red',
@@ -97,7 +97,7 @@ test('a wait that nothing can end fails and says so', async () => {
 
 test('time stands still while a worker takes and runs an attempt', async t => {
   const remote = activity(() => delay(20, 'done'), { queue: 'remote', retry: { attempts: 1 } })
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     actors: { remote },
     *run({ remote, sleep }) {
@@ -122,7 +122,7 @@ test('time stands still while a worker takes and runs an attempt', async t => {
 
 test('a worker stops while the clock stands still', async t => {
   const remote = activity(async () => 'done', { queue: 'remote' })
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     actors: { remote },
     *run({ remote }) {

@@ -6,11 +6,11 @@ import { openJournal } from '../../../../../journal/index.js'
 import { offlineApi } from '../../../../../runtime/api/verbs/offline-api.js'
 import { groupFindingsOf } from '../../../../../runtime/api/verbs/system/findings.js'
 import { LoadHistory, mergeLoads } from '../../../../../runtime/core/engine/maintenance/load-history.js'
-import { activity, defineActor, workflow } from '../../../../../runtime/index.js'
+import { activity, defineStore, defineWorkflow } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 
 const START = Date.parse('2026-01-01T00:00:00Z')
-const letter = workflow({
+const letter = defineWorkflow({
   type: 'letter',
   version: '1',
   actors: { mail: activity(async () => 'sent', { queue: 'mail' }) },
@@ -21,7 +21,7 @@ const letter = workflow({
     yield* mail(undefined)
   },
 })
-const counter = defineActor({
+const counter = defineStore({
   type: 'counter',
   version: '1',
   create: () => undefined,

@@ -4,13 +4,13 @@ import { limits } from '../../../../../actors/limits/limits.js'
 import { ActorCache } from '../../../../../runtime/core/engine/commit/actor-cache.js'
 import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { CommitMaker } from '../../../../support/journal-commits.js'
 import { MemoryJournal } from '../../../../support/memory-journal.js'
 
 const maker = new CommitMaker()
-const counter = defineActor({ machine: counterMachine, version: '1' })
+const counter = defineMachine({ machine: counterMachine, version: '1' })
 
 function sessionOf(address: string): ActorInstance {
   const { record } = maker.make([{ address }]).records[0]!

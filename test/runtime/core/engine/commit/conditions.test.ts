@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, defineActor } from '../../../../../machines/index.js'
+import { activity, defineMachine } from '../../../../../machines/index.js'
 import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
 
 const HOUR = 3_600_000
@@ -29,8 +29,8 @@ const machine = setup({
   },
 })
 const attributes = ({ context }: { context: { isApproved: boolean } }) => ({ ...context })
-const v1 = defineActor({ machine, version: '1', attributes })
-const order = defineActor({ machine, version: '2', attributes, previous: [v1], migrate: old => old })
+const v1 = defineMachine({ machine, version: '1', attributes })
+const order = defineMachine({ machine, version: '2', attributes, previous: [v1], migrate: old => old })
 
 type Fixture = Awaited<ReturnType<typeof engineFixture>>
 

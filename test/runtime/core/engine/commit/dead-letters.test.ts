@@ -8,7 +8,7 @@ import {
   StepFailedError,
 } from '../../../../../actors/errors/errors.js'
 import type { DeadLetterOperation } from '../../../../../actors/model/command.js'
-import { asks, defineActor, ref } from '../../../../../runtime/index.js'
+import { asks, ref } from '../../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
@@ -17,6 +17,7 @@ import {
   engineFixture,
   entriesAt,
 } from '../../../../support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '../../../../support/names.js'
 
 /** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
 let fixed = false
@@ -59,66 +60,87 @@ const machine = setup({
     },
   },
 })
-const fragile = defineActor({ type: 'fragile', machine, unhandled: 'ignore' })
+const fragileUnder = perNames(names => names.defineMachine({ type: 'fragile', machine, unhandled: 'ignore' }))
 
-const late = defineActor({
-  type: 'late',
-  machine: setup({ types: { context: {} as { n: number }, input: {} as number } }).createMachine({
-    context: ({ input }) => {
-      work()
-      return { n: input }
-    },
-    on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
+const lateUnder = perNames(names =>
+  names.defineMachine({
+    type: 'late',
+    machine: setup({ types: { context: {} as { n: number }, input: {} as number } }).createMachine({
+      context: ({ input }) => {
+        work()
+        return { n: input }
+      },
+      on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
+    }),
+    create: () => 40,
+    selectors: { n: state => state.context.n },
   }),
-  create: () => 40,
-  selectors: { n: state => state.context.n },
-})
+)
+const late = lateUnder(NEW_NAMES)
 
-const sender = defineActor({
-  type: 'sender',
-  machine: setup({}).createMachine({
-    on: { TELL: { actions: sendTo(() => ref('late', 'told'), { type: 'ADD' }) } },
+const senderUnder = perNames(names =>
+  names.defineMachine({
+    type: 'sender',
+    machine: setup({}).createMachine({
+      on: { TELL: { actions: sendTo(() => ref('late', 'told'), { type: 'ADD' }) } },
+    }),
   }),
-})
+)
+const sender = senderUnder(NEW_NAMES)
 
 /** Waits for an ask or for a child, and continues without it if it fails. */
-const dependent = defineActor({
-  type: 'dependent',
-  machine: setup({
-    actors: {
-      question: asks<{ type: 'ADD' }, number>('late', 'n'),
-      child: setup({
-        types: { context: {} as { n: number } },
-      }).createMachine({
-        context: () => {
-          work()
-          return { n: 1 }
-        },
-      }),
-    },
-  }).createMachine({
-    initial: 'idle',
-    states: {
-      idle: { on: { ASK: 'asking', BEAR: 'bearing' } },
-      asking: {
-        invoke: {
-          src: 'question',
-          input: { key: 'k', event: { type: 'ADD' } },
-          onDone: 'content',
-          onError: 'resigned',
-        },
+const dependentUnder = perNames(names =>
+  names.defineMachine({
+    type: 'dependent',
+    machine: setup({
+      actors: {
+        question: asks<{ type: 'ADD' }, number>('late', 'n'),
+        child: setup({
+          types: { context: {} as { n: number } },
+        }).createMachine({
+          context: () => {
+            work()
+            return { n: 1 }
+          },
+        }),
       },
-      bearing: { invoke: { id: 'child', src: 'child', onDone: 'content', onError: 'resigned' } },
-      content: {},
-      resigned: {},
-    },
+    }).createMachine({
+      initial: 'idle',
+      states: {
+        idle: { on: { ASK: 'asking', BEAR: 'bearing' } },
+        asking: {
+          invoke: {
+            src: 'question',
+            input: { key: 'k', event: { type: 'ADD' } },
+            onDone: 'content',
+            onError: 'resigned',
+          },
+        },
+        bearing: { invoke: { id: 'child', src: 'child', onDone: 'content', onError: 'resigned' } },
+        content: {},
+        resigned: {},
+      },
+    }),
   }),
-})
+)
 
-async function fixture() {
+async function fixture(names = NEW_NAMES) {
   fixed = false
-  return engineFixture([fragile, late, sender, dependent])
+  return engineFixture([fragileUnder(names), lateUnder(names), senderUnder(names), dependentUnder(names)])
 }
+
+const GO = { kind: 'message', commandId: 'go', target: 'fragile/a', event: { type: 'GO' } } as const
+const START = { kind: 'start', commandId: 'start', target: 'late/x', input: 7 } as const
+
+/** Under the new names, a failed command is kept only if no sender waits for the error. */
+async function fail(rt: VirtualTimeRuntime, command: typeof GO | typeof START, names: Names) {
+  await assert.rejects(rt.engine.service.submit(command), StepFailedError)
+  if (names.isDeprecated) return
+  assert.deepEqual(deadLetters(rt), [])
+  rt.engine.shard.host.submit(command)
+  await rt.advance(0)
+}
+
 const settle = (rt: VirtualTimeRuntime, order: DeadLetterOperation) =>
   rt.engine.service.resolveDeadLetter(order)
 const only = (rt: VirtualTimeRuntime) => {
@@ -128,67 +150,71 @@ const only = (rt: VirtualTimeRuntime) => {
 }
 
 suite('a redriven dead letter', () => {
-  test('is stepped again and removed: a second redrive does not find it', async () => {
-    await using rt = await fixture()
-    const one = rt.actor(fragile, 'a')
-    await one.start(undefined)
-    await assert.rejects(one.send({ type: 'GO' }, { id: 'go' }), StepFailedError)
-    const letter = only(rt)
-    fixed = true
-    const receipt = await settle(rt, { type: 'redrive', letter })
-    assert.equal(receipt.handled, true)
-    assert.equal((await one.getSnapshot())?.context.n, 1)
-    assert.deepEqual(deadLetters(rt), [])
-    await assert.rejects(settle(rt, { type: 'redrive', letter }), DeadLetterNotFoundError)
-    await assert.rejects(settle(rt, { type: 'drop', letter }), DeadLetterNotFoundError)
-    // Repeating the original command id now reports the successful redrive.
-    assert.equal((await one.send({ type: 'GO' }, { id: 'go' })).duplicate, true)
-    assert.equal((await one.getSnapshot())?.context.n, 1)
-    assert.deepEqual(
-      entriesAt(rt, 'fragile/a').map(({ command, outcome }) => [command.redriven, outcome]),
-      [
-        [undefined, 'applied'],
-        [undefined, 'failed'],
-        [letter, 'applied'],
-      ],
-    )
-    assertRefolds(rt)
-    await crashFor(rt, 10)
-    assert.deepEqual(deadLetters(rt), [])
-    assert.equal((await one.getSnapshot())?.context.n, 1)
-  })
+  for (const names of BOTH_NAMES)
+    test(`is stepped again and removed: a second redrive does not find it (${names.label})`, async () => {
+      await using rt = await fixture(names)
+      const one = rt.actor(fragileUnder(names), 'a')
+      await one.start(undefined)
+      await fail(rt, GO, names)
+      const letter = only(rt)
+      fixed = true
+      const receipt = await settle(rt, { type: 'redrive', letter })
+      assert.equal(receipt.handled, true)
+      assert.equal((await one.getSnapshot())?.context.n, 1)
+      assert.deepEqual(deadLetters(rt), [])
+      await assert.rejects(settle(rt, { type: 'redrive', letter }), DeadLetterNotFoundError)
+      await assert.rejects(settle(rt, { type: 'drop', letter }), DeadLetterNotFoundError)
+      // Repeating the original command id now reports the successful redrive.
+      assert.equal((await one.send({ type: 'GO' }, { id: 'go' })).duplicate, true)
+      assert.equal((await one.getSnapshot())?.context.n, 1)
+      assert.deepEqual(
+        entriesAt(rt, 'fragile/a').map(({ command, outcome }) => [command.redriven, outcome]),
+        [
+          [undefined, 'applied'],
+          [undefined, 'failed'],
+          ...(names.isDeprecated ? [] : [[undefined, 'failed']]),
+          [letter, 'applied'],
+        ],
+      )
+      assertRefolds(rt)
+      await crashFor(rt, 10)
+      assert.deepEqual(deadLetters(rt), [])
+      assert.equal((await one.getSnapshot())?.context.n, 1)
+    })
 
-  test('that fails again becomes a new letter, which refers to the old one', async () => {
-    await using rt = await fixture()
-    const one = rt.actor(fragile, 'a')
-    await one.start(undefined)
-    await assert.rejects(one.send({ type: 'GO' }), StepFailedError)
-    const first = only(rt)
-    await assert.rejects(settle(rt, { type: 'redrive', letter: first }), StepFailedError)
-    const second = only(rt)
-    assert.notEqual(second, first)
-    assert.equal(deadLetters(rt)[0]?.command.redriven, first)
-    fixed = true
-    await settle(rt, { type: 'redrive', letter: second })
-    assert.equal((await one.getSnapshot())?.context.n, 1)
-    assertRefolds(rt)
-  })
+  for (const names of BOTH_NAMES)
+    test(`that fails again becomes a new letter, which refers to the old one (${names.label})`, async () => {
+      await using rt = await fixture(names)
+      const one = rt.actor(fragileUnder(names), 'a')
+      await one.start(undefined)
+      await fail(rt, GO, names)
+      const first = only(rt)
+      await assert.rejects(settle(rt, { type: 'redrive', letter: first }), StepFailedError)
+      const second = only(rt)
+      assert.notEqual(second, first)
+      assert.equal(deadLetters(rt)[0]?.command.redriven, first)
+      fixed = true
+      await settle(rt, { type: 'redrive', letter: second })
+      assert.equal((await one.getSnapshot())?.context.n, 1)
+      assertRefolds(rt)
+    })
 
-  test('is applied only once when redriven twice concurrently', async () => {
-    await using rt = await fixture()
-    const one = rt.actor(fragile, 'a')
-    await one.start(undefined)
-    await assert.rejects(one.send({ type: 'GO' }), StepFailedError)
-    const letter = only(rt)
-    fixed = true
-    const both = await Promise.allSettled([1, 2].map(() => settle(rt, { type: 'redrive', letter })))
-    assert.deepEqual(both.map(one => one.status).sort(), ['fulfilled', 'rejected'])
-    assert.equal((await one.getSnapshot())?.context.n, 1)
-  })
+  for (const names of BOTH_NAMES)
+    test(`is applied only once when redriven twice concurrently (${names.label})`, async () => {
+      await using rt = await fixture(names)
+      const one = rt.actor(fragileUnder(names), 'a')
+      await one.start(undefined)
+      await fail(rt, GO, names)
+      const letter = only(rt)
+      fixed = true
+      const both = await Promise.allSettled([1, 2].map(() => settle(rt, { type: 'redrive', letter })))
+      assert.deepEqual(both.map(one => one.status).sort(), ['fulfilled', 'rejected'])
+      assert.equal((await one.getSnapshot())?.context.n, 1)
+    })
 
-  test('of a timer fires the timer, however late', async () => {
-    await using rt = await fixture()
-    const one = rt.actor(fragile, 'a')
+  test('of a timer fires the timer, however late (deprecated names)', async () => {
+    await using rt = await fixture(DEPRECATED_NAMES)
+    const one = rt.actor(fragileUnder(DEPRECATED_NAMES), 'a')
     await one.start(undefined)
     await one.send({ type: 'WAIT' })
     await rt.advance(1_000)
@@ -201,9 +227,9 @@ suite('a redriven dead letter', () => {
     assertRefolds(rt)
   })
 
-  test('that its actor no longer waits for is removed and reported as not handled', async () => {
-    await using rt = await fixture()
-    const one = rt.actor(fragile, 'a')
+  test('that its actor no longer waits for is removed and reported as not handled (deprecated names)', async () => {
+    await using rt = await fixture(DEPRECATED_NAMES)
+    const one = rt.actor(fragileUnder(DEPRECATED_NAMES), 'a')
     await one.start(undefined)
     await one.send({ type: 'WAIT' })
     await rt.advance(1_000)
@@ -220,9 +246,9 @@ for (const [event, about] of [
   ['ASK', 'an ask'],
   ['BEAR', "a child's start"],
 ] as const)
-  test(`redriving ${about} does nothing once the invoking actor has stopped waiting`, async () => {
-    await using rt = await fixture()
-    const one = rt.actor(dependent, 'd')
+  test(`redriving ${about} does nothing once the invoking actor has stopped waiting (deprecated names)`, async () => {
+    await using rt = await fixture(DEPRECATED_NAMES)
+    const one = rt.actor(dependentUnder(DEPRECATED_NAMES), 'd')
     await one.start(undefined)
     await one.send({ type: event })
     await rt.advance(0)
@@ -240,17 +266,18 @@ for (const [event, about] of [
   })
 
 suite('the dead letter of an actor whose creation failed', () => {
-  test('creates the actor when it is redriven', async () => {
-    await using rt = await fixture()
-    await assert.rejects(rt.actor(late, 'x').start(7), StepFailedError)
-    const letter = only(rt)
-    await assert.rejects(settle(rt, { type: 'redrive', letter }), StepFailedError)
-    fixed = true
-    await settle(rt, { type: 'redrive', letter: only(rt) })
-    assert.equal((await rt.actor(late, 'x').getSnapshot())?.context.n, 7)
-    assert.deepEqual(deadLetters(rt), [])
-    assertRefolds(rt)
-  })
+  for (const names of BOTH_NAMES)
+    test(`creates the actor when it is redriven (${names.label})`, async () => {
+      await using rt = await fixture(names)
+      await fail(rt, START, names)
+      const letter = only(rt)
+      await assert.rejects(settle(rt, { type: 'redrive', letter }), StepFailedError)
+      fixed = true
+      await settle(rt, { type: 'redrive', letter: only(rt) })
+      assert.equal((await rt.actor(lateUnder(names), 'x').getSnapshot())?.context.n, 7)
+      assert.deepEqual(deadLetters(rt), [])
+      assertRefolds(rt)
+    })
 
   test('holds the message that would have created it, which a redrive then applies', async () => {
     await using rt = await fixture()
@@ -267,19 +294,20 @@ suite('the dead letter of an actor whose creation failed', () => {
     assertRefolds(rt)
   })
 
-  test('can be dropped', async () => {
-    await using rt = await fixture()
-    await assert.rejects(rt.actor(late, 'x').start(7), StepFailedError)
-    await settle(rt, { type: 'drop', letter: only(rt), reason: 'a typo' })
-    await crashFor(rt, 10)
-    assert.deepEqual(deadLetters(rt), [])
-    const settled = [...rt.engine.shard.journal.commits(0)].flatMap(one => one.settledLetters)
-    assert.deepEqual(
-      settled.map(({ how, reason }) => [how, reason]),
-      [['dropped', 'a typo']],
-    )
-    assert.equal(await rt.actor(late, 'x').getSnapshot(), undefined)
-  })
+  for (const names of BOTH_NAMES)
+    test(`can be dropped (${names.label})`, async () => {
+      await using rt = await fixture(names)
+      await fail(rt, START, names)
+      await settle(rt, { type: 'drop', letter: only(rt), reason: 'a typo' })
+      await crashFor(rt, 10)
+      assert.deepEqual(deadLetters(rt), [])
+      const settled = [...rt.engine.shard.journal.commits(0)].flatMap(one => one.settledLetters)
+      assert.deepEqual(
+        settled.map(({ how, reason }) => [how, reason]),
+        [['dropped', 'a typo']],
+      )
+      assert.equal(await rt.actor(lateUnder(names), 'x').getSnapshot(), undefined)
+    })
 })
 
 test('a dead letter stays when its redrive is refused', async () => {

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { type AnyDefinition, activity, defineActor, workflow } from '../../../../../runtime/index.js'
+import { type AnyDefinition, activity, defineMachine } from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture, entriesAt } from '../../../../support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '../../../../support/names.js'
 
 const ENDED = 'an actor ended with an error'
 const FAILED = 'an activity failed'
@@ -23,7 +24,9 @@ async function logged(t: TestContext, actor: AnyDefinition) {
   return { rt, lines: (message: string) => all.filter(line => line.message === message) }
 }
 
-function idOfCustomer(customer: unknown): string {
+/** Under the new names a TypeError is a bug, which does not end a run. */
+function idOfCustomer(customer: unknown, names = DEPRECATED_NAMES): string {
+  if (!names.isDeprecated && !customer) throw new Error('no customer')
   return (customer as { id: string }).id
 }
 
@@ -31,48 +34,53 @@ async function declineCard(): Promise<unknown> {
   throw new RangeError('declined')
 }
 
-test('a workflow that throws is logged once, with a stack that its history keeps and verify ignores', async t => {
-  const order = workflow({
-    type: 'order',
-    version: '1',
-    actors: { load: activity(async () => null) },
-    *run({ load }) {
-      return idOfCustomer(yield* load())
-    },
-  })
-  const { rt, lines } = await logged(t, order)
-  await rt.actor(order, 'o').start()
-  await assert.rejects(rt.actor(order, 'o').output(), { code: 'StepFailed' })
-  const last = entriesAt(rt, 'order/o').at(-1)!
-  assert.equal(last.outcome, 'applied')
-  assert.match(last.error!.stack!, /^TypeError: .*\n +at idOfCustomer/)
+for (const names of BOTH_NAMES)
+  test(`a workflow that throws is logged once, with a stack that its history keeps and verify ignores (${names.label})`, async t => {
+    const order = names.defineWorkflow({
+      type: 'order',
+      version: '1',
+      actors: { load: activity(async () => null) },
+      *run({ load }) {
+        return idOfCustomer(yield* load(), names)
+      },
+    })
+    const { rt, lines } = await logged(t, order)
+    await rt.actor(order, 'o').start()
+    await assert.rejects(rt.actor(order, 'o').output(), { code: 'StepFailed' })
+    const last = entriesAt(rt, 'order/o').at(-1)!
+    assert.equal(last.outcome, 'applied')
+    assert.match(
+      last.error!.stack!,
+      names.isDeprecated ? /^TypeError: .*\n +at idOfCustomer/ : /^Error: .*\n +at idOfCustomer/,
+    )
 
-  await rt.crash()
-  await rt.actor(order, 'o').getSnapshot({ atSeq: last.seq })
-  await rt.actor(order, 'o').send({ type: 'LATE' } as never)
-  assertRefolds(rt)
-  assert.deepEqual(
-    lines(ENDED).map(({ actor, error }) => [actor, error.stack]),
-    [['order/o', last.error!.stack]],
-  )
-  assert.doesNotMatch(JSON.stringify(await rt.actor(order, 'o').getSnapshot()), /idOfCustomer/)
-})
-
-test('a workflow that throws in the start that its first event causes is logged', async t => {
-  const order = workflow({
-    type: 'order',
-    version: '1',
-    *run({ sleep }) {
-      idOfCustomer(undefined)
-      yield* sleep(1)
-    },
+    await rt.crash()
+    await rt.actor(order, 'o').getSnapshot({ atSeq: last.seq })
+    await rt.actor(order, 'o').send({ type: 'LATE' } as never)
+    assertRefolds(rt)
+    assert.deepEqual(
+      lines(ENDED).map(({ actor, error }) => [actor, error.stack]),
+      [['order/o', last.error!.stack]],
+    )
+    assert.doesNotMatch(JSON.stringify(await rt.actor(order, 'o').getSnapshot()), /idOfCustomer/)
   })
-  const { rt, lines } = await logged(t, order)
-  await rt.actor(order, 'o').send({ type: 'GO' } as never, { start: {} as never })
-  await rt.advance(0)
-  assert.equal(lines(ENDED).length, 1)
-  assert.match(lines(ENDED)[0]!.error.stack!, /idOfCustomer/)
-})
+
+for (const names of BOTH_NAMES)
+  test(`a workflow that throws in the start that its first event causes is logged (${names.label})`, async t => {
+    const order = names.defineWorkflow({
+      type: 'order',
+      version: '1',
+      *run({ sleep }) {
+        idOfCustomer(undefined, names)
+        yield* sleep(1)
+      },
+    })
+    const { rt, lines } = await logged(t, order)
+    await rt.actor(order, 'o').send({ type: 'GO' } as never, { start: {} as never })
+    await rt.advance(0)
+    assert.equal(lines(ENDED).length, 1)
+    assert.match(lines(ENDED)[0]!.error.stack!, /idOfCustomer/)
+  })
 
 test('a child and its parent that end in the error of an activity are both logged', async t => {
   const payment = setup({
@@ -84,7 +92,7 @@ test('a child and its parent that end in the error of an activity are both logge
     id: 'order',
     invoke: { id: 'payment', src: 'payment' },
   })
-  const order = defineActor({ version: '1', machine })
+  const order = defineMachine({ version: '1', machine })
   const { rt, lines } = await logged(t, order)
   await rt.actor(order, 'o').start(undefined)
   await assert.rejects(rt.actor(order, 'o').output(), { code: 'StepFailed' })
@@ -102,8 +110,8 @@ test('a child and its parent that end in the error of an activity are both logge
 })
 
 /** A workflow that catches the error of its only activity. */
-function catching(charge: ReturnType<typeof activity<unknown, unknown>>) {
-  return workflow({
+function catching(charge: ReturnType<typeof activity<unknown, unknown>>, names = NEW_NAMES) {
+  return names.defineWorkflow({
     type: 'order',
     version: '1',
     actors: { charge },
@@ -117,9 +125,12 @@ function catching(charge: ReturnType<typeof activity<unknown, unknown>>) {
   })
 }
 
-test('a result that cannot be stored is logged although the workflow catches the error', async t => {
+test('a result that cannot be stored is logged although the workflow catches the error (deprecated names)', async t => {
   class Money {}
-  const order = catching(activity(async () => ({ total: new Money() }) as unknown))
+  const order = catching(
+    activity(async () => ({ total: new Money() }) as unknown),
+    DEPRECATED_NAMES,
+  )
   const { rt, lines } = await logged(t, order)
   await rt.actor(order, 'o').start()
   assert.equal(await rt.actor(order, 'o').output(), 'caught')

@@ -10,12 +10,12 @@ import { ShardHost } from '../../../../../runtime/core/engine/shard-host.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
 import { shardFeatures } from '../../../../../runtime/features/built-in.js'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { VirtualClock } from '../../../../../runtime/tools/testing/virtual-clock.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { MemoryJournal } from '../../../../support/memory-journal.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 /** A shard whose commits complete only when the test calls `land`. */
 class Shard {

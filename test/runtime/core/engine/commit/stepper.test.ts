@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, enqueueActions, log, sendTo, setup } from 'xstate'
 import { StepFailedError } from '../../../../../actors/errors/errors.js'
 import type { CommandOutcome } from '../../../../../actors/ports/inbox.js'
-import { activity, defineActor, ref } from '../../../../../runtime/index.js'
+import { activity, defineMachine, ref } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import {
   assertRefolds,
@@ -12,36 +12,45 @@ import {
   historyOf,
   listeningLogger,
 } from '../../../../support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
 type Note = { type: 'NOTE'; text: string }
 
-const writer = defineActor({
-  machine: setup({
-    types: {
-      events: {} as
-        | { type: 'WRITE'; from: number; to: number; key: string }
-        | { type: 'RESERVED'; key: string },
-    },
-  }).createMachine({
-    id: 'writer',
-    on: {
-      WRITE: {
-        actions: enqueueActions(({ enqueue, event }) => {
-          for (let n = event.from; n < event.to; n++)
-            enqueue.sendTo(ref<Note>('counter', event.key), { type: 'NOTE', text: `${n}` })
-        }),
+const writerUnder = perNames(names =>
+  names.defineMachine({
+    machine: setup({
+      types: {
+        events: {} as
+          | { type: 'WRITE'; from: number; to: number; key: string }
+          | { type: 'RESERVED'; key: string },
       },
-      RESERVED: {
-        actions: sendTo(({ event }) => ref<{ type: string }>('counter', event.key), { type: 'xstate.stop' }),
+    }).createMachine({
+      id: 'writer',
+      on: {
+        WRITE: {
+          actions: enqueueActions(({ enqueue, event }) => {
+            for (let n = event.from; n < event.to; n++)
+              enqueue.sendTo(ref<Note>('counter', event.key), { type: 'NOTE', text: `${n}` })
+          }),
+        },
+        RESERVED: {
+          actions: sendTo(({ event }) => ref<{ type: string }>('counter', event.key), {
+            type: 'xstate.stop',
+          }),
+        },
       },
-    },
+    }),
+    version: '1',
+    create: () => undefined,
   }),
-  version: '1',
-  create: () => undefined,
-})
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
-const closed = defineActor({ machine: counterMachine, version: '1', type: 'closed' })
-const toClosed = defineActor({
+)
+const writer = writerUnder(NEW_NAMES)
+const counterUnder = perNames(names =>
+  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
+)
+const counter = counterUnder(NEW_NAMES)
+const closed = defineMachine({ machine: counterMachine, version: '1', type: 'closed' })
+const toClosed = defineMachine({
   machine: setup({ types: { events: {} as { type: 'GO' } } }).createMachine({
     id: 'lost',
     on: {
@@ -92,19 +101,20 @@ suite('a message between actors', () => {
     assert.equal(await rt.actor(closed, 'nobody').getSnapshot(), undefined)
   })
 
-  test('with a reserved event type fails the step that sends it', async () => {
-    await using rt = await engineFixture([writer, counter])
-    await assert.rejects(rt.actor(writer, 'w').send({ type: 'RESERVED', key: 'c' }), {
-      code: 'StepFailed',
-      message: /xstate.stop.*reserved/,
+  for (const names of BOTH_NAMES)
+    test(`with a reserved event type fails the step that sends it (${names.label})`, async () => {
+      await using rt = await engineFixture([writerUnder(names), counterUnder(names)])
+      await assert.rejects(rt.actor(writerUnder(names), 'w').send({ type: 'RESERVED', key: 'c' }), {
+        code: 'StepFailed',
+        message: /xstate.stop.*reserved/,
+      })
+      assert.equal(deadLetters(rt).length, names.isDeprecated ? 1 : 0)
+      assert.equal(await rt.actor(counterUnder(names), 'c').getSnapshot(), undefined)
     })
-    assert.equal(deadLetters(rt).length, 1)
-    assert.equal(await rt.actor(counter, 'c').getSnapshot(), undefined)
-  })
 })
 
 suite('actors that message each other endlessly', () => {
-  const player = defineActor({
+  const player = defineMachine({
     machine: setup({
       types: {
         context: {} as { hits: number; stopped: boolean },
@@ -130,7 +140,7 @@ suite('actors that message each other endlessly', () => {
     version: '1',
     create: () => undefined,
   })
-  const worker = defineActor({
+  const worker = defineMachine({
     machine: setup({
       types: { context: {} as { left: number } },
       actors: { work: activity(async () => 'done', {}) },
@@ -200,7 +210,7 @@ suite('actors that message each other endlessly', () => {
     { bounds: {}, busyOnes: 300 },
   ])
     test(`and ${busyOnes} endless activity loops do not starve external commands`, async () => {
-      const busy = defineActor({
+      const busy = defineMachine({
         machine: setup({ actors: { work: activity(async () => 'done') } }).createMachine({
           id: 'busy',
           initial: 'working',
@@ -230,7 +240,7 @@ suite('actors that message each other endlessly', () => {
 
 suite('custom actions', () => {
   const acting = (act: () => void | Promise<void>) =>
-    defineActor({
+    defineMachine({
       machine: setup({
         types: { context: {} as { n: number }, events: {} as { type: 'ACT' } },
         actions: { act },
@@ -280,7 +290,7 @@ suite('custom actions', () => {
 })
 
 suite('a message that would create its actor', () => {
-  const door = defineActor({
+  const door = defineMachine({
     machine: setup({ types: { events: {} as { type: 'OPEN' } | { type: 'LOCK' } } }).createMachine({
       id: 'door',
       initial: 'shut',
@@ -304,7 +314,7 @@ suite('a message that would create its actor', () => {
 
 test('a machine may repeatedly log values that cannot be serialized', async () => {
   class Handle {}
-  const talker = defineActor({
+  const talker = defineMachine({
     machine: setup({
       types: { context: {} as { n: number }, events: {} as { type: 'TALK' } },
     }).createMachine({
@@ -330,7 +340,7 @@ test('the size limit of a record includes its timers, and a commit is limited in
     id: 'keeper',
     on: { KEEP: {} },
   })
-  const keeper = defineActor({ machine, version: '1', create: () => undefined })
+  const keeper = defineMachine({ machine, version: '1', create: () => undefined })
   await using rt = await engineFixture([keeper], { recordBytesMax: 100_000, commitBytesMax: 50_000 })
   const keep = (key: string) =>
     rt.actor(keeper, key).send({ type: 'KEEP', text: 'x'.repeat(30_000) }, { delayMs: 60_000 })
@@ -355,7 +365,7 @@ test('a command to a child is refused before its step if `until` names an unknow
     initial: 'off',
     states: { off: { on: { GO: 'on' } }, on: {} },
   })
-  const parent = defineActor({
+  const parent = defineMachine({
     machine: setup({ actors: { child } }).createMachine({
       id: 'parent',
       invoke: { src: 'child', id: 'kid' },

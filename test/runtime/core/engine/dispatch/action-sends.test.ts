@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { type AnyActorRef, assign, setup, spawnChild, stopChild } from 'xstate'
 import { behavior } from '../../../../../actors/model/definition.js'
 import { FORMAT_OF } from '../../../../../actors/model/formats.js'
-import { defineActor, ref, workflow } from '../../../../../runtime/index.js'
+import { defineMachine, defineWorkflow, ref } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds } from '../../../../support/engine-fixture.js'
@@ -119,8 +119,8 @@ test('an event that cannot be sent is logged, and the action goes on', async () 
       },
     },
   })
-  const careless = defineActor({ machine, version: '1' })
-  const replayed = workflow({
+  const careless = defineMachine({ machine, version: '1' })
+  const replayed = defineWorkflow({
     type: 'replayed',
     *run({ sleep }) {
       later()

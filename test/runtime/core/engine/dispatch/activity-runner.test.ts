@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, defineActor } from '../../../../../runtime/index.js'
+import { activity, defineMachine } from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture, gate, historyOf } from '../../../../support/engine-fixture.js'
 import { workerOf } from '../../../../support/engine-worker.js'
 
@@ -278,7 +278,7 @@ test('an activity that ends while a commit of its actor is in flight is not star
         },
       },
     })
-    const busy = defineActor({ machine, version: '1' })
+    const busy = defineMachine({ machine, version: '1' })
     await using rt = await engineFixture([busy])
     const b = rt.actor(busy, 'b')
     await b.start(undefined)
@@ -302,7 +302,7 @@ test('a stop waits for running activities, but not for those cancelled meanwhile
       over: { type: 'final' },
     },
   })
-  const racer = defineActor({ machine, version: '1' })
+  const racer = defineMachine({ machine, version: '1' })
   const rt = await engineFixture([racer])
   try {
     const r = rt.actor(racer, 'r')

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, log } from 'xstate'
-import { defineActor, workflow } from '../../../../../runtime/index.js'
+import { defineMachine, defineWorkflow } from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture } from '../../../../support/engine-fixture.js'
 
 function collectingLogger() {
@@ -20,7 +20,7 @@ test("XState's log action writes its line once, and not in a replay", async () =
     context: { n: 1 },
     on: { PAY: { actions: [log('paid'), log(({ event }) => Reflect.get(event, 'cents'), 'amount'), log()] } },
   })
-  const order = defineActor({ type: 'order', version: '1', machine })
+  const order = defineMachine({ type: 'order', version: '1', machine })
   const logger = collectingLogger()
   await using rt = await engineFixture([order], {}, logger)
   const [actor, event] = ['order/o', { type: 'PAY', cents: 9n }]
@@ -37,7 +37,7 @@ test("XState's log action writes its line once, and not in a replay", async () =
 
 test('a workflow logs a value that has no fields as value', async () => {
   const values = [[1, 2], new Map([['a', 1]]), new URL('https://a.test')]
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     *run({ log, sleep }) {

@@ -4,8 +4,9 @@ import { setImmediate } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { activity, defineActor, each } from '../../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, engineFixture } from '../../../../support/engine-fixture.js'
+import { assertRefolds, engineFixture, suspendedBy } from '../../../../support/engine-fixture.js'
 import { workerOf } from '../../../../support/engine-worker.js'
+import { BOTH_NAMES } from '../../../../support/names.js'
 
 const hang = () => new Promise<never>(() => {})
 
@@ -34,32 +35,38 @@ suite('an activity that crashes its process', () => {
     [5, 5],
     [40, 7],
   ] as const)
-    test(`fails as poisonous, while the ${innocents} that ran beside it continue`, async () => {
-      let begun: string[] = []
-      const worker = workerOf(
-        ({ input }) => {
-          if (rt.engine.shard.host.isOver) return hang()
-          begun.push(String(input))
-          if (input !== 'deadly') return hang()
-          begun = []
-          return kill(rt)
-        },
-        { attemptMs: 600_000 },
-      )
-      await using rt = await engineFixture([worker], { suspectAloneMsMax: 1_000 })
-      const names = Array.from({ length: innocents }, (_, n) => `w-${n}`)
-      await Promise.all(names.map(name => rt.actor(worker, name).start({ arg: name })))
-      await rt.actor(worker, 'v').start({ arg: 'deadly' })
-      const deaths = await deathsOf(rt)
-      assert.ok(deaths <= deathsMax, `given up after ${deaths} deaths`)
-      const { value, context } = (await rt.actor(worker, 'v').getSnapshot())!
-      assert.deepEqual([value, context.error?.code], ['failed', 'Poisonous'])
-      assert.deepEqual(begun.sort(), names.sort(), 'all others run again')
-      for (const name of names) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'working')
-      assertRefolds(rt)
-    })
+    for (const names of BOTH_NAMES)
+      test(`${names.isDeprecated ? 'fails as poisonous' : 'suspends its actor'}, while the ${innocents} that ran beside it continue (${names.label})`, async () => {
+        let begun: string[] = []
+        const worker = workerOf(
+          ({ input }) => {
+            if (rt.engine.shard.host.isOver) return hang()
+            begun.push(String(input))
+            if (input !== 'deadly') return hang()
+            begun = []
+            return kill(rt)
+          },
+          { attemptMs: 600_000 },
+          names,
+        )
+        await using rt = await engineFixture([worker], { suspectAloneMsMax: 1_000 })
+        const keys = Array.from({ length: innocents }, (_, n) => `w-${n}`)
+        await Promise.all(keys.map(name => rt.actor(worker, name).start({ arg: name })))
+        await rt.actor(worker, 'v').start({ arg: 'deadly' })
+        const deaths = await deathsOf(rt)
+        assert.ok(names.isDeprecated ? deaths <= deathsMax : deaths === 10, `given up after ${deaths} deaths`)
+        const { value, context } = (await rt.actor(worker, 'v').getSnapshot())!
+        assert.deepEqual(
+          [value, context.error?.code],
+          names.isDeprecated ? ['failed', 'Poisonous'] : ['working', undefined],
+        )
+        assert.equal(suspendedBy(rt, 'worker/v') !== undefined, !names.isDeprecated)
+        assert.deepEqual(begun.sort(), keys.sort(), 'all others run again')
+        for (const name of keys) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'working')
+        assertRefolds(rt)
+      })
 
-  test('as an item of each() fails alone: the other items have their results', async () => {
+  test('as an item of each() fails alone: the other items have their results (deprecated names)', async () => {
     const item = activity<number, number>(({ input }) => (input === 3 ? kill(rt) : Promise.resolve(input)))
     const list = defineActor({
       version: '1',
@@ -119,20 +126,20 @@ suite('suspected activities', () => {
       { attemptMs: 600_000 },
     )
     await using rt = await engineFixture([worker])
-    const names = Array.from({ length: 12 }, (_, n) => `w-${n}`)
-    await Promise.all(names.map(name => rt.actor(worker, name).start({ arg: name })))
+    const keys = Array.from({ length: 12 }, (_, n) => `w-${n}`)
+    await Promise.all(keys.map(name => rt.actor(worker, name).start({ arg: name })))
     await rt.advance(0)
     for (let crash = 0; crash < 3; crash++) await rt.crash()
     begun.clear()
     await rt.advance(0)
-    assert.ok(begun.size < names.length, 'not all at once')
+    assert.ok(begun.size < keys.length, 'not all at once')
     // Among waiting and running suspects, a third are cancelled, a third terminated, and a third left alone.
-    for (const [n, name] of names.entries()) {
+    for (const [n, name] of keys.entries()) {
       if (n % 3 === 0) await rt.actor(worker, name).send({ type: 'LEAVE' })
       if (n % 3 === 1) await rt.actor(worker, name).terminate('no more')
     }
     await rt.advance(20_000)
-    for (const [n, name] of names.entries()) if (n % 3 === 2) assert.ok(begun.has(name), name)
+    for (const [n, name] of keys.entries()) if (n % 3 === 2) assert.ok(begun.has(name), name)
     assertRefolds(rt)
   })
 })

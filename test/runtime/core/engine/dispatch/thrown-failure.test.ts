@@ -8,7 +8,7 @@ import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
 import { setup } from 'xstate'
 import { joined } from '../../../../../actors/codec/split-bytes.js'
-import { activity, defineActor } from '../../../../../runtime/index.js'
+import { activity, defineMachine } from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
 import { workerOf } from '../../../../support/engine-worker.js'
 
@@ -98,7 +98,7 @@ test('`output()` of an actor that ended in an error gives that error as the caus
     { retry: { attempts: 1 } },
   )
   const machine = setup({ actors: { charge } }).createMachine({ id: 'payment', invoke: { src: 'charge' } })
-  const payment = defineActor({ machine, version: '1' })
+  const payment = defineMachine({ machine, version: '1' })
   await using rt = await engineFixture([payment])
   const p = rt.actor(payment, 'p')
   await p.start(undefined)

@@ -2,11 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { enqueueActions, setup } from 'xstate'
 import { OverloadedError, StepFailedError } from '../../../../../actors/errors/errors.js'
-import { defineActor, ref } from '../../../../../runtime/index.js'
+import { defineMachine, ref } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { assertRefolds, deadLetters, engineFixture } from '../../../../support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counterUnder = perNames(names =>
+  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),
+)
+const counter = counterUnder(NEW_NAMES)
 
 test('a full inbox refuses with Overloaded, applies accepted commands, then accepts again', async () => {
   await using rt = await engineFixture([counter], { inboxCommandsMax: 10 })
@@ -34,29 +38,30 @@ const shouter = setup({ types: { events: {} as { type: 'SHOUT'; times: number } 
   },
 })
 
-test('a step that sends more than pendingCommandsMax fails entirely; the actor stays active', async () => {
-  const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
-  await using rt = await engineFixture([definition, counter], { pendingCommandsMax: 10 })
-  const s = rt.actor(definition, 's')
-  await assert.rejects(s.send({ type: 'SHOUT', times: 11 }), error => {
-    assert.ok(error instanceof StepFailedError)
-    assert.match(
-      error.message,
-      /shouter\/s failed on entry 2: the queue of commands sent by actors is full: 10/,
-    )
-    return true
+for (const names of BOTH_NAMES)
+  test(`a step that sends more than pendingCommandsMax fails entirely; the actor stays active (${names.label})`, async () => {
+    const definition = names.defineMachine({ machine: shouter, version: '1', create: () => undefined })
+    await using rt = await engineFixture([definition, counterUnder(names)], { pendingCommandsMax: 10 })
+    const s = rt.actor(definition, 's')
+    await assert.rejects(s.send({ type: 'SHOUT', times: 11 }), error => {
+      assert.ok(error instanceof StepFailedError)
+      assert.match(
+        error.message,
+        /shouter\/s failed on entry 2: the queue of commands sent by actors is full: 10/,
+      )
+      return true
+    })
+    assert.equal(deadLetters(rt).length, names.isDeprecated ? 1 : 0)
+    assert.equal(await rt.actor(counterUnder(names), 'c-0').getSnapshot(), undefined)
+    await s.send({ type: 'SHOUT', times: 10 })
+    await rt.advance(0)
+    for (let n = 0; n < 10; n++)
+      assert.equal((await rt.actor(counterUnder(names), `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
+    assertRefolds(rt)
   })
-  assert.equal(deadLetters(rt).length, 1)
-  assert.equal(await rt.actor(counter, 'c-0').getSnapshot(), undefined)
-  await s.send({ type: 'SHOUT', times: 10 })
-  await rt.advance(0)
-  for (let n = 0; n < 10; n++)
-    assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
-  assertRefolds(rt)
-})
 
 test('external commands wait while many actor messages are pending, so no step overflows', async () => {
-  const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
+  const definition = defineMachine({ machine: shouter, version: '1', create: () => undefined })
   await using rt = await engineFixture([definition, counter], {
     pendingCommandsMax: 100,
     commitCommandsMax: 8,
@@ -87,29 +92,30 @@ const heavy = setup({
   },
 })
 
-test('a step that sends more than pendingBytesMax fails entirely; the actor stays active', async () => {
-  const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
-  await using rt = await engineFixture([definition, counter], { pendingBytesMax: 10_000 })
-  const h = rt.actor(definition, 'h')
-  await assert.rejects(h.send({ type: 'SHOUT', times: 4, bytes: 3_000 }), error => {
-    assert.ok(error instanceof StepFailedError)
-    assert.match(
-      error.message,
-      /heavy\/h failed on entry 2: the queue of commands sent by actors \(bytes\) is full: 10000/,
-    )
-    return true
+for (const names of BOTH_NAMES)
+  test(`a step that sends more than pendingBytesMax fails entirely; the actor stays active (${names.label})`, async () => {
+    const definition = names.defineMachine({ machine: heavy, version: '1', create: () => undefined })
+    await using rt = await engineFixture([definition, counterUnder(names)], { pendingBytesMax: 10_000 })
+    const h = rt.actor(definition, 'h')
+    await assert.rejects(h.send({ type: 'SHOUT', times: 4, bytes: 3_000 }), error => {
+      assert.ok(error instanceof StepFailedError)
+      assert.match(
+        error.message,
+        /heavy\/h failed on entry 2: the queue of commands sent by actors \(bytes\) is full: 10000/,
+      )
+      return true
+    })
+    assert.equal(deadLetters(rt).length, names.isDeprecated ? 1 : 0)
+    await h.send({ type: 'SHOUT', times: 3, bytes: 3_000 })
+    await rt.advance(0)
+    for (let n = 0; n < 3; n++)
+      assert.equal((await rt.actor(counterUnder(names), `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
+    assert.equal(await rt.actor(counterUnder(names), 'c-3').getSnapshot(), undefined)
+    assertRefolds(rt)
   })
-  assert.equal(deadLetters(rt).length, 1)
-  await h.send({ type: 'SHOUT', times: 3, bytes: 3_000 })
-  await rt.advance(0)
-  for (let n = 0; n < 3; n++)
-    assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 1, `c-${n}`)
-  assert.equal(await rt.actor(counter, 'c-3').getSnapshot(), undefined)
-  assertRefolds(rt)
-})
 
 test('external commands wait while many bytes are pending, and a full inbox refuses them', async () => {
-  const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
+  const definition = defineMachine({ machine: heavy, version: '1', create: () => undefined })
   await using rt = await engineFixture([definition, counter], {
     pendingBytesMax: 40_000,
     commitCommandsMax: 4,

@@ -4,14 +4,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
-import { type AnyDefinition, defineActor, type Runtime } from '../../../../../runtime/index.js'
+import { type AnyDefinition, defineMachine, type Runtime } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { createRuntime } from '../../../../support/runtime-here.js'
 import { until } from '../../../../support/until.js'
 
 const ACTORS = 150
-const plain = defineActor({ machine: counterMachine, version: '1' })
-const searched = defineActor({
+const plain = defineMachine({ machine: counterMachine, version: '1' })
+const searched = defineMachine({
   machine: counterMachine,
   version: '1',
   attributes: ({ context: { n, notes } }) => {
@@ -43,7 +43,7 @@ test('idle actors are backfilled when attributes are added, and again when they 
   assert.deepEqual([one?.key, one?.attributes, one?.seq, more.length], ['c-7', { n: 7, isBig: false }, 1, 0])
   await first.stop()
 
-  const renamed = defineActor({
+  const renamed = defineMachine({
     machine: counterMachine,
     version: '1',
     attributes: ({ context: { n } }) => ({ sum: n }),
@@ -91,7 +91,7 @@ test('a search warns while idle actors are not indexed', async () => {
 
 test('idle actors are backfilled when only a helper of the function has changed', async () => {
   for (const factor of [1, 2, 3]) {
-    const scaled = defineActor({
+    const scaled = defineMachine({
       machine: counterMachine,
       version: '1',
       attributes: ({ context: { n } }) => ({ n: n * factor }),

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { workflow } from '../../../../../runtime/index.js'
+import { defineWorkflow } from '../../../../../runtime/index.js'
 import { engineFixture, listeningLogger } from '../../../../support/engine-fixture.js'
 
-const failing = workflow({
+const failing = defineWorkflow({
   type: 'failing',
   version: '1',
   retainMs: '1h',

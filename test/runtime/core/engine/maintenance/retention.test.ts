@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
 import type { EmbeddedRuntime } from '../../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineActor } from '../../../../../runtime/index.js'
+import { createRuntime, defineMachine } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { engineFixture } from '../../../../support/engine-fixture.js'
 import { filesWith } from '../../../../support/stored-text.js'
@@ -19,8 +19,8 @@ const machine = setup({ types: { events: {} as { type: 'END' } } }).createMachin
 })
 
 test('a finished actor is removed after retainMs, an active actor never', async () => {
-  const task = defineActor({ machine, version: '1', retainMs: 3_600_000 })
-  const kept = defineActor({ machine, type: 'kept', version: '1' })
+  const task = defineMachine({ machine, version: '1', retainMs: 3_600_000 })
+  const kept = defineMachine({ machine, type: 'kept', version: '1' })
   await using runtime = await createTestRuntime({ actors: [task, kept] })
   const [ended, open] = [runtime.actor(task, 'ended'), runtime.actor(task, 'open')]
   const forGood = runtime.actor(kept, 'ended')
@@ -44,7 +44,7 @@ test('a finished actor is removed after retainMs, an active actor never', async 
 test('the bytes of an expired actor leave the files without a call to erase', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-retention-'))
   t.after(() => rmSync(path, { recursive: true }))
-  const task = defineActor({ machine, version: '1', retainMs: 1 })
+  const task = defineMachine({ machine, version: '1', retainMs: 1 })
   const limits = { retentionSweepMs: 20, retentionEraseMs: 100 }
   await using runtime = await createRuntime({ actors: [task], path, limits })
   const [expiring, staying] = [runtime.actor(task, 'of-a-person'), runtime.actor(task, 'staying')]
@@ -58,7 +58,7 @@ test('the bytes of an expired actor leave the files without a call to erase', as
 test('the bytes of an actor that expired before a restart leave the files too', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-retention-'))
   t.after(() => rmSync(path, { recursive: true }))
-  const task = defineActor({ machine, version: '1', retainMs: 1 })
+  const task = defineMachine({ machine, version: '1', retainMs: 1 })
   const start = (retentionEraseMs: number) =>
     createRuntime({ actors: [task], path, limits: { retentionSweepMs: 20, retentionEraseMs } })
   {
@@ -78,7 +78,7 @@ test('the bytes of an actor that expired before a restart leave the files too', 
 })
 
 test('while the journal lags behind the removals, expired actors are removed slowly', async t => {
-  const task = defineActor({ machine, version: '1', retainMs: 1_000 })
+  const task = defineMachine({ machine, version: '1', retainMs: 1_000 })
   await using runtime = await engineFixture([task], { retentionSweepMs: 100 })
   const tasks = Array.from({ length: 500 }, (_, n) => runtime.actor(task, `t-${n}`))
   await Promise.all(tasks.map(one => one.start(undefined).then(() => one.send({ type: 'END' }))))

@@ -16,7 +16,7 @@ import type { Loss } from '../../../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../../../actors/model/formats.js'
 import type { Journal } from '../../../../../actors/ports/journal.js'
 import { itemsOf } from '../../../../../actors/util/shared-list.js'
-import { activity, defineActor, each } from '../../../../../machines/index.js'
+import { activity, defineMachine, each } from '../../../../../machines/index.js'
 import { LostAttempts } from '../../../../../runtime/core/engine/recovery/lost-attempts.js'
 import { PendingWorkScan } from '../../../../../runtime/core/engine/recovery/pending-work-scan.js'
 import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
@@ -44,7 +44,7 @@ function jobOf(id: string, options: Parameters<typeof activity>[1]) {
       failed: { on: { POKE: {}, AGAIN: 'working' } },
     },
   })
-  return defineActor({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 const bindings = new Bindings([

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineActor, each } from '../../../../../runtime/index.js'
+import { activity, asks, defineMachine, each } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { assertRefolds, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
 import { workerOf } from '../../../../support/engine-worker.js'
@@ -57,7 +57,7 @@ function counted() {
       },
     },
   })
-  const definition = defineActor({
+  const definition = defineMachine({
     machine,
     version: '1',
     create: () => note('create', { n: 0 }),
@@ -69,7 +69,7 @@ function counted() {
 suite('recovery', () => {
   test('runs no user code except the repeated attempts, and reads run none', async () => {
     const { calls, definition } = counted()
-    const counter = defineActor({
+    const counter = defineMachine({
       machine: counterMachine,
       version: '1',
       create: () => ({ from: 0 }),
@@ -232,7 +232,7 @@ suite('recovery', () => {
   })
 
   test('is followed by a reply to every concurrent sender of one command id', async () => {
-    const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+    const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
     await using rt = await engineFixture([counter])
     const c = rt.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 })

@@ -17,12 +17,12 @@ import { PoisonDetector } from '../../../../../runtime/core/engine/recovery/pois
 import { PoisonLetters } from '../../../../../runtime/core/engine/recovery/poison-letters.js'
 import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { defineActor, workflow } from '../../../../../runtime/index.js'
+import { defineMachine, defineWorkflow } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { MemoryJournal } from '../../../../support/memory-journal.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
-const fragile = workflow({
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const fragile = defineWorkflow({
   type: 'fragile',
   version: '1',
   reopen: 'failed',

@@ -11,11 +11,11 @@ import { ShardHost } from '../../../../../runtime/core/engine/shard-host.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
 import { shardFeatures } from '../../../../../runtime/features/built-in.js'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { MemoryJournal } from '../../../../support/memory-journal.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
 /** A journal with two pending commands from an earlier process, each marked with `attempts`. */
 async function left(attempts: number | undefined): Promise<MemoryJournal> {

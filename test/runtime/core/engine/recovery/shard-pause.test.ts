@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { emit, setup } from 'xstate'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { callsOf, payments } from '../../../../support/payments.js'
 import { ended, until } from '../../../../support/until.js'
 
 const logger = { warn() {}, error() {} }
 
-const bell = defineActor({
+const bell = defineMachine({
   type: 'bell',
   version: '1',
   retainMs: '1h',

@@ -11,12 +11,13 @@ import {
   asks,
   createRuntime,
   createWorker,
-  defineActor,
+  defineMachine,
+  defineWorkflow,
   each,
   type RuntimeOptions,
-  workflow,
 } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
 const nothing = async () => {}
 const chargeCard = activity(nothing, { queue: 'payments' })
@@ -24,15 +25,25 @@ const parcel = setup({ actors: { printLabel: fromPromise(nothing) } }).createMac
   id: 'parcel',
   invoke: { src: 'printLabel' },
 })
-const before = workflow({ type: 'order', version: '1', actors: { sendFax: activity(nothing) }, *run() {} })
-const order = workflow({
-  type: 'order',
-  version: '2',
-  previous: [before],
-  actors: { chargeCard, parcel, notifyAll: each(activity(nothing)), stock: asks('stock', 'left') },
-  *run() {},
-})
-const inline = defineActor({ machine: createMachine({ id: 'inline', invoke: { src: activity(nothing) } }) })
+const beforeUnder = perNames(names =>
+  names.defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { sendFax: activity(nothing) },
+    *run() {},
+  }),
+)
+const orderUnder = perNames(names =>
+  names.defineWorkflow({
+    type: 'order',
+    version: '2',
+    previous: [beforeUnder(names)],
+    actors: { chargeCard, parcel, notifyAll: each(activity(nothing)), stock: asks('stock', 'left') },
+    *run() {},
+  }),
+)
+const order = orderUnder(NEW_NAMES)
+const inline = defineMachine({ machine: createMachine({ id: 'inline', invoke: { src: activity(nothing) } }) })
 
 function logged() {
   const lines: string[] = []
@@ -58,9 +69,9 @@ test('activities of children, older versions, an each and an inline invoke can b
   assert.equal(runtime.calls('xstate.invoke.0.inline').length, 1)
 })
 
-test('a replacement that would replace nothing is refused', async () => {
+test('a replacement that would replace nothing is refused (deprecated names)', async () => {
   const replacing = (activities: object) =>
-    createTestRuntime({ actors: [order], activities: activities as never })
+    createTestRuntime({ actors: [orderUnder(DEPRECATED_NAMES)], activities: activities as never })
   await assert.rejects(replacing({ charge: nothing }), {
     code: 'InvalidDefinition',
     message: /^activities\.charge replaces nothing.*expected one of 'chargeCard', /,
@@ -70,9 +81,9 @@ test('a replacement that would replace nothing is refused', async () => {
   await assert.rejects(replacing({ chargeCard }), /activities\.chargeCard: expected a function/)
 })
 
-test('the calls of a misspelled activity are not an empty list', async () => {
+test('the calls of a misspelled activity are not an empty list (deprecated names)', async () => {
   const logger = logged()
-  await using runtime = await createTestRuntime({ actors: [order], logger })
+  await using runtime = await createTestRuntime({ actors: [orderUnder(DEPRECATED_NAMES)], logger })
   assert.deepEqual(runtime.calls('chargeCard'), [])
   assert.throws(() => runtime.calls('chargeCrad'), /did you mean 'chargeCard'/)
   runtime.calls('refund')
@@ -112,7 +123,7 @@ test("onStop: 'wait' gets a warning where a machine invokes the activity", async
   const book = activity(nothing, { onStop: 'wait' })
   const leg = setup({ actors: { bookLeg: book } }).createMachine({ id: 'leg', invoke: { src: 'bookLeg' } })
   const logger = logged()
-  await running(t, { actors: [workflow({ type: 'trip', actors: { book, leg }, *run() {} })], logger })
+  await running(t, { actors: [defineWorkflow({ type: 'trip', actors: { book, leg }, *run() {} })], logger })
   assert.equal(logger.lines.length, 1)
   assert.match(logger.lines[0]!, /^onStop: 'wait' of activity 'bookLeg' is ignored in 'trip'/)
 })
@@ -136,7 +147,7 @@ function paying(options: ActivityOptions, attempts: Record<string, number> = {})
     attempts[input] = attempt
     throw thrown[input]()
   }, options)
-  const payment = workflow({
+  const payment = defineWorkflow({
     type: 'payment',
     actors: { pay },
     *run({ pay, allSettled }) {
@@ -174,4 +185,16 @@ test('a predicate in nonRetryable is refused', () => {
     () => paying({ retry: { nonRetryable: [() => true] } }),
     /found a function that is not a class/,
   )
+})
+
+test('an unknown replacement may be that of an inline step, so it is reported at the end, unless it is misspelled', async () => {
+  const logger = logged()
+  const replacing = (activities: object) =>
+    createTestRuntime({ actors: [order], logger, activities: activities as never })
+  await assert.rejects(replacing({ chargeCrad: nothing }), /replaces nothing/)
+  const runtime = await replacing({ wrapGift: nothing })
+runtime.calls('printLable')
+await runtime.stop()
+assert.match(logger.lines.join(), /did you mean 'printLabel'/)
+  assert.match(logger.lines.join(), /activities\.wrapGift has replaced nothing/)
 })

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyStateMachine, assign, emit, enqueueActions, setup } from 'xstate'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 
 interface Context {
@@ -70,7 +70,7 @@ const cases: [what: string, events: string[], expected: number[]][] = [
 ]
 
 const cartOf = (executor: 'compiled' | 'reference', unhandled: 'ignore' | 'refuse' = 'ignore') =>
-  defineActor({ machine: machine as AnyStateMachine as typeof machine, version: '1', executor, unhandled })
+  defineMachine({ machine: machine as AnyStateMachine as typeof machine, version: '1', executor, unhandled })
 
 for (const executor of ['compiled', 'reference'] as const)
   test(`in-place mutations give the same state live, restarted and replayed: ${executor}`, async () => {

@@ -7,7 +7,7 @@ import { digest } from '../../../../../actors/codec/digest.js'
 import { behavior } from '../../../../../actors/model/definition.js'
 import type { ActorLogic, StepContext, Stimulus } from '../../../../../actors/model/logic.js'
 import { machineLogic, referenceLogic } from '../../../../../machines/statechart/machine-logic.js'
-import { activity, workflow } from '../../../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../../../runtime/index.js'
 import { runs } from '../../../../support/effort.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
@@ -80,7 +80,7 @@ test('a machine with many children', () => {
 
 test('a workflow with many pending steps, events and calls', () => {
   const work = activity(async (_: { input: number }) => '')
-  const { logic } = workflow({
+  const { logic } = defineWorkflow({
     type: 'large',
     version: '1',
     types: { events: {} as { type: 'A' | 'B' | 'C' } },

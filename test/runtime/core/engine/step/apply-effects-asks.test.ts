@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { asks, defineActor } from '../../../../../runtime/index.js'
+import { asks, defineMachine } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import {
   assertRefolds,
@@ -12,7 +12,7 @@ import {
 } from '../../../../support/engine-fixture.js'
 import type { RecordedError } from '../../../../support/engine-worker.js'
 
-const counter = defineActor({
+const counter = defineMachine({
   machine: counterMachine,
   version: '1',
   create: () => ({ from: 100 }),
@@ -25,13 +25,13 @@ const counter = defineActor({
     fn: s => () => s.context.n,
   },
 })
-const closed = defineActor({
+const closed = defineMachine({
   machine: counterMachine,
   version: '1',
   type: 'closed',
   selectors: { n: s => s.context.n },
 })
-const strict = defineActor({
+const strict = defineMachine({
   machine: counterMachine,
   version: '1',
   type: 'strict',
@@ -68,7 +68,7 @@ function askerOf(type: string, selector: string, options?: { timeoutMs?: number 
       refused: {},
     },
   })
-  return defineActor({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 async function asked(type: string, selector: string, event: unknown, key: unknown = 'k') {
@@ -198,7 +198,7 @@ suite('circular asks', () => {
       },
     },
   })
-  const caller = defineActor({
+  const caller = defineMachine({
     machine,
     version: '1',
     create: () => undefined,

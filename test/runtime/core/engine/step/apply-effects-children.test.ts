@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, enqueueActions, sendParent, sendTo, setup, stopChild } from 'xstate'
-import { activity, defineActor } from '../../../../../runtime/index.js'
+import { activity, defineMachine } from '../../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
@@ -10,8 +10,10 @@ import {
   entriesAt,
   gate,
   historyOf,
+  suspendedBy,
 } from '../../../../support/engine-fixture.js'
 import type { RecordedError } from '../../../../support/engine-worker.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
 type KidEvent =
   | { type: 'TELL'; what: string }
@@ -133,10 +135,11 @@ const parentMachine = setup({
     over: { type: 'final' },
   },
 })
-const parent = defineActor({ machine: parentMachine, version: '1' })
+const parentUnder = perNames(names => names.defineMachine({ machine: parentMachine, version: '1' }))
+const parent = parentUnder(NEW_NAMES)
 
-async function raised(rt: VirtualTimeRuntime, name = 'ann') {
-  const p = rt.actor(parent, 'p')
+async function raised(rt: VirtualTimeRuntime, name = 'ann', names = NEW_NAMES) {
+  const p = rt.actor(parentUnder(names), 'p')
   await p.start({ name })
   await rt.advance(0)
   const tell = async (event: KidEvent) => {
@@ -149,7 +152,7 @@ async function raised(rt: VirtualTimeRuntime, name = 'ann') {
 
 for (const commitCommandsMax of [512, 1])
   suite(`an invoked machine, in batches of ${commitCommandsMax}`, () => {
-    const fixture = () => engineFixture([parent], { commitCommandsMax })
+    const fixture = (names = NEW_NAMES) => engineFixture([parentUnder(names)], { commitCommandsMax })
 
     test('exchanges messages with its parent, ends with an output, and has its own history', async () => {
       await using rt = await fixture()
@@ -216,14 +219,19 @@ for (const commitCommandsMax of [512, 1])
       assertRefolds(rt)
     })
 
-    test('that throws while it starts is an error in its parent', async () => {
-      await using rt = await fixture()
-      const { p } = await raised(rt, 'startFailed')
-      const { value, context } = (await p.getSnapshot())!
-      assert.deepEqual([value, context.error?.message], ['sad', 'never was'])
-      assert.equal(entriesAt(rt, 'parent/p/kid').length, 0)
-      assertRefolds(rt)
-    })
+    for (const names of BOTH_NAMES)
+      test(`that throws while it starts ${names.isDeprecated ? 'is an error in' : 'suspends'} its parent (${names.label})`, async () => {
+        await using rt = await fixture(names)
+        const { p } = await raised(rt, 'startFailed', names)
+        const { value, context } = (await p.getSnapshot())!
+        assert.deepEqual(
+          [value, context.error?.message],
+          names.isDeprecated ? ['sad', 'never was'] : ['raising', undefined],
+        )
+        assert.equal(suspendedBy(rt, p.id), names.isDeprecated ? undefined : 'never was')
+        assert.equal(entriesAt(rt, 'parent/p/kid').length, 0)
+        assertRefolds(rt)
+      })
 
     test('stops when its root is terminated', async () => {
       await using rt = await fixture()
@@ -292,7 +300,7 @@ suite('children of children', () => {
       onDone: { actions: assign({ output: ({ event }) => event.output }) },
     },
   })
-  const definition = defineActor({ machine: top, version: '1' })
+  const definition = defineMachine({ machine: top, version: '1' })
 
   test('survive a crash and pass their outputs up', async () => {
     await using rt = await engineFixture([definition])
@@ -348,7 +356,7 @@ test('onSnapshot receives each state of a child', async () => {
       },
     },
   })
-  const watcher = defineActor({ machine, version: '1' })
+  const watcher = defineMachine({ machine, version: '1' })
   await using rt = await engineFixture([watcher])
   const w = rt.actor(watcher, 'w')
   await w.start(undefined)

@@ -5,11 +5,11 @@ import { assign, createMachine } from 'xstate'
 import { z } from 'zod'
 import {
   activity,
-  defineActor,
+  defineMachine,
+  defineWorkflow,
   each,
   type PerdureError,
   starts,
-  workflow,
 } from '../../../../../runtime/index.js'
 import { runtimeFor } from '../../../../support/retry-fixture.js'
 
@@ -18,7 +18,7 @@ function tree(t: TestContext) {
   const note = activity<void, { name: string; reason: string | undefined }>(async ({ input }) => {
     notes[input.name] = input.reason
   })
-  const part = workflow({
+  const part = defineWorkflow({
     type: 'part',
     version: '1',
     types: { events: {} as { type: 'FINISH' | 'CLEAN' } },
@@ -32,7 +32,7 @@ function tree(t: TestContext) {
       }
     },
   })
-  const machine = defineActor({
+  const machine = defineMachine({
     cancelEvent: reason => ({ type: 'QUIT', reason }),
     machine: createMachine({
       id: 'machine',
@@ -44,7 +44,7 @@ function tree(t: TestContext) {
       },
     }),
   })
-  const root = workflow({
+  const root = defineWorkflow({
     type: 'root',
     version: '1',
     actors: { part, parts: each(part), started: starts(part), machine: starts(machine) },
@@ -57,7 +57,7 @@ function tree(t: TestContext) {
       ])
     },
   })
-  const racer = workflow({
+  const racer = defineWorkflow({
     type: 'racer',
     version: '1',
     actors: { part },
@@ -144,7 +144,7 @@ test('the first reason lasts through a crash, and a workflow that is not cancell
 
 test('a cancelEvent has the reason only if its function puts it there', async t => {
   const events = { STOP: z.strictObject({ why: z.string().optional() }) }
-  const plain = workflow({
+  const plain = defineWorkflow({
     type: 'plain',
     events,
     cancelEvent: { type: 'STOP' },
@@ -152,7 +152,7 @@ test('a cancelEvent has the reason only if its function puts it there', async t 
       return yield* receive('STOP')
     },
   })
-  const asking = workflow({
+  const asking = defineWorkflow({
     type: 'asking',
     events,
     cancelEvent: why => ({ type: 'STOP', why }),
@@ -169,7 +169,7 @@ test('a cancelEvent has the reason only if its function puts it there', async t 
   }
   assert.deepEqual(outputs, [{ type: 'STOP' }, { type: 'STOP', why: 'sold out' }])
   assert.throws(
-    () => defineActor({ machine: createMachine({ id: 'm' }), cancelEvent: (() => {}) as never }),
+    () => defineMachine({ machine: createMachine({ id: 'm' }), cancelEvent: (() => {}) as never }),
     /cancelEvent: expected an event with a type/,
   )
 })

@@ -8,7 +8,7 @@ import {
   asks,
   each,
 } from '../../../../../machines/index.js'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { assertRefolds, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
 
@@ -53,7 +53,7 @@ function fan(many: object) {
       left: {},
     },
   })
-  return defineActor({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 const hang = () => new Promise<never>(() => {})
@@ -211,7 +211,7 @@ suite('each', () => {
 })
 
 test('each over asks returns replies and errors in input order, with concurrency 3', async () => {
-  const counter = defineActor({
+  const counter = defineMachine({
     machine: counterMachine,
     version: '1',
     create: key => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, sendTo, setup } from 'xstate'
-import { activity, defineActor, each, workflow } from '../../../../../runtime/index.js'
+import { activity, defineMachine, defineWorkflow, each } from '../../../../../runtime/index.js'
 import {
   assertRefolds,
   deadLetters,
@@ -43,7 +43,7 @@ suite('reset', () => {
   })
 
   test('an ended actor that is reset does not expire', async () => {
-    const expiring = defineActor({ machine: order.machine, version: '1', retainMs: 60_000 })
+    const expiring = defineMachine({ machine: order.machine, version: '1', retainMs: 60_000 })
     await using rt = await engineFixture([expiring])
     const o = rt.actor(expiring, 'o')
     await o.start({ euros: 9 })
@@ -75,7 +75,7 @@ suite('reset', () => {
       if (input === 2 && signals.push(signal)) await slow.opened
       return input * 2
     })
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       types: { events: {} as { type: 'GO' } },
@@ -144,7 +144,7 @@ suite('fork', () => {
       context: ({ input }) => ({ count: input }),
       on: { POKE: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
     })
-    const list = defineActor({
+    const list = defineMachine({
       version: '1',
       machine: setup({
         types: { context: {} as { items: ActorRefFrom<typeof item>[] } },
@@ -165,7 +165,7 @@ suite('fork', () => {
     await using rt = await engineFixture([list])
     const [original, copy] = [rt.actor(list, 'a'), rt.actor(list, 'b')]
     const countOf = async (of: typeof copy) =>
-      (await of.child(defineActor({ machine: item }), 'x:2-0').getSnapshot())?.context.count
+      (await of.child(defineMachine({ machine: item }), 'x:2-0').getSnapshot())?.context.count
     await original.start(undefined)
     await original.send({ type: 'ADD' })
     await original.fork('b', { rerun: true })

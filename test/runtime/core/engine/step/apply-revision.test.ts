@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { createMachine, setup } from 'xstate'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../../../../runtime/core/engine/verify/verify.js'
-import { activity, defineActor, workflow } from '../../../../../runtime/index.js'
+import { activity, defineMachine, defineStore, defineWorkflow } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, deadLetters, engineFixture, gate } from '../../../../support/engine-fixture.js'
 import { HOUR, machineV2, orderV2 as order, startOld } from '../../../../support/versioned-orders.js'
@@ -23,7 +23,7 @@ suite('upgrade', () => {
     await rt.advance(4 * HOUR)
     const ended = await o.getSnapshot()
     assert.deepEqual([ended?.value, ended?.context.isReminded], ['cancelled', true])
-    const withoutOld = new Bindings([defineActor({ machine: machineV2, version: '2' })])
+    const withoutOld = new Bindings([defineMachine({ machine: machineV2, version: '2' })])
     assert.deepEqual(
       verifyJournal(rt.engine.shard.journal, withoutOld, rt.engine.service.limits).differences,
       [],
@@ -62,7 +62,7 @@ suite('upgrade', () => {
       types: { input: {} as string },
       actors: { mail: activity(async () => 1), audit: activity(async () => 2), watch: createMachine({}) },
     })
-    const v1 = defineActor({
+    const v1 = defineMachine({
       version: '1',
       machine: base.createMachine({
         id: 'm',
@@ -70,7 +70,7 @@ suite('upgrade', () => {
         states: { a: { invoke: [{ src: 'mail' }, { id: 'watch', src: 'watch' }] } },
       }),
     })
-    const v2 = defineActor({
+    const v2 = defineMachine({
       version: '2',
       previous: [v1],
       machine: base.createMachine({
@@ -98,12 +98,12 @@ suite('upgrade', () => {
   })
 
   test('a store gets the new context', async () => {
-    const v1 = defineActor({
+    const v1 = defineStore({
       type: 's',
       version: '1',
       store: { context: { n: 3 }, on: { ADD: context => context } },
     })
-    const v2 = defineActor({
+    const v2 = defineStore({
       type: 's',
       version: '2',
       previous: [v1],
@@ -120,7 +120,7 @@ suite('upgrade', () => {
   test('a workflow restarts once no activity runs, and keeps its unreceived events', async () => {
     const billed = gate()
     const common = { type: 'plan', types: { events: {} as { type: 'NOTE'; text: string } } }
-    const v1 = workflow({
+    const v1 = defineWorkflow({
       ...common,
       version: '1',
       context: { months: 0 },
@@ -131,7 +131,7 @@ suite('upgrade', () => {
         yield* sleep(HOUR)
       },
     })
-    const v2 = workflow({
+    const v2 = defineWorkflow({
       ...common,
       version: '2',
       previous: [v1],
@@ -167,7 +167,8 @@ suite('reopen', () => {
     await using rt = await engineFixture([order])
     const o = rt.actor(order, 'o')
     await startOld(rt, 'order/o', { euros: 9 })
-    assert.equal((await o.start({ cents: 1 })).created, false)
+    await assert.rejects(o.start({ cents: 1 }), { code: 'AlreadyExists' })
+    assert.equal((await o.start({ euros: 9 } as never)).created, false)
     await o.send({ type: 'CANCEL' })
     const { created, snapshot } = await o.start({ cents: 2 }, { id: 'second' })
     assert.deepEqual([created, snapshot.version, snapshot.seq], [true, '2', 3])
@@ -180,7 +181,7 @@ suite('reopen', () => {
   })
 
   test("with 'failed' a key is free after an error, but not after success", async () => {
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       reopen: 'failed',

@@ -7,7 +7,13 @@ import type { Command } from '../../../../../actors/model/command.js'
 import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { type ActivityArguments, activity, defineActor, workflow } from '../../../../../runtime/index.js'
+import {
+  type ActivityArguments,
+  activity,
+  defineStore,
+  defineWorkflow,
+  workflow,
+} from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture, gate } from '../../../../support/engine-fixture.js'
 import { HOUR, startOld } from '../../../../support/versioned-orders.js'
 
@@ -19,7 +25,7 @@ suite('an upgrade without migrate', () => {
       actors: { charge, ship: activity(() => shipped) },
       types: { events: {} as { type: 'RATE' | 'SKIP' } },
     }
-    const v1 = workflow({
+    const v1 = defineWorkflow({
       ...shared,
       version: '1',
       *run({ charge, ship, receive }, cents: number) {
@@ -33,7 +39,7 @@ suite('an upgrade without migrate', () => {
 
   test('repeats no step, and the call in progress continues', async () => {
     const shipped = gate()
-    const v2 = workflow({
+    const v2 = defineWorkflow({
       ...orders(shipped.opened),
       context: { receipt: '' },
       *run({ charge, ship, context }, cents: number) {
@@ -55,7 +61,7 @@ suite('an upgrade without migrate', () => {
   })
 
   test('is refused, and changes nothing, if a step, an input or a time-out differs', async () => {
-    const v2 = workflow({
+    const v2 = defineWorkflow({
       ...orders(),
       changedInput: 'warn',
       *run({ charge, ship, receive, sleep }, cents: number) {
@@ -86,7 +92,7 @@ suite('an upgrade without migrate', () => {
 
   test('keeps what a fork has from its original', async () => {
     const version = (name: string, previous: readonly never[] = []) =>
-      workflow({
+      defineWorkflow({
         type: 'order',
         version: name,
         previous,
@@ -111,7 +117,7 @@ suite('an upgrade without migrate', () => {
   test('waits for a call in progress that the new version runs in another way', async () => {
     const shipped = gate()
     const options = orders(shipped.opened)
-    const v2 = workflow({
+    const v2 = defineWorkflow({
       ...options,
       actors: { ...options.actors, ship: activity(async () => {}, { once: true }) },
       *run({ charge, ship, receive }, cents: number) {
@@ -131,7 +137,7 @@ suite('an upgrade without migrate', () => {
 
   test('keeps the due time of a sleep, and the running child', async () => {
     const child = (text: string) =>
-      workflow({
+      defineWorkflow({
         type: 'child',
         *run({ sleep }) {
           yield* sleep(2 * HOUR)
@@ -139,7 +145,7 @@ suite('an upgrade without migrate', () => {
         },
       })
     const version = (name: string, sleepMs: number, previous: readonly never[] = []) =>
-      workflow({
+      defineWorkflow({
         type: 'parent',
         version: name,
         previous,
@@ -164,7 +170,7 @@ for (const migrate of [undefined, () => undefined])
   suite(`the schemas in an upgrade ${migrate ? 'with' : 'without'} migrate`, () => {
     function bills(oldPay: z.ZodType, newPay: z.ZodType) {
       const version = (name: string, PAY: z.ZodType, previous: readonly never[] = []) =>
-        workflow({
+        defineWorkflow({
           type: 'bill',
           version: name,
           previous,
@@ -237,7 +243,7 @@ for (const migrate of [undefined, () => undefined])
   })
 
 test('a replay gives the new code the input and the received events as its schemas return them', async () => {
-  const v1 = workflow({
+  const v1 = defineWorkflow({
     type: 'bill',
     version: '1',
     events: { PAY: z.object({ cents: z.number() }) },
@@ -246,7 +252,7 @@ test('a replay gives the new code the input and the received events as its schem
       yield* sleep(HOUR)
     },
   })
-  const v2 = workflow({
+  const v2 = defineWorkflow({
     type: 'bill',
     version: '2',
     previous: [v1],
@@ -274,8 +280,8 @@ test('a delayed event of a store passes the new schema too', async () => {
     context: { last: {} },
     on: { PAY: (_: object, last: object) => ({ last }) },
   }
-  const v1 = defineActor({ type: 'till', version: '1', store })
-  const v2 = defineActor({
+  const v1 = defineStore({ type: 'till', version: '1', store })
+  const v2 = defineStore({
     type: 'till',
     version: '2',
     previous: [v1],

@@ -10,11 +10,11 @@ import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { builtInDefinitions } from '../../../../../runtime/features/built-in.js'
 import {
   calls,
-  defineActor,
   defineClass,
+  defineMachine,
+  defineWorkflow,
   each,
   type PerdureError,
-  workflow,
 } from '../../../../../runtime/index.js'
 import { deadLetters } from '../../../../support/engine-fixture.js'
 import { Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
@@ -32,7 +32,7 @@ const events = {
 function shop(t: TestContext, ownLimits = {}, ofStock: { reopen?: 'ended'; retainMs?: number } = {}) {
   const outside = new Outside()
   /** Holds each `TAKE` until `GO` says what becomes of it. */
-  const stock = workflow({
+  const stock = defineWorkflow({
     type: 'stock',
     version: '1',
     events,
@@ -52,7 +52,7 @@ function shop(t: TestContext, ownLimits = {}, ofStock: { reopen?: 'ended'; retai
         context.taken += event.count
         const { how } = yield* receive('GO')
         if (how === 'return') return
-        if (how === 'throw') throw new RangeError('it broke')
+        if (how === 'throw') throw Object.assign(new Error('it broke'), { name: 'StockError' })
         if (how === 'restart') yield* continueAsNew()
         if (how === 'reject') reject(event, Object.assign(new Error('sold out'), { code: 'SoldOut' }))
         if (how === 'act') yield* act('pick')
@@ -60,7 +60,7 @@ function shop(t: TestContext, ownLimits = {}, ofStock: { reopen?: 'ended'; retai
       }
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { events: {} as { type: 'PAY' } },
@@ -77,7 +77,7 @@ function shop(t: TestContext, ownLimits = {}, ofStock: { reopen?: 'ended'; retai
       return taken satisfies number
     },
   })
-  const hasty = workflow({
+  const hasty = defineWorkflow({
     type: 'hasty',
     version: '1',
     actors: { callStock: calls(stock, { timeoutMs: '1h' }), callAll: each(calls(stock), { concurrency: 2 }) },
@@ -120,7 +120,7 @@ type Shop = ReturnType<typeof shop>
 const ENDINGS: readonly [string, (shop: Shop) => Promise<unknown>, RegExp, details: object][] = [
   ['rejects it', ({ go }) => go('reject'), /sold out/, { rejected: true, reason: 'sold out' }],
   ['returns', ({ go }) => go('return'), /without replying/, { status: 'done' }],
-  ['fails', ({ go }) => go('throw'), /RangeError: it broke/, { status: 'error' }],
+  ['fails', ({ go }) => go('throw'), /StockError: it broke/, { status: 'error' }],
   ['continues as new', ({ go }) => go('restart'), /continued as new/, { status: 'active' }],
   [
     'is cancelled',
@@ -278,7 +278,7 @@ for (const when of ['is pending', 'is rejected'])
 
 test('a retry resumes a caller although one of its calls had an invalid key', async t => {
   const { stock } = shop(t)
-  const caller = workflow({
+  const caller = defineWorkflow({
     type: 'caller',
     version: '1',
     actors: { callStock: calls(stock) },
@@ -305,7 +305,7 @@ test('a client gets the error that ended the called workflow in its class', asyn
     encode: error => error.status,
     decode: (status: number) => new Declined(status),
   })
-  const till = workflow({
+  const till = defineWorkflow({
     type: 'till',
     version: '1',
     types: { events: {} as { type: 'PAY' } },
@@ -321,7 +321,7 @@ test('a client gets the error that ended the called workflow in its class', asyn
 
 test('a repeated call does not reopen the workflow that has replied to it', async t => {
   const outside = new Outside()
-  const payment = workflow({
+  const payment = defineWorkflow({
     type: 'payment',
     reopen: 'ended',
     types: { events: {} as { type: 'STATUS' } },
@@ -331,7 +331,7 @@ test('a repeated call does not reopen the workflow that has replied to it', asyn
       reply(yield* receive('STATUS'), result)
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     actors: { callPayment: calls(payment), act: outside.activity() },
     *run({ callPayment, act, all }) {
@@ -379,14 +379,14 @@ test('beside older members a call waits, and a batch that cancels is refused', t
 })
 
 test('a machine invokes a call that starts its workflow, and mistakes are named', async t => {
-  const greeter = workflow({
+  const greeter = defineWorkflow({
     type: 'greeter',
     types: { events: {} as { type: 'HELLO' } },
     *run({ receive, reply }, name: string) {
       reply(yield* receive('HELLO'), `hello ${name}`)
     },
   })
-  const guest = defineActor({
+  const guest = defineMachine({
     machine: setup({ types: { input: {} as object }, actors: { greet: calls(greeter) } }).createMachine({
       id: 'guest',
       context: ({ input }) => input,
@@ -411,6 +411,6 @@ test('a machine invokes a call that starts its workflow, and mistakes are named'
   assert.equal((await causeOf(outputOf('a', {}))).code, 'NotFound')
   assert.match((await causeOf(outputOf('b', { input: 'ann' }))).message, /use 'start'/)
   await outputOf('c', { start: 'ann' })
-  assert.throws(() => calls(defineActor({ machine: createMachine({ id: 'm' }) })), /'m' is no workflow/)
+  assert.throws(() => calls(defineMachine({ machine: createMachine({ id: 'm' }) })), /'m' is no workflow/)
   assert.throws(() => calls(greeter, 'HELLO' as never), /expected options/)
 })

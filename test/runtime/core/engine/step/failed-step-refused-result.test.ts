@@ -2,21 +2,25 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineActor, each, workflow } from '../../../../../runtime/index.js'
+import { activity, asks, defineWorkflow, each, workflow } from '../../../../../runtime/index.js'
 import {
   assertRefolds,
   crashFor,
   deadLetters,
   engineFixture,
   historyOf,
+  suspendedBy,
 } from '../../../../support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
-const counter = defineActor({
-  type: 'counter',
-  machine: setup({}).createMachine({ on: { ADD: {} } }),
-  create: () => undefined,
-  selectors: { text: () => 'not { json' },
-})
+const counterUnder = perNames(names =>
+  names.defineMachine({
+    type: 'counter',
+    machine: setup({}).createMachine({ on: { ADD: {} } }),
+    create: () => undefined,
+    selectors: { text: () => 'not { json' },
+  }),
+)
 
 const actors = {
   activity: activity<string, unknown>(async () => 'not { json'),
@@ -38,7 +42,12 @@ interface Seen {
 }
 
 /** A machine that stays in `asking` until the result arrives, and passes it to `read`, which fails. */
-function readerOf(src: keyof typeof actors, read: (output: unknown) => unknown, onError?: object) {
+function readerOf(
+  src: keyof typeof actors,
+  read: (output: unknown) => unknown,
+  onError?: object,
+  names = NEW_NAMES,
+) {
   const machine = setup({
     types: { context: {} as { answer?: unknown; error?: Seen } },
     actors: { source: actors[src] as typeof actors.activity },
@@ -59,7 +68,7 @@ function readerOf(src: keyof typeof actors, read: (output: unknown) => unknown, 
       failed: {},
     },
   })
-  return defineActor({ machine, version: '1' })
+  return names.defineMachine({ machine, version: '1' })
 }
 
 const asJson = (output: unknown) => JSON.parse(String(output)) as unknown
@@ -68,10 +77,14 @@ const toFailed = {
   actions: assign({ error: ({ event }: never) => (event as { error: Seen }).error }),
 }
 
-async function fixture(reader: ReturnType<typeof readerOf>) {
+async function fixture(reader: ReturnType<typeof readerOf>, names = NEW_NAMES) {
   const logged: string[] = []
   const note = (facts: object, message: string) => void logged.push(`${message} ${JSON.stringify(facts)}`)
-  const rt = await engineFixture([reader, counter], { stateBytesMax: 20_000 }, { warn: note, error: note })
+  const rt = await engineFixture(
+    [reader, counterUnder(names)],
+    { stateBytesMax: 20_000 },
+    { warn: note, error: note },
+  )
   const one = rt.actor(reader, 'r')
   await one.start(undefined)
   await rt.advance(60_000)
@@ -80,8 +93,11 @@ async function fixture(reader: ReturnType<typeof readerOf>) {
 
 suite('a result on which the step throws', () => {
   for (const src of Object.keys(actors) as (keyof typeof actors)[])
-    test(`ends the invocation in its onError: ${src}`, async () => {
-      const { rt, one, logged } = await fixture(readerOf(src, asJson, toFailed))
+    test(`ends the invocation in its onError: ${src} (deprecated names)`, async () => {
+      const { rt, one, logged } = await fixture(
+        readerOf(src, asJson, toFailed, DEPRECATED_NAMES),
+        DEPRECATED_NAMES,
+      )
       const { value, context } = (await one.getSnapshot())!
       assert.equal(value, 'failed')
       assert.deepEqual([context.error?.name, context.error?.code], ['SyntaxError', 'StepFailed'])
@@ -111,8 +127,11 @@ suite('a result on which the step throws', () => {
     'its onError makes the state too large': { actions: assign({ answer: 'x'.repeat(30_000) }) },
   }
   for (const [what, onError] of Object.entries(endings))
-    test(`rejects waiting callers with StepFailed if ${what}`, async () => {
-      const { rt, one, logged } = await fixture(readerOf('activity', asJson, onError))
+    test(`rejects waiting callers with StepFailed if ${what} (deprecated names)`, async () => {
+      const { rt, one, logged } = await fixture(
+        readerOf('activity', asJson, onError, DEPRECATED_NAMES),
+        DEPRECATED_NAMES,
+      )
       for (const wait of [one.output(), one.waitFor('read')])
         await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /JSON|its state/ })
       assert.equal((await one.getSnapshot())?.status, 'error')
@@ -122,7 +141,7 @@ suite('a result on which the step throws', () => {
     })
 })
 
-test('a workflow with a bug keeps its result as a dead letter until the code is fixed', async () => {
+test('a workflow with a bug keeps its result as a dead letter until the code is fixed (deprecated names)', async () => {
   let isFixed = false
   const careless = workflow({
     type: 'careless',
@@ -147,7 +166,7 @@ test('a workflow with a bug keeps its result as a dead letter until the code is 
 })
 
 test('an actor whose state has no space for an error still ends with that error', async () => {
-  const full = workflow({
+  const full = defineWorkflow({
     type: 'full',
     version: '1',
     actors: { work: actors.activity },
@@ -173,6 +192,20 @@ test('an actor whose state has no space for an error still ends with that error'
 })
 
 /** Log lines about single failures, without the periodic count of dead letters. */
+for (const src of ['activity', 'ask', 'each', 'child'] as const)
+  test(`a result that a machine throws on is held, and applied once the code is fixed: ${src}`, async t => {
+    let read = asJson
+    const { rt, one } = await fixture(readerOf(src, output => read(output), toFailed))
+    t.after(() => rt.stop())
+    assert.deepEqual([(await one.getSnapshot())?.value, deadLetters(rt)], ['asking', []])
+    assert.match(suspendedBy(rt, one.id) ?? '', /JSON/)
+    read = output => JSON.stringify(output)
+    await crashFor(rt, 60_000)
+    await rt.advance(0)
+    assert.match(String((await one.waitFor('read')).context.answer), /not \{ json/)
+    assertRefolds(rt)
+  })
+
 function failuresIn(logged: readonly string[]): number {
   return logged.filter(line => line.startsWith("an actor's code failed")).length
 }

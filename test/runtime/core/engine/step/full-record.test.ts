@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, ref, type Step, workflow } from '../../../../../runtime/index.js'
+import { activity, defineWorkflow, ref, type Step } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
@@ -19,7 +19,7 @@ async function filled(
   how: 'results' | 'timers' | 'events' | 'clean-up' | 'endless clean-up',
 ) {
   const unlocked: number[] = []
-  const exporter = workflow({
+  const exporter = defineWorkflow({
     type: 'export',
     types: { events: {} as { type: 'PAGE' | 'OTHER'; page: string } },
     actors: {
@@ -71,7 +71,7 @@ for (const [how, pages] of [
 
 test('a task that is in its finally block when the record fills finishes that block', async () => {
   let unlocks = 0
-  const exporter = workflow({
+  const exporter = defineWorkflow({
     type: 'export',
     actors: { load: activity(async () => PAGE.repeat(7)), unlock: activity(async () => void unlocks++) },
     *run({ load, unlock, begin, sleep }) {
@@ -118,7 +118,7 @@ test('a workflow whose mailbox has filled its record to the last byte can be can
 
 test('a workflow whose mailbox has filled its state can be canceled', async () => {
   let unlocks = 0
-  const holder = workflow({
+  const holder = defineWorkflow({
     type: 'holder',
     types: { events: {} as { type: 'OTHER'; page: string } },
     actors: { unlock: activity(async () => void unlocks++) },
@@ -154,7 +154,7 @@ for (const [stop, by, status] of [
 ] as const)
   test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it`, async () => {
     const done: string[] = []
-    const exporter = workflow({
+    const exporter = defineWorkflow({
       type: 'export',
       actors: {
         load: activity(async (_: { input: string }) => PAGE),
@@ -177,7 +177,7 @@ for (const [stop, by, status] of [
         }
       },
     })
-    const lock = workflow({
+    const lock = defineWorkflow({
       type: 'lock',
       types: { events: {} as { type: 'UNLOCK' } },
       *run({ receive }) {
@@ -222,7 +222,7 @@ async function flooded(
   restartsAfter = Number.POSITIVE_INFINITY,
 ) {
   let unlocks = 0
-  const collector = workflow({
+  const collector = defineWorkflow({
     type: 'collector',
     types: { events: {} as { type: 'PAGE'; page: string } },
     actors: { load: activity(async () => PAGE), unlock: activity(async () => void unlocks++) },
@@ -236,7 +236,7 @@ async function flooded(
       }
     },
   })
-  const source = workflow({
+  const source = defineWorkflow({
     type: 'source',
     *run({ sendTo, sleep }) {
       for (let sent = 0; sent < events; sent++) sendTo(ref('collector', 'c'), { type: 'PAGE', page })
@@ -266,7 +266,7 @@ for (const [room, length, expected] of [
   ['nowhere', 40_000, /its record has \d+ bytes/],
 ] as const)
   test(`a parent does not wait forever if a child that cleans up has room for its successor ${room}`, async t => {
-    const child = workflow({
+    const child = defineWorkflow({
       type: 'part',
       *run({ sleep }, text: string) {
         try {
@@ -277,7 +277,7 @@ for (const [room, length, expected] of [
         }
       },
     })
-    const parent = workflow({
+    const parent = defineWorkflow({
       type: 'whole',
       actors: { child },
       *run({ child, race, sleep, continueAsNew }, isFirst: boolean) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import { starts, workflow } from '../../../../../runtime/index.js'
+import { defineWorkflow, starts } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
 
@@ -10,7 +10,7 @@ const note = { type: 'NOTE', text: 'held' } as const
 
 /** A failed actor that holds `note` under the id `n-1`. */
 async function holding(t: TestContext, isValid: () => boolean | Promise<boolean>) {
-  const notes = workflow({
+  const notes = defineWorkflow({
     type: 'notes',
     version: '1',
     reopen: 'failed',
@@ -78,7 +78,7 @@ test('one that is refused, and then repeated by its sender, is not applied again
 
 test('an actor that is resumed with its starter gets them too', async t => {
   const outside = new Outside()
-  const started = workflow({
+  const started = defineWorkflow({
     type: 'started',
     version: '1',
     actors: { act: outside.activity() },
@@ -88,7 +88,7 @@ test('an actor that is resumed with its starter gets them too', async t => {
       return (yield* receive('NOTE', { timeoutMs: 0 }))?.text
     },
   })
-  const starter = workflow({
+  const starter = defineWorkflow({
     type: 'starter',
     version: '1',
     actors: { start: starts(started) },

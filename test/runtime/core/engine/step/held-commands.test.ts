@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
 import { QuarantinedError } from '../../../../../actors/errors/errors.js'
-import { activity, asks, defineActor, ref } from '../../../../../runtime/index.js'
+import { activity, asks, defineMachine, ref } from '../../../../../runtime/index.js'
 import {
   assertRefolds,
   crashFor,
@@ -21,7 +21,7 @@ function fixtureOf(work: (call: { attempt: number }) => Promise<string>, once = 
     context: { n: 0 },
     on: { TOLD: { actions: assign({ n: ({ event }) => event.n }) } },
   })
-  const till = defineActor({
+  const till = defineMachine({
     machine: setup({
       types: {
         context: {} as { log: readonly unknown[] },
@@ -71,7 +71,7 @@ function fixtureOf(work: (call: { attempt: number }) => Promise<string>, once = 
 
 /** An actor that sends events and asks to the till. */
 function tellerOf() {
-  return defineActor({
+  return defineMachine({
     machine: setup({
       types: {
         context: {} as { heard: unknown },

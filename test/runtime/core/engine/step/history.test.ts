@@ -12,7 +12,7 @@ import { withStartVersion } from '../../../../../runtime/core/engine/step/legacy
 import { verifyJournal } from '../../../../../runtime/core/engine/verify/verify.js'
 import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
 import { EmbeddedRuntime } from '../../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { type AnyDefinition, defineActor } from '../../../../../runtime/index.js'
+import { type AnyDefinition, defineMachine } from '../../../../../runtime/index.js'
 import { listeningLogger } from '../../../../support/engine-fixture.js'
 import { MemoryJournal } from '../../../../support/memory-journal.js'
 
@@ -36,8 +36,8 @@ const counting = (from: number, step: number) =>
       },
     },
   })
-const first = defineActor({ machine: counting(0, 1), version: '1', create: () => undefined })
-const second = defineActor({
+const first = defineMachine({ machine: counting(0, 1), version: '1', create: () => undefined })
+const second = defineMachine({
   machine: counting(1_000, 10),
   version: '2',
   previous: [first],

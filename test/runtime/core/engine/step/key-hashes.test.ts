@@ -10,11 +10,12 @@ import { idempotencyKeyOf } from '../../../../../runtime/core/engine/step/attemp
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { replay } from '../../../../../runtime/core/engine/step/history.js'
 import type { StepResult } from '../../../../../runtime/core/engine/step/step-result.js'
-import { activity, createWorker, workflow } from '../../../../../runtime/index.js'
+import { activity, createWorker, defineWorkflow } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { BackupFixture, report } from '../../../../support/bank.js'
+import { BOTH_NAMES } from '../../../../support/names.js'
 import { until } from '../../../../support/until.js'
-import { keysOf, pay, signingWallet, wallet } from '../../../../support/wallet.js'
+import { keysOf, pay, signingWallet, wallet, walletUnder } from '../../../../support/wallet.js'
 
 test('after a restore a call gets a used key only if it is the same call', async t => {
   const fixture = await BackupFixture.open(t, [wallet])
@@ -46,15 +47,19 @@ test('each item has a key of its own, which does not depend on the other items',
   assert.equal(new Set([...before, ...after]).size, many.length + 2)
 })
 
-test('two data directories share no key, and two test runtimes give the same', async t => {
-  const fixture = await BackupFixture.open(t, [wallet])
-  const [one] = await keysOf(await fixture.start('one'), 'pay', 'ann')
-  assert.notEqual((await keysOf(await fixture.start('other'), 'pay', 'ann'))[0], one)
-  assert.match(one!, /^wallet\/w:1\.1\.\d{15}$/)
-  await using first = await createTestRuntime({ actors: [wallet] })
-  await using second = await createTestRuntime({ actors: [wallet] })
-  assert.deepEqual(await keysOf(first, 'pay', 'ann'), await keysOf(second, 'pay', 'ann'))
-})
+for (const names of BOTH_NAMES)
+  test(`two data directories share no key, and two test runtimes give the same (${names.label})`, async t => {
+    const actors = [walletUnder(names)]
+    const keyIn = async (client: Parameters<typeof keysOf>[0]) =>
+      (await keysOf(client, 'pay', 'ann', 'w', names))[0]!
+    const fixture = await BackupFixture.open(t, actors)
+    const one = await keyIn(await fixture.start('one'))
+    assert.notEqual(await keyIn(await fixture.start('other')), one)
+    assert.match(one, names.isDeprecated ? /^wallet\/w:1\.1\.\d{15}$/ : /^wallet\/w:1\.\d{15}\.\d{15}$/)
+    await using first = await createTestRuntime({ actors })
+    await using second = await createTestRuntime({ actors })
+    assert.equal(await keyIn(first), await keyIn(second))
+  })
 
 test('a call keeps its key from the runtime to a worker, through a restore', async t => {
   const keys: string[] = []
@@ -67,7 +72,7 @@ test('a call keeps its key from the runtime to a worker, through a restore', asy
       { queue: 'mail' },
     )
   const actors = { mail: mailWith(() => new Promise(() => {})) }
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     version: '1',
     actors,
@@ -112,7 +117,7 @@ test('after a restore a token does not complete another call at the same positio
 
 const paying = (cents: number) =>
   new Bindings([
-    workflow({
+    defineWorkflow({
       type: 'order',
       version: '1',
       actors: { pay },

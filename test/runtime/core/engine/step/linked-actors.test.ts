@@ -6,14 +6,21 @@ import { behavior } from '../../../../../actors/model/definition.js'
 import { itemsOf } from '../../../../../actors/util/shared-list.js'
 import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { activity, defineActor, each, type Start, starts, workflow } from '../../../../../runtime/index.js'
+import {
+  activity,
+  defineMachine,
+  defineWorkflow,
+  each,
+  type Start,
+  starts,
+} from '../../../../../runtime/index.js'
 import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../../support/engine-fixture.js'
 
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)
 
 /** Waits for GO, and runs a compensation if it fails or is cancelled. */
-const shipment = workflow({
+const shipment = defineWorkflow({
   type: 'shipment',
   version: '7',
   actors: { undo },
@@ -36,7 +43,7 @@ const shipment = workflow({
 
 type Cancel = NonNullable<Start<unknown>['cancel']>
 
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { ship: starts(shipment) },
@@ -64,7 +71,7 @@ async function fixture(cancel: Cancel = 'wait') {
   return { runtime, parent, child: runtime.actor(shipment, 'o-s') }
 }
 
-const box = defineActor({
+const box = defineMachine({
   version: '1',
   cancelEvent: { type: 'CLOSE' },
   machine: setup({
@@ -86,7 +93,7 @@ const box = defineActor({
   }),
 })
 
-const machineOrder = defineActor({
+const machineOrder = defineMachine({
   version: '1',
   machine: setup({
     types: { context: {} as { sizes: unknown; error?: string }, events: {} as { type: 'LEAVE' } },

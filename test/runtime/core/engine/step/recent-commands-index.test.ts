@@ -11,18 +11,20 @@ import { RemoteService } from '../../../../../runtime/api/remote/remote-service.
 import { commitOperation } from '../../../../../runtime/core/shard/offline-operations.js'
 import { mintCommandId, mintLocalCommandId } from '../../../../../runtime/core/util/command-id.js'
 import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
-import { defineActor, workflow } from '../../../../../runtime/index.js'
+import { defineStore, defineWorkflow } from '../../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { assertRefolds, engineFixture, listeningLogger } from '../../../../support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 import { filesWith } from '../../../../support/stored-text.js'
 import { verbTransport } from '../../../../support/verb-transport.js'
 
 type Options = Pick<DefinitionOptions<never, never>, 'keep' | 'reopen' | 'retainMs' | 'rememberIdsMs'>
 
-const counterWith = (options: Options = {}) =>
-  defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }), ...options })
-const counter = counterWith()
+const counterWith = (options: Options = {}, names = NEW_NAMES) =>
+  names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }), ...options })
+const counterUnder = perNames(names => counterWith({}, names))
+const counter = counterUnder(NEW_NAMES)
 const add = (n: number) => ({ type: 'ADD', n }) as const
 
 let floods = 0
@@ -42,27 +44,29 @@ const indexReads = (t: TestContext, rt: VirtualTimeRuntime) =>
   t.mock.method(rt.engine.shard.journal, 'indexedId').mock
 
 suite('the id of a caller', () => {
-  test('gets its first outcome after any number of commands, a crash and a compaction', async () => {
-    await using rt = await engineFixture([counter])
-    const c = rt.actor(counter, 'c')
-    const long = 'long'.repeat(64)
-    const first = await c.ask(add(5), { id: 'pay' })
-    await c.send(add(5), { id: long })
-    const fail = () => c.send({ type: 'BREAK', why: 'declined' }, { id: 'fails' })
-    await assert.rejects(fail(), { code: 'StepFailed' })
-    await flood(rt, 200)
-    for (const between of [() => {}, () => rt.crash(), () => rt.compact(), () => rt.crash()]) {
-      await between()
-      const again = await c.ask(add(5), { id: 'pay' })
-      assert.deepEqual([again.duplicate, again.position], [true, first.position])
-      assert.equal(await isRepeat(rt, long), true)
-      await assert.rejects(c.send(add(6), { id: 'pay' }), { code: 'IdConflict' })
-      await assert.rejects(fail(), { code: 'StepFailed', message: /declined/ })
-    }
-    const { context, seq } = (await c.getSnapshot())!
-    assert.deepEqual([context.n, seq], [10, 204])
-    assertRefolds(rt)
-  })
+  for (const names of BOTH_NAMES)
+    test(`gets its first outcome after any number of commands, a crash and a compaction (${names.label})`, async () => {
+      await using rt = await engineFixture([counterUnder(names)])
+      const c = rt.actor(counterUnder(names), 'c')
+      const long = 'long'.repeat(64)
+      const first = await c.ask(add(5), { id: 'pay' })
+      await c.send(add(5), { id: long })
+      const fail = () => c.send({ type: 'BREAK', why: 'declined' }, { id: 'fails' })
+      await assert.rejects(fail(), { code: 'StepFailed' })
+      await flood(rt, 200)
+      for (const between of [() => {}, () => rt.crash(), () => rt.compact(), () => rt.crash()]) {
+        await between()
+        const again = await c.ask(add(5), { id: 'pay' })
+        assert.deepEqual([again.duplicate, again.position], [true, first.position])
+        assert.equal(await isRepeat(rt, long), true)
+        await assert.rejects(c.send(add(6), { id: 'pay' }), { code: 'IdConflict' })
+        await assert.rejects(fail(), { code: 'StepFailed', message: /declined/ })
+      }
+      const { context, seq } = (await c.getSnapshot())!
+      // Under the new names a refusal leaves its id free, so each repetition is an entry.
+      assert.deepEqual([context.n, seq], [10, names.isDeprecated ? 204 : 208])
+      assertRefolds(rt)
+    })
 
   test('is kept when each command has its own commit, through pruning, a crash and a compaction', async () => {
     await using rt = await engineFixture([counterWith({ keep: { entries: 10 } })])
@@ -182,7 +186,7 @@ suite('the id of a caller', () => {
   })
 
   test('of a call gets the first reply', async () => {
-    const desk = workflow({
+    const desk = defineWorkflow({
       type: 'desk',
       version: '1',
       create: () => undefined,
@@ -317,7 +321,7 @@ suite('the cost of ids', () => {
 test('a repeat is recognized before a schema can refuse it', async () => {
   const catalog = new Set(['tea'])
   const sku = z.string().refine(one => catalog.has(one))
-  const cart = defineActor({
+  const cart = defineStore({
     type: 'cart',
     version: '1',
     schemas: { input: sku, events: { add: z.object({ sku }) } },

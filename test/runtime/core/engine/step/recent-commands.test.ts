@@ -4,16 +4,20 @@ import { digest } from '../../../../../actors/codec/digest.js'
 import { IdConflictError, StepFailedError } from '../../../../../actors/errors/errors.js'
 import type { ActorEvent } from '../../../../../actors/model/command.js'
 import { commandHash } from '../../../../../runtime/core/engine/step/recent-commands.js'
-import { defineActor } from '../../../../../runtime/index.js'
+
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { deadLetters, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
-const counter = defineActor({
-  machine: counterMachine,
-  version: '1',
-  snapshotEvery: 7,
-  create: () => ({ from: 0 }),
-})
+const counterUnder = perNames(names =>
+  names.defineMachine({
+    machine: counterMachine,
+    version: '1',
+    snapshotEvery: 7,
+    create: () => ({ from: 0 }),
+  }),
+)
+const counter = counterUnder(NEW_NAMES)
 
 suite('a repeated command id', () => {
   test('is applied once and gets the original reply, despite later commands and crashes', async () => {
@@ -58,9 +62,9 @@ suite('a repeated command id', () => {
     }
   })
 
-  test('fails with the original error, without running the step again', async () => {
-    await using rt = await engineFixture([counter])
-    const c = rt.actor(counter, 'c')
+  test('fails with the original error, without running the step again (deprecated names)', async () => {
+    await using rt = await engineFixture([counterUnder(DEPRECATED_NAMES)])
+    const c = rt.actor(counterUnder(DEPRECATED_NAMES), 'c')
     await c.start({ from: 0 })
     const messages = new Set<string>()
     for (const crash of [false, false, true]) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, sendParent, setup } from 'xstate'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 
 const kid = setup({}).createMachine({
@@ -26,7 +26,7 @@ const parent = setup({
 })
 
 test('a due timer of a stopped child does not fire in the child that replaces it', async () => {
-  const definition = defineActor({ machine: parent, version: '1' })
+  const definition = defineMachine({ machine: parent, version: '1' })
   await using runtime = new VirtualTimeRuntime({ actors: [definition] })
   const handle = runtime.actor(definition, 'one')
   // Count from the second child on: in a new actor, the child's timer is set first.

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { limits } from '../../../../../actors/limits/limits.js'
 import { timelineOf } from '../../../../../runtime/core/views/timeline.js'
-import { workflow } from '../../../../../runtime/index.js'
+import { defineWorkflow } from '../../../../../runtime/index.js'
 import { entryLine, historyLine } from '../../../../../runtime/tools/cli/output/history.js'
 import {
   assertRefolds,
@@ -15,6 +15,7 @@ import {
   historyOf,
   listeningLogger,
 } from '../../../../support/engine-fixture.js'
+import { assertTooLate, BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 import { Scrape } from '../../../../support/prometheus-text.js'
 import { createRuntime } from '../../../../support/runtime-here.js'
 import { startOld } from '../../../../support/versioned-orders.js'
@@ -24,40 +25,44 @@ const types = { events: {} as Event }
 const edit = (text: string) => ({ type: 'EDIT', text }) as const
 const warningsIn = (logged: readonly string[]) => logged.filter(line => line.includes('had not received'))
 
-const document = workflow({
-  type: 'document',
-  version: '1',
-  types,
-  *run({ receive }) {
-    if ((yield* receive(['CLOSE', 'FAIL'])).type === 'FAIL') throw new Error('failed')
-  },
-})
+const documentUnder = perNames(names =>
+  names.defineWorkflow({
+    type: 'document',
+    version: '1',
+    types,
+    *run({ receive }) {
+      if ((yield* receive(['CLOSE', 'FAIL'])).type === 'FAIL') throw new Error('failed')
+    },
+  }),
+)
+const document = documentUnder(NEW_NAMES)
 
 for (const end of ['CLOSE', 'FAIL', 'cancel', 'terminate'] as const)
-  test(`a workflow that ends by ${end} reports its mailbox and its delayed events, once`, async () => {
-    const logger = listeningLogger()
-    await using runtime = await engineFixture([document], {}, logger)
-    const actor = runtime.actor(document, 'd')
-    await actor.start()
-    await actor.send(edit('first'))
-    await actor.send(edit('later'), { delayMs: '1h' })
-    await actor.send(edit('due'), { delayMs: '1s' })
-    await runtime.advance('1m')
-    await runtime.crash()
-    if (end === 'cancel' || end === 'terminate') await actor[end]('enough')
-    else await actor.send({ type: end })
-    await actor.send(edit('after the end'))
-    await runtime.crash()
-    assertRefolds(runtime)
-    assert.deepEqual(
-      (await historyOf(actor)).flatMap(({ unreceived }) => unreceived ?? []),
-      ['first', 'due', 'later'].map(edit),
-    )
-    assert.equal(warningsIn(logger.logged).length, 1)
-  })
+  for (const names of BOTH_NAMES)
+    test(`a workflow that ends by ${end} reports its mailbox and its delayed events, once (${names.label})`, async () => {
+      const logger = listeningLogger()
+      await using runtime = await engineFixture([documentUnder(names)], {}, logger)
+      const actor = runtime.actor(documentUnder(names), 'd')
+      await actor.start()
+      await actor.send(edit('first'))
+      await actor.send(edit('later'), { delayMs: '1h' })
+      await actor.send(edit('due'), { delayMs: '1s' })
+      await runtime.advance('1m')
+      await runtime.crash()
+      if (end === 'cancel' || end === 'terminate') await actor[end]('enough')
+      else await actor.send({ type: end })
+      await assertTooLate(actor.ask(edit('after the end')), names)
+      await runtime.crash()
+      assertRefolds(runtime)
+      assert.deepEqual(
+        (await historyOf(actor)).flatMap(({ unreceived }) => unreceived ?? []),
+        ['first', 'due', 'later'].map(edit),
+      )
+      assert.equal(warningsIn(logger.logged).length, 1)
+    })
 
 test('a call without a reply, an event that a stopped all has matched, and the events of a child are reported', async () => {
-  const parent = workflow({
+  const parent = defineWorkflow({
     type: 'parent',
     types,
     actors: { document },
@@ -79,7 +84,7 @@ test('a call without a reply, an event that a stopped all has matched, and the e
 })
 
 test('events that are received, also after a delay or after continueAsNew, are not reported', async () => {
-  const rounds = workflow({
+  const rounds = defineWorkflow({
     type: 'rounds',
     types,
     *run({ receive, continueAsNew }, isLast: boolean) {
@@ -139,7 +144,7 @@ test('a metric counts them by the type of the workflow', async t => {
 })
 
 test('an upgrade whose new version ends at once reports them', async () => {
-  const retired = workflow({
+  const retired = defineWorkflow({
     type: 'document',
     version: '2',
     types,

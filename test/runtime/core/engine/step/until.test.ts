@@ -2,11 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
 import { behavior } from '../../../../../actors/model/definition.js'
-import { defineActor } from '../../../../../machines/index.js'
+import { defineMachine, defineStore } from '../../../../../machines/index.js'
 import { assertKnownState, unreachableError } from '../../../../../runtime/core/engine/step/until.js'
 
-const lamp = (version: string, states: readonly string[], previous: ReturnType<typeof defineActor>[] = []) =>
-  defineActor({
+const lamp = (
+  version: string,
+  states: readonly string[],
+  previous: ReturnType<typeof defineMachine>[] = [],
+) =>
+  defineMachine({
     machine: createMachine({
       id: 'lamp',
       initial: states[0]!,
@@ -40,7 +44,7 @@ test('the details of `NotFound` show that the actor exists and that the command 
 })
 
 test('a store has no states, and only its end can be waited for', () => {
-  const store = defineActor({ type: 'store', version: '1', store: { context: {}, on: {} } })[behavior]
+  const store = defineStore({ type: 'store', version: '1', store: { context: {}, on: {} } })[behavior]
   assertKnownState('store/a', 'done', store)
   assert.throws(() => assertKnownState('store/a', 'open', store), /'done': it has no states/)
 })

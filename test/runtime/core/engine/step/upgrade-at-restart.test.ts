@@ -8,7 +8,7 @@ import {
   type ActivityArguments,
   type AnyDefinition,
   activity,
-  workflow,
+  defineWorkflow,
 } from '../../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, engineFixture, gate, listeningLogger } from '../../../../support/engine-fixture.js'
@@ -18,7 +18,7 @@ const charge = activity(async (_: ActivityArguments<string>) => {})
 const shared = { type: 'plan', actors: { charge } }
 const MONTH_ENDS = z.object({})
 
-const v1 = workflow({
+const v1 = defineWorkflow({
   ...shared,
   version: '1',
   events: { MONTH_ENDS, NOTE: z.object({ text: z.string() }) },
@@ -30,7 +30,7 @@ const v1 = workflow({
 })
 
 function v2With(month: z.ZodNumber, text: z.ZodString, upgradeAt?: 'continueAsNew') {
-  return workflow({
+  return defineWorkflow({
     ...shared,
     version: '2',
     previous: [v1],
@@ -147,7 +147,7 @@ test("the old run's clean-up ends on the old version, and the new run's child ha
     log.push(input)
   })
   const lease = (version: string) =>
-    workflow({
+    defineWorkflow({
       type: 'lease',
       actors: { note },
       *run({ note, sleep }) {
@@ -159,7 +159,7 @@ test("the old run's clean-up ends on the old version, and the new run's child ha
         }
       },
     })
-  const old = workflow({
+  const old = defineWorkflow({
     type: 'holder',
     version: '1',
     actors: { lease: lease('1') },
@@ -169,7 +169,7 @@ test("the old run's clean-up ends on the old version, and the new run's child ha
       yield* continueAsNew()
     },
   })
-  const holder = workflow({
+  const holder = defineWorkflow({
     type: 'holder',
     version: '2',
     previous: [old],
@@ -191,7 +191,7 @@ test("the old run's clean-up ends on the old version, and the new run's child ha
 })
 
 test('the option takes only its one value', () => {
-  assert.throws(() => workflow({ type: 'plan', upgradeAt: 'start' as never, *run() {} }), {
+  assert.throws(() => defineWorkflow({ type: 'plan', upgradeAt: 'start' as never, *run() {} }), {
     code: 'InvalidDefinition',
     message: /upgradeAt.*expected 'continueAsNew', found 'start'/,
   })

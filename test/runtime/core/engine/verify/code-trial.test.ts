@@ -13,11 +13,11 @@ import {
   type AnyDefinition,
   activity,
   createRuntime,
-  defineActor,
+  defineMachine,
+  defineWorkflow,
   each,
   type Runtime,
   type RuntimeOptions,
-  workflow,
 } from '../../../../../runtime/index.js'
 import { parcelWith, shipped, startParcels } from '../../../../support/parcels.js'
 import { createRuntime as createRuntimeHere } from '../../../../support/runtime-here.js'
@@ -117,7 +117,7 @@ test('a plain start names the runs that changed functions break, and replays not
   const { start, named } = directory(t)
   const { parcel, begun } = parcelWith(['charge'])
   let edits = 0
-  const edited = workflow({
+  const edited = defineWorkflow({
     type: 'parcel',
     version: '1',
     actors: { charge: activity(async () => {}), mail: activity(async () => {}) },
@@ -143,7 +143,7 @@ function shopWith(child: AnyDefinition) {
     id: 'shop',
     invoke: { id: 'all', src: 'parcels', input: [1, 2] as never },
   })
-  return defineActor({ machine, version: '1' })
+  return defineMachine({ machine, version: '1' })
 }
 
 for (const lacking of [[], ['waitingRun'], ['waitingRun', 'states', 'timeline']])
@@ -183,7 +183,7 @@ test('an owner of an earlier release shows by its timeline which runs were broke
 })
 
 function claimWith(appeal: 'APPEAL' | 'SUE', version = '1', previous: AnyDefinition[] = []) {
-  return workflow({
+  return defineWorkflow({
     type: 'claim',
     version,
     previous,

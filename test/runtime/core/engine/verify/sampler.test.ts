@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { defineActor, type RuntimeOptions } from '../../../../../runtime/index.js'
+import { defineMachine, type RuntimeOptions } from '../../../../../runtime/index.js'
 import { fickleDice } from '../../../../support/faulty-machines.js'
 import { createRuntime } from '../../../../support/runtime-here.js'
 import { until } from '../../../../support/until.js'
 
 let outside = 0
-const dice = defineActor({
+const dice = defineMachine({
   machine: fickleDice(() => ++outside),
   version: '1',
   create: () => undefined,

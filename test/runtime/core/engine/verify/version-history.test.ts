@@ -17,12 +17,13 @@ import {
   asks,
   connect,
   createRuntime,
-  defineActor,
+  defineStore,
+  defineWorkflow,
   each,
   type Runtime,
-  workflow,
 } from '../../../../../runtime/index.js'
 import { attempts, doorEndingIn, paymentWith } from '../../../../support/changing-code.js'
+import { assertTooLate, BOTH_NAMES, DEPRECATED_NAMES } from '../../../../support/names.js'
 
 let path: string
 const logger = { warn() {}, error() {} }
@@ -88,7 +89,7 @@ test('changed retries and deadlines apply at once, and every entry replays by th
 })
 
 test('policies may change in a child, under an each, of an ask, and for a plain promise', async () => {
-  const echo = defineActor({
+  const echo = defineStore({
     type: 'echo',
     version: '1',
     store: { context: {}, on: { PING: () => ({}) } },
@@ -108,7 +109,7 @@ test('policies may change in a child, under an each, of an ask, and for a plain 
         c: { type: 'final' },
       },
     })
-    return workflow({
+    return defineWorkflow({
       type: 'parent',
       version: '1',
       actors: { machine, ask: asks(echo, 'one', { timeoutMs: count * 10_000 }) },
@@ -127,8 +128,11 @@ test('policies may change in a child, under an each, of an ask, and for a plain 
   assert.deepEqual(verify(parentWith(5), echo), { differences: [], replayed: 5, withoutCode: 0 })
 })
 
-test('an added activity can be removed again until an active workflow has called it', async () => {
-  const [without, withAudit] = [paymentWith(attempts(1)), paymentWith(attempts(1), { hasAudit: true })]
+test('an added activity can be removed again until an active workflow has called it (deprecated names)', async () => {
+  const [without, withAudit] = [
+    paymentWith(attempts(1), {}, DEPRECATED_NAMES),
+    paymentWith(attempts(1), { hasAudit: true }, DEPRECATED_NAMES),
+  ]
   await deployAndCall(without, 'PAY')
   await deployAndCall(withAudit, 'PAY')
   await deployAndCall(without, 'PAY')
@@ -138,7 +142,7 @@ test('an added activity can be removed again until an active workflow has called
     /payment\/p started on: actors.audit was removed, and that actor has called it/,
   )
   await assert.rejects(
-    run(paymentWith(attempts(1, { once: true }), { hasAudit: true })),
+    run(paymentWith(attempts(1, { once: true }), { hasAudit: true }, DEPRECATED_NAMES)),
     /actors.charge.once changed from false to true/,
   )
 })
@@ -153,12 +157,12 @@ test('without a version, actors of an earlier fingerprint continue with the chan
   assert.deepEqual(await actor.output(), ['2', '3'])
 })
 
-test('a journal that holds only a fingerprint accepts changes after one start with the unchanged definition', async () => {
-  await deployAndCall(paymentWith(attempts(2)), 'PAY')
+test('a journal that holds only a fingerprint accepts changes after one start with the unchanged definition (deprecated names)', async () => {
+  await deployAndCall(paymentWith(attempts(2), {}, DEPRECATED_NAMES), 'PAY')
   sql("DELETE FROM fingerprint WHERE version LIKE '% outline %'")
-  const changed = paymentWith(attempts(3))
+  const changed = paymentWith(attempts(3), {}, DEPRECATED_NAMES)
   await assert.rejects(run(changed), /start this release once with the unchanged definition/)
-  await (await run(paymentWith(attempts(2)))).stop()
+  await (await run(paymentWith(attempts(2), {}, DEPRECATED_NAMES))).stop()
   assert.deepEqual((await deployAndCall(changed, 'PAY')).context.results, ['2', '3'])
   assert.deepEqual(verify(changed).differences, [])
 })
@@ -176,8 +180,11 @@ test('a client may have the older or the newer definition', async () => {
   }
 })
 
-test('a changed structure is refused, with its changes, only while actors are active', async () => {
-  const [shut, locked] = [doorEndingIn('shut'), doorEndingIn('locked')]
+test('a changed structure is refused, with its changes, only while actors are active (deprecated names)', async () => {
+  const [shut, locked] = [
+    doorEndingIn('shut', '1', DEPRECATED_NAMES),
+    doorEndingIn('locked', '1', DEPRECATED_NAMES),
+  ]
   {
     await using runtime = await run(shut)
     await runtime.actor(shut, 'd').start(undefined)
@@ -205,41 +212,45 @@ test('a changed structure is refused, with its changes, only while actors are ac
   assert.equal((await runtime.actor(shut, 'd').getSnapshot({ atSeq: 1 }))?.value, 'open')
 })
 
-for (const [how, next] of [
-  ['is not registered', doorEndingIn('locked', '2')],
-  ['has another structure now', doorEndingIn('locked')],
+for (const [how, version] of [
+  ['is not registered', '2'],
+  ['has another structure now', '1'],
 ] as const)
-  test(`an ended actor can be read when its version ${how}`, async () => {
-    const shut = doorEndingIn('shut')
-    {
-      await using runtime = await run(shut)
-      await runtime.actor(shut, 'd').send({ type: 'GO' }, { start: undefined })
-    }
-    {
-      await using runtime = await run(next)
-      await using client = await connect({ path, actors: [next] })
-      for (const reader of [runtime, client]) {
-        const door = reader.actor(next, 'd')
-        const snapshot = (await door.getSnapshot())!
-        assert.deepEqual([snapshot.value, snapshot.status, snapshot.context], ['shut', 'done', { opened: 3 }])
-        assert.deepEqual([snapshot.matches('shut'), snapshot.hasTag('over')], [true, true])
-        assert.deepEqual(await door.output(), { last: 'shut' })
-        assert.equal((await door.start(undefined)).created, false)
-        assert.equal((await door.ask({ type: 'GO' })).handled, false)
-        const seqs = []
-        for await (const { seq } of door.history()) seqs.push(seq)
-        assert.deepEqual(seqs.slice(0, 3), [1, 2, 3])
-        assert.equal(await reader.count(next, { tag: 'over' }), 1)
-        await assert.rejects(door.getSnapshot({ atSeq: 1 }), { code: 'Unavailable' })
-        await assert.rejects(door.reset({ toSeq: 2, reason: 'test' }), { code: 'Unavailable' })
+  for (const names of BOTH_NAMES)
+    test(`an ended actor can be read when its version ${how} (${names.label})`, async () => {
+      const [shut, next] = [doorEndingIn('shut', '1', names), doorEndingIn('locked', version, names)]
+      {
+        await using runtime = await run(shut)
+        await runtime.actor(shut, 'd').send({ type: 'GO' }, { start: undefined })
       }
-    }
-    assert.deepEqual(verify(shut), { differences: [], replayed: 1, withoutCode: 0 })
-  })
+      {
+        await using runtime = await run(next)
+        await using client = await connect({ path, actors: [next] })
+        for (const reader of [runtime, client]) {
+          const door = reader.actor(next, 'd')
+          const snapshot = (await door.getSnapshot())!
+          assert.deepEqual(
+            [snapshot.value, snapshot.status, snapshot.context],
+            ['shut', 'done', { opened: 3 }],
+          )
+          assert.deepEqual([snapshot.matches('shut'), snapshot.hasTag('over')], [true, true])
+          assert.deepEqual(await door.output(), { last: 'shut' })
+          assert.equal((await door.start(undefined)).created, false)
+          await assertTooLate(door.ask({ type: 'GO' }), names)
+          const seqs = []
+          for await (const { seq } of door.history()) seqs.push(seq)
+          assert.deepEqual(seqs.slice(0, 3), names.isDeprecated ? [1, 2, 3] : [1, 2])
+          assert.equal(await reader.count(next, { tag: 'over' }), 1)
+          await assert.rejects(door.getSnapshot({ atSeq: 1 }), { code: 'Unavailable' })
+          await assert.rejects(door.reset({ toSeq: 2, reason: 'test' }), { code: 'Unavailable' })
+        }
+      }
+      assert.deepEqual(verify(shut), { differences: [], replayed: 1, withoutCode: 0 })
+    })
 
 test('due actors whose version is missing do not delay the timers of others', async () => {
   const sleeper = (version: string) =>
-    workflow({
+    defineWorkflow({
       type: 'sleeper',
       version,
       *run({ sleep }, ms: number) {

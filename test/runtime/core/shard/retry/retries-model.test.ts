@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineActor, each, ref, starts, workflow } from '../../../../../runtime/index.js'
+import { defineStore, defineWorkflow, each, ref, starts } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../../../../simulation/random.js'
 import { runs } from '../../../../support/effort.js'
@@ -110,15 +110,15 @@ function* guarded(kind: Node['kind'], body: () => Generator<Tools>, handler: () 
 function shop(outside: Outside, bugs: ReadonlySet<string>) {
   const leaves = { act: outside.activity(), actEach: each(outside.activity(), { concurrency: 2 }) }
   const run = (tools: Tools, block: Block) => play(tools, block, bugs)
-  const child = workflow({ type: 'child', actors: leaves, run })
-  const started = workflow({ type: 'started', version: '1', actors: { ...leaves, child }, run })
-  const order = workflow({
+  const child = defineWorkflow({ type: 'child', actors: leaves, run })
+  const started = defineWorkflow({ type: 'started', version: '1', actors: { ...leaves, child }, run })
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { ...leaves, child, start: starts(started) },
     run,
   })
-  const bank = defineActor({
+  const bank = defineStore({
     type: 'bank',
     version: '1',
     create: () => undefined,

@@ -2,14 +2,23 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
-import { defineActor, each, ref, starts, workflow } from '../../../../../runtime/index.js'
+import {
+  defineActor,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  each,
+  ref,
+  starts,
+} from '../../../../../runtime/index.js'
+import { BOTH_NAMES } from '../../../../support/names.js'
 import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
 import { until } from '../../../../support/until.js'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }
 
 function fulfilment(outside: Outside) {
-  return workflow({
+  return defineWorkflow({
     type: 'fulfil',
     version: '1',
     actors: { act: outside.activity() },
@@ -29,14 +38,14 @@ function throwFirstFailure<Value>(results: PromiseSettledResult<Value>[]): Value
 test('a child continues at its failed step, under the same key, however often it fails', async t => {
   const outside = new Outside()
   const fulfil = fulfilment(outside)
-  const middle = workflow({
+  const middle = defineWorkflow({
     type: 'middle',
     actors: { fulfil },
     *run({ fulfil }) {
       return yield* fulfil('tea')
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { middle },
@@ -62,7 +71,7 @@ test('a child continues at its failed step, under the same key, however often it
 test('the other branches of an all continue: finished ones are kept, unanswered ones keep their keys', async t => {
   const outside = new Outside()
   const fulfil = fulfilment(outside)
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { events: {} as { type: 'GO' } },
@@ -135,7 +144,7 @@ for (const kind of ['activities', 'children', 'machines', 'started actors'])
       machines: [machine, items],
       'started actors': [starts(fulfil), items.map(key => ({ key, input: key }))],
     }[kind] as [typeof act, string[]]
-    const order = workflow({
+    const order = defineWorkflow({
       type: 'order',
       version: '1',
       actors: { every: each(logic, { concurrency: 2 }) },
@@ -170,7 +179,7 @@ for (const kind of ['activities', 'children', 'machines', 'started actors'])
 test('an actor that was started by another is resumed with its starter, and not alone', async t => {
   const outside = new Outside()
   const fulfil = fulfilment(outside)
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { fulfil: starts(fulfil) },
@@ -193,7 +202,7 @@ test('an actor that was started by another is resumed with its starter, and not 
 
 test('a started actor is resumed also if its error reached its starter in quarantine', async t => {
   const outside = new Outside()
-  const fulfil = workflow({
+  const fulfil = defineWorkflow({
     type: 'fulfil',
     version: '1',
     actors: { act: outside.activity() },
@@ -202,7 +211,7 @@ test('a started actor is resumed also if its error reached its starter in quaran
       return yield* act('ship')
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { fulfil: starts(fulfil) },
@@ -223,7 +232,7 @@ test('a started actor is resumed also if its error reached its starter in quaran
   assert.equal(await handle.output(), 'did ship')
 })
 
-const stock = defineActor({
+const stock = defineStore({
   type: 'stock',
   version: '1',
   create: () => undefined,
@@ -239,7 +248,7 @@ for (const [name, where, reason] of [
 ] as const)
   test(`an actor is left, with the reason, after ${name} in the ${where}`, async t => {
     const outside = new Outside()
-    const saga = workflow({
+    const saga = defineWorkflow({
       type: 'saga',
       version: '1',
       actors: { act: outside.activity() },
@@ -258,7 +267,7 @@ for (const [name, where, reason] of [
         }
       },
     })
-    const parent = workflow({
+    const parent = defineWorkflow({
       type: 'order',
       version: '1',
       actors: { saga, started: starts(saga) },
@@ -284,7 +293,7 @@ for (const [name, where, reason] of [
 test('a sibling that has compensated for its stop keeps the whole tree from being resumed', async t => {
   const outside = new Outside()
   const act = outside.activity()
-  const seat = workflow({
+  const seat = defineWorkflow({
     type: 'seat',
     actors: { act },
     *run({ act, sleep }) {
@@ -296,7 +305,7 @@ test('a sibling that has compensated for its stop keeps the whole tree from bein
       }
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { act, seat },
@@ -324,7 +333,7 @@ test('a sibling that has compensated for its stop keeps the whole tree from bein
 
 test('a compensation that failed is resumed, and the step that it undoes is not', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { act: outside.activity() },
@@ -349,7 +358,7 @@ test('a compensation that failed is resumed, and the step that it undoes is not'
 
 test('an actor is left if an activity that runs at most once has an unknown outcome', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { act: outside.activity(), once: outside.activity({ once: true }) },
@@ -376,7 +385,7 @@ test('an actor is left if an activity that runs at most once has an unknown outc
 
 test('an actor is left if an activity that runs at most once has thrown, since it may have acted before', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { once: outside.activity({ once: true }) },
@@ -393,7 +402,7 @@ test('an actor is left if an activity that runs at most once has thrown, since i
   assert.deepEqual(outside.done, [])
 })
 
-test('a result on which a machine has failed is applied again once the code is corrected, and its activity does not run', async t => {
+test('a result on which a machine has failed is applied again once the code is corrected, and its activity does not run (deprecated names)', async t => {
   const outside = new Outside()
   let isWrong = true
   const machine = setup({ actors: { act: outside.activity() } }).createMachine({
@@ -426,7 +435,7 @@ test('a result on which a machine has failed is applied again once the code is c
 
 test('events that came while a workflow was failing are there after the retry, parsed once', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     events: { TIP: z.object({ euros: z.number().transform(euros => euros * 100) }) },
@@ -456,14 +465,14 @@ test('events that came while a workflow was failing are there after the retry, p
 
 test('a child that failed in its first step begins again', async t => {
   let isWrong = true
-  const child = workflow({
+  const child = defineWorkflow({
     type: 'child',
     *run({ all }, cents: number) {
       yield* all([])
       return isWrong ? assert.fail('a bug') : cents
     },
   })
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { child },
@@ -482,7 +491,7 @@ test('a child that failed in its first step begins again', async t => {
 test('two operators who retry at once resume an actor once', async t => {
   const outside = new Outside()
   const fulfil = fulfilment(outside)
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { fulfil },
@@ -502,7 +511,7 @@ test('two operators who retry at once resume an actor once', async t => {
 
 test('a call whose caller got an error is not delivered by the retry, and its id is free', async t => {
   const outside = new Outside()
-  const till = workflow({
+  const till = defineWorkflow({
     type: 'till',
     version: '1',
     types: { events: {} as { type: 'PAY'; what: string } | { type: 'GO' | 'NOTE' } },
@@ -536,7 +545,7 @@ test('a call whose caller got an error is not delivered by the retry, and its id
 
 test('an actor is left if it has replied to a call after the failure', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { events: {} as { type: 'PAY' } },
@@ -566,8 +575,8 @@ test('an actor is left if a custom action has run when the failure stopped its s
     initial: 'held',
     states: { held: { on: { CANCEL: { target: 'free', actions: 'release' } } }, free: { type: 'final' } },
   })
-  const hold = defineActor({ machine, version: '1', cancelEvent: { type: 'CANCEL' } })
-  const order = workflow({
+  const hold = defineMachine({ machine, version: '1', cancelEvent: { type: 'CANCEL' } })
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     actors: { act: outside.activity(), hold: starts(hold) },
@@ -587,40 +596,45 @@ for (const [request, reason] of [
   ['terminate', /it was terminated after its end/],
   ['cancel', /^$/],
 ] as const)
-  test(`a ${request} to an actor that the failure has stopped is not lost in a retry`, async t => {
-    const outside = new Outside()
-    const shipment = workflow({
-      type: 'shipment',
-      version: '1',
-      types: { events: {} as { type: 'STOP' } },
-      actors: { act: outside.activity() },
-      *run({ act, receive }) {
-        if ((yield* receive('STOP', { timeoutMs: '1d' })) === undefined) yield* act('ship')
-      },
+  for (const names of BOTH_NAMES)
+    test(`a ${request} to an actor that the failure has stopped is not lost in a retry (${names.label})`, async t => {
+      const outside = new Outside()
+      const shipment = names.defineWorkflow({
+        type: 'shipment',
+        version: '1',
+        types: { events: {} as { type: 'STOP' } },
+        actors: { act: outside.activity() },
+        *run({ act, receive }) {
+          if ((yield* receive('STOP', { timeoutMs: '1d' })) === undefined) yield* act('ship')
+        },
+      })
+      const order = names.defineWorkflow({
+        type: 'order',
+        version: '1',
+        actors: { act: outside.activity(), ship: starts(shipment) },
+        *run({ act, all, ship }) {
+          yield* all([ship({ key: 's' }), act('charge')])
+        },
+      })
+      const runtime = runtimeFor(t, [order, shipment])
+      outside.down.add('charge')
+      await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+      const stopped = runtime.actor(shipment, 's')
+      const requested =
+        request === 'send' ? stopped.send({ type: 'STOP' }) : stopped[request]('by the customer')
+      // The sender learns that its event has no effect, so a retry has nothing to lose.
+      if (request === 'send' && !names.isDeprecated) return assert.rejects(requested, { code: 'NotHandled' })
+      await requested
+      outside.repair()
+      assert.match((await retryAll(runtime, order)).reason ?? '', reason)
+      await runtime.advance('2d')
+      assert.deepEqual([outside.keysOf('ship'), (await stopped.getSnapshot())!.status], [[], 'stopped'])
     })
-    const order = workflow({
-      type: 'order',
-      version: '1',
-      actors: { act: outside.activity(), ship: starts(shipment) },
-      *run({ act, all, ship }) {
-        yield* all([ship({ key: 's' }), act('charge')])
-      },
-    })
-    const runtime = runtimeFor(t, [order, shipment])
-    outside.down.add('charge')
-    await runtime.actor(order, 'o').start(undefined, { until: 'done' })
-    const stopped = runtime.actor(shipment, 's')
-    await (request === 'send' ? stopped.send({ type: 'STOP' }) : stopped[request]('by the customer'))
-    outside.repair()
-    assert.match((await retryAll(runtime, order)).reason ?? '', reason)
-    await runtime.advance('2d')
-    assert.deepEqual([outside.keysOf('ship'), (await stopped.getSnapshot())!.status], [[], 'stopped'])
-  })
 
 test('a date and a delayed event keep their time in a retry, and a delay gets what it had left', async t => {
   const DAY_MS = 86_400_000
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { events: {} as { type: 'CANCEL' } },
@@ -648,40 +662,47 @@ test('a date and a delayed event keep their time in a retry, and a delay gets wh
   assert.deepEqual(await handle.output(), [10, 10, 19])
 })
 
-for (const [change, expected] of [
-  ['input', /now makes the call 'act' in entry 1, where its history has another call or input/],
-  ['activity', /now makes the call 'act' in entry 1/],
-  ['delay', /^$/],
+for (const [change, deprecatedReason, reason] of [
+  ['input', /now makes the call 'act' in entry 1, where its history has another call or input/, /^$/],
+  ['activity', /now makes the call 'act' in entry 1/, /now leads to another state/],
+  ['delay', /^$/, /^$/],
 ] as const)
-  test(`after a change of the ${change} of a failed call, no other call gets its key`, async t => {
-    const outside = new Outside()
-    let changed: string | undefined
-    const by = <Src>(src: Src) => ({
-      invoke: { id: 'act', src, input: () => (changed === 'input' ? 'bob' : 'ann'), onDone: 'over' },
-      after: { limit: 'over' },
+  for (const names of BOTH_NAMES)
+    test(`after a change of the ${change} of a failed call, no other call gets its key (${names.label})`, async t => {
+      const outside = new Outside()
+      let changed: string | undefined
+      const by = <Src>(src: Src) => ({
+        invoke: { id: 'act', src, input: () => (changed === 'input' ? 'bob' : 'ann'), onDone: 'over' },
+        after: { limit: 'over' },
+      })
+      const machine = setup({
+        actors: { pay: outside.activity(), audit: outside.activity() },
+        delays: { limit: () => (changed === 'delay' ? 90_000 : 60_000) },
+      }).createMachine({
+        id: 'order',
+        initial: 'choosing',
+        states: {
+          choosing: { always: [{ guard: () => changed === 'activity', target: 'auditing' }, 'paying'] },
+          paying: by('pay' as const),
+          auditing: by('audit' as const),
+          over: { type: 'final' },
+        },
+      })
+      const order = names.defineMachine({ machine, version: '1' })
+      const runtime = runtimeFor(t, [order])
+      outside.down.add('ann')
+      await runtime.actor(order, 'o').start(undefined, { until: 'done' })
+      changed = change
+      await runtime.crash()
+      outside.repair()
+      assert.match(
+        (await retryAll(runtime, order)).reason ?? '',
+        names.isDeprecated ? deprecatedReason : reason,
+      )
+      await runtime.advance(0)
+      if (change === 'input' && !names.isDeprecated) {
+        assert.deepEqual(outside.done, ['bob'])
+        assert.notEqual(outside.keysOf('bob')[0], outside.keysOf('ann')[0])
+      } else assert.deepEqual(outside.done, change === 'delay' ? ['ann'] : [])
+      changed = undefined
     })
-    const machine = setup({
-      actors: { pay: outside.activity(), audit: outside.activity() },
-      delays: { limit: () => (changed === 'delay' ? 90_000 : 60_000) },
-    }).createMachine({
-      id: 'order',
-      initial: 'choosing',
-      states: {
-        choosing: { always: [{ guard: () => changed === 'activity', target: 'auditing' }, 'paying'] },
-        paying: by('pay' as const),
-        auditing: by('audit' as const),
-        over: { type: 'final' },
-      },
-    })
-    const order = defineActor({ machine, version: '1' })
-    const runtime = runtimeFor(t, [order])
-    outside.down.add('ann')
-    await runtime.actor(order, 'o').start(undefined, { until: 'done' })
-    changed = change
-    await runtime.crash()
-    outside.repair()
-    assert.match((await retryAll(runtime, order)).reason ?? '', expected)
-    await runtime.advance(0)
-    assert.deepEqual(outside.done, change === 'delay' ? ['ann'] : [])
-    changed = undefined
-  })

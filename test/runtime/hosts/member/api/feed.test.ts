@@ -6,12 +6,12 @@ import { readFeedMessage, readFeedRequest } from '../../../../../runtime/api/nat
 import type { FeedRequest } from '../../../../../runtime/api/remote/transport.js'
 import { EventFeed } from '../../../../../runtime/hosts/member/api/event-feed.js'
 import { Feed } from '../../../../../runtime/hosts/member/api/feed.js'
-import { defineActor } from '../../../../../runtime/index.js'
+import { defineMachine } from '../../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
 import { engineFixture } from '../../../../support/engine-fixture.js'
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ADDRESS = 'counter/c'
 
 /** A feed of the counter, and the messages it sent: seqs, or `nobody` if the actor does not exist. */

@@ -4,6 +4,8 @@ import { setup } from 'xstate'
 import {
   activity,
   defineActor,
+  defineMachine,
+  defineWorkflow,
   each,
   type PerdureError,
   starts,
@@ -15,6 +17,7 @@ import {
   ExploreError,
   explore,
 } from '../../../../../runtime/tools/testing/index.js'
+import { BOTH_NAMES, NEW_NAMES } from '../../../../support/names.js'
 import { type Bug, shipping } from './planted-bugs.js'
 
 const logger = { warn() {}, error() {} }
@@ -37,8 +40,8 @@ async function failureOf(exploring: Promise<unknown>): Promise<ExploreError> {
 const firstLine = ({ message }: Error) => message.split('\n')[0]
 
 /** A workflow of one activity, whose output the scenario awaits. */
-function oneStep(step: typeof nothing, rest: Partial<Exploration>): Exploration {
-  const job = workflow({
+function oneStep(step: typeof nothing, rest: Partial<Exploration>, names = NEW_NAMES): Exploration {
+  const job = names.defineWorkflow({
     type: 'job',
     actors: { step },
     *run({ step }) {
@@ -123,14 +126,14 @@ test('disturbs the items of an each, in a child, of an actor that a machine has 
   const tried = await explore(() => {
     const packed = new Set<string>()
     const pack = activity(async ({ input }: { input: string }) => void packed.add(input))
-    const packing = workflow({
+    const packing = defineWorkflow({
       type: 'packing',
       actors: { pack: each(pack) },
       *run({ pack }) {
         yield* pack(['tea', 'salt'])
       },
     })
-    const parcel = workflow({
+    const parcel = defineWorkflow({
       type: 'parcel',
       actors: { packing },
       *run({ packing }) {
@@ -145,7 +148,7 @@ test('disturbs the items of an each, in a child, of an actor that a machine has 
         shipped: { type: 'final' },
       },
     })
-    const order = defineActor({ machine })
+    const order = defineMachine({ machine })
     return {
       actors: [order, parcel],
       scenario: runtime => runtime.actor(order, 'o').start(undefined, { until: 'shipped' }),
@@ -174,7 +177,7 @@ test('disturbs the items of an each, in a child, of an actor that a machine has 
 })
 
 test('after a crash, events are applied once and in order, and waits and listeners miss nothing', async () => {
-  const list = workflow({
+  const list = defineWorkflow({
     type: 'list',
     types: { events: {} as { type: 'ADD'; item: number }, emitted: {} as { type: 'ADDED' } },
     context: { items: [] as number[] },
@@ -205,24 +208,30 @@ test('after a crash, events are applied once and in order, and waits and listene
   }, of('crash'))
 })
 
-test('finds code that does not replay, even if the check does not look', async () => {
-  const error = await failureOf(
-    explore(() => {
-      let outside = 0
-      const job = workflow({
-        type: 'job',
-        actors: { step: activity(async (_: { input: number }) => {}) },
-        *run({ step }) {
-          yield* step(outside++)
-        },
-      })
-      return { actors: [job], scenario: runtime => runtime.actor(job, 'j').start(), check: () => true }
-    }, quiet),
-  )
-  assert.match(firstLine(error)!, /^a crash .*: job\/j got the result of `step`, and threw .*input/)
-})
+for (const names of BOTH_NAMES)
+  test(`finds code that does not replay, even if the check does not look (${names.label})`, async () => {
+    const error = await failureOf(
+      explore(() => {
+        let outside = 0
+        const job = names.defineWorkflow({
+          type: 'job',
+          actors: { step: activity(async (_: { input: number }) => {}) },
+          *run({ step }) {
+            yield* step(outside++)
+          },
+        })
+        return { actors: [job], scenario: runtime => runtime.actor(job, 'j').start(), check: () => true }
+      }, quiet),
+    )
+    assert.match(
+      firstLine(error)!,
+      names.isDeprecated
+        ? /^a crash .*: job\/j got the result of `step`, and threw .*input/
+        : /^without any disturbance: .*a replay of this workflow differs from its run/,
+    )
+  })
 
-test('a step that always throws hides no other, and fails no run that a label repeats', async () => {
+test('a step that always throws hides no other, and fails no run that a label repeats (deprecated names)', async () => {
   const refuse = () => assert.fail('refused')
   const machine = setup({}).createMachine({ id: 'gate', on: { OPEN: { guard: refuse } } })
   const gate = defineActor({ machine })
@@ -272,7 +281,7 @@ test('repeats an attempt that hands its completion to someone else', async () =>
 
 test('refuses to pass over an attempt on a worker, unless it is told to', async () => {
   const step = activity(async (): Promise<void> => {}, { queue: 'mail' })
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     actors: { step },
     *run({ step }) {
@@ -311,19 +320,26 @@ test('tells what has happened to a queued activity without the names of operatio
   assert.doesNotMatch(message, /claim|operation/)
 })
 
-test('with lostReplies, finds a failed step whose effect nothing undoes', async () => {
-  const holding = (): Exploration => {
-    let isHeld = false
-    const hold = activity(async (): Promise<void> => {
-      isHeld = true
-    })
-    return oneStep(hold, { check: (_, { error }) => isHeld === (error === undefined) })
-  }
-  const error = await failureOf(explore(holding, { ...of('fail'), lostReplies: true }))
-  assert.equal(firstLine(error), '`step` of job/j took effect, but failed for good: the check returned false')
-  const repeated = await failureOf(explore(holding, { only: error.disturbance!.label }))
-  assert.equal(repeated.message, error.message)
-})
+for (const names of BOTH_NAMES)
+  test(`with lostReplies, finds a failed step whose effect nothing undoes (${names.label})`, async () => {
+    const holding = (): Exploration => {
+      let isHeld = false
+      const hold = activity(
+        async (): Promise<void> => {
+          isHeld = true
+        },
+        names.isDeprecated ? {} : { retry: { attempts: 3 } },
+      )
+      return oneStep(hold, { check: (_, { error }) => isHeld === (error === undefined) }, names)
+    }
+    const error = await failureOf(explore(holding, { ...of('fail'), lostReplies: true }))
+    assert.equal(
+      firstLine(error),
+      '`step` of job/j took effect, but failed for good: the check returned false',
+    )
+    const repeated = await failureOf(explore(holding, { only: error.disturbance!.label }))
+    assert.equal(repeated.message, error.message)
+  })
 
 test('an activity with `once` is not repeated, and may fail by a crash; one that is retried forever does not fail', async () => {
   const errors = new Set<unknown>()
@@ -350,19 +366,25 @@ test('an activity with `once` is not repeated, and may fail by a crash; one that
   ])
 })
 
-test('an activity that fails when it is repeated fails the scenario', async () => {
-  const error = await failureOf(
-    explore(() => {
-      let runs = 0
-      const insert = activity(async () => assert.ok(runs++ === 0, 'the row exists'))
-      return oneStep(insert, {})
-    }, of('repeat')),
-  )
-  assert.match(firstLine(error)!, /^`step` of job\/j ran twice: the scenario threw: .*the row exists/)
-})
+for (const names of BOTH_NAMES)
+  test(`an activity that fails when it is repeated fails the scenario (${names.label})`, async () => {
+    const error = await failureOf(
+      explore(() => {
+        let runs = 0
+        const insert = activity(async () => assert.ok(runs++ === 0, 'the row exists'))
+        return oneStep(insert, {}, names)
+      }, of('repeat')),
+    )
+    assert.match(
+      firstLine(error)!,
+      names.isDeprecated
+        ? /^`step` of job\/j ran twice: the scenario threw: .*the row exists/
+        : /^`step` of job\/j ran twice: .*not reached within/,
+    )
+  })
 
 test('a wait that a failure has made vain ends, also while timers go on', async () => {
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     actors: { step: nothing },
     *run({ step, sleep }) {
@@ -416,7 +438,7 @@ suite('says what is wrong with a scenario that', () => {
   test('never ends', async () => {
     const hanging = await messageOf(() => ({ scenario: () => new Promise(() => {}) }), { timeoutMs: 1 })
     assert.match(hanging, /the scenario does not end: nothing was committed for 1 ms/)
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       actors: { step: nothing },
       *run({ step }) {

@@ -1,6 +1,6 @@
 /** The shop's shipment, which here also charges for the postage, and with a bug if one is asked for. */
 import assert from 'node:assert/strict'
-import { type ActivityArguments, activity, workflow } from '../../../../../runtime/index.js'
+import { type ActivityArguments, activity, defineWorkflow } from '../../../../../runtime/index.js'
 import type { Exploration } from '../../../../../runtime/tools/testing/index.js'
 
 export type Bug = 'charge without its key' | 'missing compensation' | 'overtaking compensation'
@@ -21,7 +21,7 @@ export function shipping(bug?: Bug): Exploration {
     refund: activity(async () => charges.clear(), persistent),
     recall: activity(async ({ input }: ActivityArguments<string>) => parcels.delete(input), persistent),
   }
-  const shipment = workflow({
+  const shipment = defineWorkflow({
     type: 'shipment',
     version: '1',
     types: { events: {} as { type: 'DELIVERED' } },
