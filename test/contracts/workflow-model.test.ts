@@ -8,11 +8,14 @@ import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
 import { met } from './workflow-model/interpreter.js'
 import { generateProgram } from './workflow-model/programs.js'
 
-const SEEDS = isFull ? 500 : 40
+const ALL_SEEDS = 500
+const SEEDS = isFull ? ALL_SEEDS : 40
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', () => {
   const tally = { runs: 0, again: 0, input: 0, bug: 0 }
-  for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed, tally)
+  // A short run goes on until it has met the rare cases too.
+  const lacksCase = () => Object.values({ ...tally, ...met }).includes(0)
+  for (let seed = 1; seed <= (lacksCase() ? ALL_SEEDS : SEEDS); seed++) compareSeed(seed, tally)
   assert.ok(
     tally.again > 0 && tally.input > 0 && tally.bug > 0,
     `no run has met a mistake: ${JSON.stringify(tally)}`,

@@ -20,6 +20,7 @@ export type Tally = Record<'runs' | keyof typeof MISTAKES, number>
 /**
  * Runs the program of a seed with the same inputs: without a crash, with a crash before every step, with a
  * cancellation before each input, with deploys that change the input of an activity, and with a small `recordBytesMax`.
+ * An operator retries failed compensations, and gives some calls their outcomes by `settle`.
  */
 export function compareSeed(seed: number, tally: Tally): void {
   const program = generateProgram(new Random(seed))
@@ -28,8 +29,10 @@ export function compareSeed(seed: number, tally: Tally): void {
     tally.runs++
     const random = new Random(seed + 1)
     const crashes = new Random(seed + (cancelAt ?? 0))
+    const operator = new Random(seed + (cancelAt ?? 0), 'operator')
     const product = new EngineSystem(program, bindings, () => crashes.chance(crashChance))
     if (bytesMax !== undefined) product.recordBytesMax = bytesMax
+    else if (deploy === undefined && crashChance > 0) product.detours = operator
     const systems = [new ReferenceSystem(program), product] as const
     const inputs: string[] = []
     const inputsMax = cancelAt === undefined ? INPUTS_MAX : cancelAt + INPUTS_AFTER_CANCEL_MAX
@@ -45,7 +48,11 @@ export function compareSeed(seed: number, tally: Tally): void {
       if (expected!.actors.length === 0 || inputs.length === inputsMax) return inputs.length
       const input =
         overflowOf(product.full) ??
-        (inputs.length === cancelAt ? CANCEL : nextInput(expected!.actors, random, inputs.length))
+        (inputs.length === cancelAt ? CANCEL : undefined) ??
+        ((bytesMax ?? deploy) === undefined && operator.chance(0.5)
+          ? retryOf(systems[0].retryable)
+          : undefined) ??
+        nextInput(expected!.actors, random, inputs.length)
       const deployed = inputs.length === deploy?.at ? deploy.changed : undefined
       inputs.push(deployed === undefined ? input.text : `a deploy changes ${deployed}, ${input.text}`)
       if (deployed !== undefined) for (const system of systems) system.deploy(deployed)
@@ -80,6 +87,10 @@ export const CANCEL: Input = { text: 'cancel', give: system => system.cancel() }
 
 function overflowOf(actor: number): Input | undefined {
   return actor < 0 ? undefined : { text: `actor ${actor} is full`, give: system => system.overflow(actor) }
+}
+
+function retryOf(actor: number): Input | undefined {
+  return actor < 0 ? undefined : { text: `actor ${actor} is retried`, give: system => system.retry(actor) }
 }
 
 /** Events come often, so that many arrive before their `receive`. */

@@ -7,7 +7,8 @@ import type { TracedErrorValue } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import { type ActorRecord, taskAt } from '../../../actors/model/record.js'
+import { isOfCompensation } from '../../../actors/model/problem.js'
+import { type ActorRecord, endOf, type Invocation, taskAt } from '../../../actors/model/record.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
 import type { WorkflowData } from '../../../machines/workflow/workflow-data.js'
@@ -18,17 +19,20 @@ import {
 } from '../../../runtime/core/engine/step/actor-instance.js'
 import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
+import { holdInstead } from '../../../runtime/core/engine/step/held-commands.js'
 import { timerCommand } from '../../../runtime/core/engine/step/timer-command.js'
 import {
   type AnyDefinition,
   activity,
   calls,
   defineWorkflow,
+  saga,
   starts,
   step,
   undo,
   workflow,
 } from '../../../runtime/index.js'
+import type { Random } from '../../simulation/random.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 
@@ -51,7 +55,7 @@ export function bindingsOf(root: Program, changed?: string): Bindings {
       const definition = define(child)
       Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
     }
-    const run = new Function('step', 'undo', `return ${sourceOf(program, changed)}`)(step, undo)
+    const run = new Function('step', 'saga', 'undo', `return ${sourceOf(program, changed)}`)(step, saga, undo)
     const defineIt = program.edition === 2 ? defineWorkflow : workflow
     all.push(defineIt({ type: program.name, version: '1', actors: actors as never, run }))
     return all.at(-1)!
@@ -73,9 +77,14 @@ export class EngineSystem implements System {
   readonly #log: string[] = []
   /** The numbers of calls by their ids, in the order in which they came. */
   readonly #calls = new Map<string, number>()
+  /** The calls that have failed, in that order. They stand for the history that a retry reads. */
+  readonly #failures: { address: string; invocation: Invocation }[] = []
   #position = 0
   #hasFailed = false
+  #now = 0
   format: number
+  /** Chooses the calls whose outcomes come from an operator. The code must not notice that. */
+  detours: Random | undefined
   /** For all steps but starts and the calls of other actors. */
   #limits = limits
   /** Whether a full record has refused the last event. */
@@ -109,6 +118,7 @@ export class EngineSystem implements System {
         timers: record.timers.length,
         events: data.events.map(({ number }) => number as number),
         calls: callsOf(data, this.#calls),
+        hasFailedCompensation: isOfCompensation(record.failedTask),
       }
       this.#views.set(address, { record, view })
       return view
@@ -134,13 +144,35 @@ export class EngineSystem implements System {
   finish(actor: number, activity: number, result: { output: string } | { error: string }): void {
     const record = this.#record(actor)
     const { address, incarnation } = record
-    const { id, epoch } = activitiesOf(record)[activity]!
+    const invocation = activitiesOf(record)[activity]!
+    const { id, epoch } = invocation
+    if ('error' in result) this.#failures.push({ address, invocation })
     const outcome =
       'error' in result
         ? { status: 'error', error: { name: 'TypeError', message: result.error }, retry: false }
         : { status: 'done', output: result.output }
     const token = { actor: address, incarnation, id, epoch, task: 0, attempt: 1 }
-    this.#handle({ kind: 'result', target: address, token, outcome })
+    if (!invocation.isStopping && this.detours?.chance(0.3)) this.#settle(token, result, this.detours)
+    else this.#handle({ kind: 'result', target: address, token, outcome })
+  }
+
+  /** Pauses a call and settles it, perhaps in a quarantine, and perhaps days later from records that were restored. */
+  #settle(token: InvocationToken, result: { output: string } | { error: string }, random: Random): void {
+    const operate = (order: object) => this.#handle({ kind: 'operator', target: token.actor, order })
+    const isQuarantined = random.chance(0.4)
+    operate({ type: 'pauseCall', token })
+    if (isQuarantined) operate({ type: 'quarantine', reason: 'a test' })
+    if (random.chance(0.3)) {
+      this.#now += 3 * 86_400_000
+      for (const [address, { record, binding }] of this.#instances)
+        this.#instances.set(address, revive(decode(encode(record)) as ActorRecord, binding))
+    }
+    const outcome =
+      'error' in result
+        ? { as: 'failed', reason: result.error }
+        : { as: 'done', reason: 'a test', result: result.output }
+    operate({ type: 'settle', call: token.id, ...outcome })
+    if (isQuarantined) operate({ type: 'release' })
   }
 
   fire(actor: number, timer: number): void {
@@ -155,6 +187,27 @@ export class EngineSystem implements System {
     this.#handle({ kind: 'operator', target: this.#root, order: { type: 'cancel', token: STARTER } })
   }
 
+  retry(actor: number): void {
+    const { address, incarnation, version, seq } = this.#record(actor)
+    const { binding, state, record } = this.#instances.get(address)!
+    const { waits } = binding.logic.compensations!.reopened(state, address)
+    const failed = this.#failures.filter(one => one.address === address).map(one => one.invocation)
+    const invocations = failed
+      .filter(one => waits.includes(one.id) && one === failed.findLast(({ id }) => id === one.id))
+      .map(one => ({ ...one, tasks: [{ input: taskAt(one, 0)!.input, attempt: 1, state: 'queued' }] }))
+    const point = encode({ invocations, timers: [], children: [], commands: [] })
+    const order = {
+      type: 'reset',
+      toSeq: seq,
+      reason: 'retried',
+      incarnation,
+      version,
+      point,
+      end: endOf(record),
+    }
+    this.#handle({ kind: 'operator', target: address, order })
+  }
+
   /** An active actor that waits for its operation `overflow`; -1 if there is none. */
   get full(): number {
     if (this.#overflows.size === 0) return -1
@@ -167,7 +220,7 @@ export class EngineSystem implements System {
     const command = this.#overflows.get(address)!
     this.#overflows.delete(address)
     // Such a run would be suspended. It gets the operation with which an operator gives it up.
-    const isDropped = this.#program.edition === 2 && this.format >= 8
+    const isDropped = this.#instances.get(address)!.binding.edition === 2 && this.format >= 8
     this.#handle(isDropped ? { ...command, order: { ...Object(command).order, type: 'fail' } } : command)
   }
 
@@ -196,16 +249,18 @@ export class EngineSystem implements System {
     if (command.kind === 'message' && command.isCall)
       this.#calls.set(command.commandId, command.event.number as number)
     const isLimited = before?.record.status === 'active' && !(command.kind === 'message' && command.ask)
-    const application = applyCommand(before, command, {
+    const deps = {
       position: ++this.#position,
-      now: 0,
+      now: this.#now,
       limits: isLimited ? this.#limits : limits,
       bindings: this.#bindings,
       format: this.format,
       sendsMax: Number.POSITIVE_INFINITY,
       sendsBytesMax: Number.POSITIVE_INFINITY,
       digest: false,
-    })
+    }
+    let application = applyCommand(before, command, deps)
+    if (before?.record.quarantine) application = holdInstead(application, before, command, undefined, deps)
     if (application.kind === 'dropped') return
     if (application.kind === 'startFailed') return this.#fail(application.error)
     if (application.kind !== 'applied')
@@ -223,10 +278,12 @@ export class EngineSystem implements System {
     else if (entry.outcome !== 'unhandled') {
       const { data } = readWorkflowState(joined(record.state))
       const { output, error } = data
-      this.#log.push(
-        `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,
+      // A run keeps its mailbox for the retry of a compensation.
+      const calls = callsOf(data, this.#calls).filter(
+        call => error?.code !== 'CompensationFailed' || !call.endsWith('pending'),
       )
-      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(data, this.#calls))}`)
+      this.#log.push(`${nameOf(record)} ${record.status} ${JSON.stringify(wordFor(error) ?? output)}`)
+      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(calls)}`)
       const left = entry.unreceived?.map(({ number }) => number) ?? []
       this.#log.push(`${nameOf(record)} unreceived ${JSON.stringify(left)}`)
       this.#active.delete(target)
@@ -250,6 +307,10 @@ export class EngineSystem implements System {
   }
 }
 
+function wordFor(error: TracedErrorValue | undefined): string | undefined {
+  return error?.code === 'FailedByOperator' ? error.message : (error?.code ?? error?.message)
+}
+
 function nameOf({ address, child }: ActorRecord): string {
   return child?.srcs.at(-1) ?? address.slice(0, address.indexOf('/'))
 }
@@ -262,7 +323,7 @@ function callsOf({ calls = [] }: WorkflowData, numbers: ReadonlyMap<string, numb
   const lines: string[] = []
   for (const [id, number] of numbers) {
     const call = calls.find(one => one.id === id)
-    const answer = call?.value ?? call?.error?.code ?? call?.error?.message
+    const answer = call?.value ?? wordFor(call?.error)
     if (call !== undefined) lines.push(`${number} ${call.status}${answer === undefined ? '' : ` ${answer}`}`)
   }
   return lines

@@ -23,6 +23,8 @@ export interface System {
   fire(actor: number, timer: number): void
   /** Cancels the first actor. */
   cancel(): void
+  /** Repeats the failed compensations of an actor's sagas. */
+  retry(actor: number): void
   /** Stops an actor whose record is full. */
   overflow(actor: number): void
   /** From now on the code gives the activity with that label another input. */
@@ -47,6 +49,7 @@ export interface ActorView {
   events: number[]
   /** `number status reply` of each call, in the order in which they came. */
   calls: string[]
+  hasFailedCompensation: boolean
 }
 
 export interface Event {
@@ -103,12 +106,38 @@ export const met = {
   compensations: 0,
   delayedCompensations: 0,
   failedCompensations: 0,
+  failedSagas: 0,
+  stoppedSagas: 0,
+  nestedSagas: 0,
+  retriedCompensations: 0,
+  heldRestarts: 0,
 }
 
 /** The visible tasks. */
 type Names = Readonly<Record<string, Thread>>
 
+interface Undo {
+  block: Block
+  number: number
+}
+
+/** A saga or a compensation, with what `undo` has added in it. */
+interface Scope {
+  outer: Scope | undefined
+  undos: Undo[]
+}
+
+/** A saga whose compensations are due. */
+interface UndoneSaga {
+  scope: Scope
+  current?: Thread
+  goOn(): void
+}
+
 interface Thread {
+  scope: Scope | undefined
+  /** For a compensation of a saga: the call whose error it has got last, if nothing in it could handle that. */
+  failedAt?: { wait: Wait; stack: Frame[] } | undefined
   stack: Frame[]
   /** What it begins with in its first turn. */
   first: Operation | undefined
@@ -188,6 +217,7 @@ interface Group {
 
 const ANSWERED = { reply: 'replied', reject: 'unanswered' }
 const THROWN_STOP: Completion = { type: 'throw', error: 'Stopped' }
+const COMPENSATION_FAILED: Completion = { type: 'throw', error: 'CompensationFailed' }
 const NORMAL: Completion = { type: 'normal', value: undefined }
 
 export class ReferenceSystem implements System {
@@ -230,6 +260,15 @@ export class ReferenceSystem implements System {
 
   cancel(): void {
     this.#handle(() => this.root.cancel())
+  }
+
+  /** The first actor with a failed compensation whose retry this interpreter can predict, or -1. */
+  get retryable(): number {
+    return this.active.findIndex(actor => actor.isRetryable)
+  }
+
+  retry(actor: number): void {
+    this.active[actor]!.retry()
   }
 
   overflow(actor: number): void {
@@ -276,7 +315,16 @@ class Actor {
   #toUnwind: Thread[] = []
   /** The last error since the restart was called off, or else the result that has called it off. */
   #ownEnd: Completion | undefined
-  #undos: Block[] = []
+  #undos: Undo[] = []
+  #undosAdded = 0
+  readonly #undoneSagas = new Set<UndoneSaga>()
+  /** The compensations of sagas that run, and those that have failed. */
+  readonly #compensating = new Set<Thread>()
+  readonly #failedCompensations: Thread[] = []
+  /** Whether the next round waits for those. */
+  #isRestartHeld = false
+  /** Whether the first ready thread enters or leaves a saga, and so continues the present turn. */
+  #continuesTurn = false
   /** Set when the compensations are due: how the actor ends after them, and whether one runs. */
   #undoing: { end: Completion; isBusy: boolean } | undefined
   /** The labels of the `TypeError`s that its own code has thrown. */
@@ -324,6 +372,28 @@ class Actor {
       timers: this.timers.length,
       events: [...this.#unreceived].map(({ number }) => number),
       calls: [...this.#calls].map(([{ number }, status]) => `${number} ${status}`),
+      hasFailedCompensation: this.#failedCompensations.length > 0,
+    }
+  }
+
+  get isRetryable(): boolean {
+    const failed = this.#failedCompensations
+    return failed.length > 0 && failed.every(({ failedAt }) => failedAt !== undefined)
+  }
+
+  get #hasUnfinishedSagas(): boolean {
+    return this.#compensating.size + this.#failedCompensations.length > 0
+  }
+
+  retry(): void {
+    for (const failed of this.#failedCompensations.splice(0)) {
+      const { wait, stack } = failed.failedAt!
+      const { completion: _, ...rest } = failed
+      const thread: Thread = { ...rest, stack, failedAt: undefined }
+      thread.wait = { ...wait, thread }
+      this.#waits.push(thread.wait)
+      this.#compensating.add(thread)
+      met.retriedCompensations++
     }
   }
 
@@ -365,6 +435,13 @@ class Actor {
   complete(wait: Wait, completion: Completion, isOfCleanUp = false): void {
     if (!this.#waits.includes(wait)) return
     this.#assertSameInputs()
+    const { thread, operation } = wait
+    const isPlain =
+      thread.tasks.length === 0 &&
+      !this.#hasEnding(thread.scope) &&
+      thread.stack.every(frame => !('statement' in frame))
+    if (completion.type === 'throw' && operation.kind === 'activity' && isPlain)
+      thread.failedAt = { wait, stack: [...thread.stack] }
     if (wait.isCancelled && isOfCleanUp && completion.type === 'throw') wait.thread.failure = completion.error
     if (wait.isCancelled && wait.delaysUndo) this.#waits = this.#waits.filter(other => other !== wait)
     else this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
@@ -400,6 +477,7 @@ class Actor {
 
   #beginRound(round: number): void {
     this.#undos = []
+    this.#undosAdded = 0
     this.#waits = []
     this.#failedTasks = []
     this.#inputs = new Set()
@@ -423,6 +501,7 @@ class Actor {
       stack: [],
       tasks: [],
       task: parent?.thread.task,
+      scope: parent?.thread.scope,
       types: new Set(),
       events: [],
       names,
@@ -439,25 +518,96 @@ class Actor {
   #run(): void {
     while (this.#status === 'active') {
       const thread = this.#ready.shift()
+      this.#continuesTurn = false
       if (thread !== undefined) this.#turn(thread)
-      else if (!this.#compensate() && !this.#deliver() && !this.#settleFailedTask()) break
-      if (this.#status === 'active')
+      else if (
+        !this.#compensateSaga() &&
+        !this.#compensate() &&
+        !this.#deliver() &&
+        !this.#settleFailedTask()
+      )
+        break
+      if (this.#status === 'active' && !this.#continuesTurn)
         for (const task of this.#toStop.splice(0)) if (!task.end) this.#stop(task)
     }
     this.#answerCallers()
   }
 
+  /** Whether a stopped call has not ended: within that scope, or else anywhere. */
+  #hasEnding(scope?: Scope): boolean {
+    const isWithin = (inner: Scope | undefined): boolean =>
+      inner === scope || (inner !== undefined && isWithin(inner.outer))
+    return this.#waits.some(({ isCancelled, thread }) => isCancelled && isWithin(thread.scope))
+  }
+
+  #beginNewest(undos: Undo[]): Thread {
+    const { block } = undos.sort((a, b) => a.number - b.number).pop()!
+    const thread = this.#thread({ kind: 'call', block }, undefined, {})
+    thread.scope = { outer: undefined, undos: [] }
+    return thread
+  }
+
+  #continueTurn(): void {
+    this.#ready.unshift(this.#ready.pop()!)
+    this.#continuesTurn = true
+  }
+
+  #sagaEnded(body: Thread, group: Group, completion: Completion): void {
+    const scope = body.scope!
+    const wasStopped = group.isStopped
+    Object.assign(group.thread, { lastEvent: body.lastEvent })
+    body.kept = undefined
+    body.tasks = []
+    if (completion.type !== 'throw' && !wasStopped) {
+      const undos = scope.undos.splice(0)
+      if (scope.outer !== undefined && undos.length > 0) met.nestedSagas++
+      if (scope.outer !== undefined) scope.outer.undos.push(...undos)
+      else if (this.#undos.length > 0) this.#undos.push(...undos)
+    }
+    if (scope.undos.length === 0) {
+      this.#ended(body, completion)
+      return this.#continueTurn()
+    }
+    met[wasStopped ? 'stoppedSagas' : 'failedSagas']++
+    const goOn = () => this.#ended(body, group.isStopped === wasStopped ? completion : { type: 'stop' })
+    this.#undoneSagas.add({ scope, goOn })
+  }
+
+  /** Begins the next compensation of a saga, or ends that saga after the last. Returns whether either was due. */
+  #compensateSaga(): boolean {
+    const isBusy = (one?: Thread) => one && (this.#compensating.has(one) || this.#hasEnding(one.scope))
+    const saga = [...this.#undoneSagas].find(
+      ({ scope, current }) => !this.#hasEnding(scope) && !isBusy(current),
+    )
+    if (saga === undefined) return false
+    if (saga.scope.undos.length > 0) {
+      saga.current = this.#beginNewest(saga.scope.undos)
+      this.#compensating.add(saga.current)
+    } else {
+      this.#undoneSagas.delete(saga)
+      saga.goOn()
+    }
+    return true
+  }
+
   /** Begins the next compensation, or ends the actor after the last. Returns whether either was due. */
   #compensate(): boolean {
-    if (this.#undoing === undefined || this.#undoing.isBusy) return false
-    if (this.#waits.length > 0) {
+    if (this.#isRestartHeld && (this.#isCancelled || !this.#hasUnfinishedSagas)) {
+      this.#isRestartHeld = false
+      this.#mainEnded({ type: 'stop' })
+      return true
+    }
+    const undoing = this.#undoing
+    if (undoing === undefined ? !this.#isRestartHeld : undoing.isBusy) return false
+    if (this.#hasEnding()) {
       met.delayedCompensations++
       return false
     }
-    const block = this.#undos.pop()
-    this.#undoing.isBusy = true
-    if (block === undefined) this.#end(this.#undoing.end)
-    else this.#thread({ kind: 'call', block }, undefined, {})
+    if (undoing !== undefined && this.#undos.length > 0) {
+      undoing.isBusy = true
+      this.#beginNewest(this.#undos)
+    } else if (this.#compensating.size > 0) return false
+    else this.#close(this.#failedCompensations.length > 0 ? COMPENSATION_FAILED : undoing!.end)
     return true
   }
 
@@ -494,7 +644,7 @@ class Actor {
         isUnseen && hasMovedOn && !isServed && this.#calls.get(begunFor!) === 'pending' ? [begunFor!] : []
       const isCalled =
         passed.length === 0 && this.#free.some(event => isCall(event) && task.types.has(event.type))
-      const mayFail = isUnseen && !owner.isStopped && owner.parent?.operation.kind !== 'shield'
+      const mayFail = isUnseen && !owner.isStopped && !isShielded(owner)
       if (mayFail && (own.length > 0 || isCalled)) {
         owner.failure = errorIn(task)
         this.#stop(owner)
@@ -619,7 +769,7 @@ class Actor {
       case 'begin': {
         if (stopsAtStep(thread)) return stopHere(thread)
         const task = this.#thread(statement.operation, undefined, namesIn(thread))
-        Object.assign(task, { owner: thread, task, begunFor: thread.lastEvent })
+        Object.assign(task, { owner: thread, task, begunFor: thread.lastEvent, scope: thread.scope })
         thread.tasks.push(task)
         thread.stack.push({ kind: 'begun', statement, task })
         this.#schedule(thread, NORMAL)
@@ -634,9 +784,11 @@ class Actor {
         if (!statement.isAwaited) return NORMAL
         return stopsAtStep(thread) ? stopHere(thread) : this.#awaitTask({ thread, task, wantsResult: false })
       }
-      case 'undo':
-        if (this.#undoing === undefined) this.#undos.push(statement.block)
+      case 'undo': {
+        const undos = thread.scope?.undos ?? this.#undos
+        undos.push({ block: statement.block, number: this.#undosAdded++ })
         return NORMAL
+      }
       case 'bug':
         this.#bugs.add(statement.label)
         return { type: 'throw', error: statement.label }
@@ -654,7 +806,13 @@ class Actor {
         if (stopsAtStep(thread)) return stopHere(thread)
         const [task] = unobservedFailures(this.#main)
         if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
-        if (this.#isCancelled || this.#isFull || this.#isRestarting || isProtected(this.#main))
+        if (
+          this.#isCancelled ||
+          this.#isFull ||
+          this.#isRestarting ||
+          this.#hasUnfinishedSagas ||
+          isProtected(this.#main)
+        )
           return this.#restartLater(thread)
         for (const wait of this.#waits.splice(0)) this.#cancelChild(wait)
         this.#beginRound(this.#round + 1)
@@ -716,6 +874,13 @@ class Actor {
       thread.wait = group
       for (const one of operation.of.slice(0, operation.concurrency))
         group.members.push(this.#thread(one, group, namesIn(thread)))
+      if (operation.kind === 'saga') {
+        Object.assign(group.members[0]!, {
+          scope: { outer: thread.scope, undos: [] },
+          lastEvent: thread.lastEvent,
+        })
+        this.#continueTurn()
+      }
       return undefined
     }
     const wait: Wait = { thread, operation }
@@ -724,7 +889,7 @@ class Actor {
     if (operation.kind === 'activity') {
       wait.input = operation.label === this.#system.changed ? `${operation.label} changed` : operation.label
       this.#inputs.add(wait.input)
-      wait.delaysUndo = !operation.isAwaited && (this.#undos.length > 0 || this.#undoing !== undefined)
+      wait.delaysUndo = !operation.isAwaited && this.#undosAdded > 0
     }
     if (operation.kind === 'receive') for (const type of operation.types) thread.task?.types.add(type)
     if (operation.kind === 'callRoot') {
@@ -742,7 +907,7 @@ class Actor {
       messages.push(() => this.complete(wait, end, isOfCleanUp))
     })
     wait.child = child
-    wait.mayBeUndone = this.#undos.length > 0 || this.#undoing !== undefined
+    wait.mayBeUndone = this.#undosAdded > 0
     this.#uses.set(program.name, (this.#uses.get(program.name) ?? 0) + 1)
     const id = `${program.name} ${this.#uses.get(program.name)}`
     const holders = this.#children
@@ -834,14 +999,17 @@ class Actor {
     const { completion, tasks } = thread
     if (completion === undefined || tasks.some(({ end }) => end === undefined)) return
     const failure = completion.type === 'throw' ? undefined : tasks.find(isUnobservedFailure)?.end
-    this.#ended(thread, failure ?? completion)
+    const end = failure ?? completion
+    if (thread.parent?.operation.kind === 'saga') this.#sagaEnded(thread, thread.parent, end)
+    else if (!this.#compensating.delete(thread)) this.#ended(thread, end)
+    else if (end.type === 'throw') this.#failedCompensations.push(thread)
   }
 
   #mainEnded(completion: Completion): void {
     if (this.#undoing !== undefined) {
       const hasFailed = completion.type === 'throw'
       met[hasFailed ? 'failedCompensations' : 'compensations']++
-      if (hasFailed) this.#undoing.end = { type: 'throw', error: 'CompensationFailed' }
+      if (hasFailed) this.#undoing.end = COMPENSATION_FAILED
       this.#undoing.isBusy = false
       return
     }
@@ -850,7 +1018,12 @@ class Actor {
     if (hasReturned) met.restartsAfterResults++
     if (completion.type === 'throw' || hasReturned) this.#ownEnd = completion
     this.#toUnwind.unshift(...this.#skipped.splice(0))
-    if (!this.#ownEnd && !this.#isCancelled && !this.#isFull) return this.#beginRound(this.#round + 1)
+    if (!this.#ownEnd && !this.#isCancelled && !this.#isFull) {
+      if (!this.#hasUnfinishedSagas) return this.#beginRound(this.#round + 1)
+      met.heldRestarts++
+      this.#isRestartHeld = true
+      return
+    }
     const next = this.#toUnwind.shift()
     if (next === undefined) return this.#end(this.#ownEnd ?? { type: 'stop' })
     const { stack, result } = next.skipped!
@@ -891,7 +1064,7 @@ class Actor {
     else {
       if (completion.type === 'normal') group.events.push(...(completion.events ?? []))
       const first = `b${group.members.indexOf(thread)}`
-      if (kind === 'shield') this.#decide(group, { type: 'normal', value: valueIn(completion) })
+      if (isBlock(group.operation)) this.#decide(group, { type: 'normal', value: valueIn(completion) })
       else if (kind === 'race')
         this.#decide(group, { type: 'normal', value: { first, value: valueIn(completion) } })
       else if (group.members.length < of.length)
@@ -936,9 +1109,9 @@ class Actor {
     const ends = members.map(member => ended.get(member)!)
     const results = ends.map(operation.kind === 'all' ? valueIn : settledIn)
     const value = decision ? valueIn(decision) : results
-    const isShielded =
+    const hasShieldResult =
       operation.kind === 'shield' || members.some(one => one.kept && ended.get(one)?.type !== 'throw')
-    if (isShielded && thread.parent !== undefined && thread.stack.length === 0)
+    if (hasShieldResult && thread.parent !== undefined && thread.stack.length === 0)
       thread.kept = { value, events }
     this.#schedule(thread, { type: 'normal', value, events })
   }
@@ -946,10 +1119,14 @@ class Actor {
   #end(given: Completion): void {
     const completion: Completion =
       this.#isFull && given.type !== 'throw' ? { type: 'throw', error: 'InvalidEvent' } : given
-    if (this.#undos.length > 0 && (completion.type === 'throw' || completion.type === 'stop')) {
+    const hasReturned = completion.type !== 'throw' && completion.type !== 'stop'
+    if (hasReturned) this.#undos = []
+    if (hasReturned ? this.#hasUnfinishedSagas : this.#undosAdded > 0)
       this.#undoing = { end: completion, isBusy: false }
-      return
-    }
+    else this.#close(completion)
+  }
+
+  #close(completion: Completion): void {
     this.#waits = []
     this.#status = 'ended'
     const system = this.#system
@@ -1068,6 +1245,15 @@ function lateResultOf(group: Group): Completion | undefined {
   return { type: 'normal', value: ends.map(operation.kind === 'all' ? valueIn : settledIn) }
 }
 
+function isShielded({ parent }: Thread): boolean {
+  return parent?.operation.kind === 'saga' ? isShielded(parent.thread) : parent?.operation.kind === 'shield'
+}
+
+/** Whether `continueAsNew` leaves the code within it to end by itself. */
+function isBlock(operation: Operation | undefined): boolean {
+  return operation?.kind === 'shield' || operation?.kind === 'saga'
+}
+
 function errorIn({ end }: Thread): string {
   return end?.type === 'throw' ? end.error : ''
 }
@@ -1093,7 +1279,7 @@ function runningBelow({ tasks, wait }: Thread): Thread[] {
 /** Whether `continueAsNew` has to wait for something in this thread or below it. */
 function isProtected(thread: Thread): boolean {
   const operation = thread.wait && 'operation' in thread.wait ? thread.wait.operation : undefined
-  if (operation?.kind === 'shield' || (operation?.kind === 'activity' && operation.isAwaited)) return true
+  if (isBlock(operation) || (operation?.kind === 'activity' && operation.isAwaited)) return true
   if (isCleaningUp(thread) || thread.isFailureDue) return true
   return thread.owner !== undefined || runningBelow(thread).some(isProtected)
 }
@@ -1103,7 +1289,7 @@ function* dropped(from: Thread, path: Set<Thread>, skip: (thread: Thread) => Thr
   const thread = skip(from)
   yield thread
   for (const one of runningBelow(thread))
-    if (path.has(one) || (one.parent && one.parent.operation.kind !== 'shield' && !one.isStopped))
+    if (path.has(one) || (one.parent && !isBlock(one.parent.operation) && !one.isStopped))
       yield* dropped(one, path, skip)
 }
 

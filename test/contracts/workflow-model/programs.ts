@@ -20,7 +20,7 @@ export type Operation =
   | { kind: 'start'; program: Program; cancel: Cancel }
   /** The call of a generator function of the workflow's own. */
   | { kind: 'call'; block: Block }
-  | { kind: 'all' | 'allSettled' | 'race' | 'shield'; of: Operation[]; concurrency: number }
+  | { kind: 'all' | 'allSettled' | 'race' | 'shield' | 'saga'; of: Operation[]; concurrency: number }
 
 export type Statement =
   /** Logs its label with the result of the operation. With `answer` that is a `receive`, and the label is the reply or error. */
@@ -67,11 +67,11 @@ interface Scope {
    * function. Other tests cover that; here such an error comes after a step.
    */
   throwsLate: boolean
-  /** A compensation must not call `continueAsNew`. */
-  isCompensation?: boolean
+  /** A compensation or a saga must not call `continueAsNew`. */
+  forbidsRestart?: boolean
 }
 
-/** @param mayCall whether it may use `calls`, `where`, `until`, `step` and `undo`, which earlier formats lack */
+/** @param mayCall whether it may use `calls`, `where`, `until`, `step`, `saga` and `undo`, which earlier formats lack */
 export function generateProgram(random: Random, mayCall = true): Program {
   let labels = 0
   const label = (kind: string) => `${kind}${++labels}`
@@ -81,13 +81,14 @@ export function generateProgram(random: Random, mayCall = true): Program {
   const hasCalls = random.chance(0.3) && mayCall
   const hasRepeats = random.chance(0.2)
   const hasLateRestarts = !hasRepeats && random.chance(0.3)
-  const hasUndos = mayCall && random.chance(0.4)
+  const hasUndos = mayCall && random.chance(0.5)
+  const hasSagas = hasUndos && random.chance(0.7)
   const hasBugs = mayCall && random.chance(0.25)
 
   function program(depth: number): Program {
     const made: Program = {
       name: label('w'),
-      edition: mayCall && random.chance(0.6) ? 2 : 1,
+      edition: mayCall && random.chance(0.8) ? 2 : 1,
       block: [],
       children: [],
     }
@@ -95,6 +96,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
       { program: made, depth, tasks: [], kept: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
       3,
     )
+    if (hasSagas && random.chance(0.3)) made.block = [...made.block, { kind: 'continueAsNew' }]
     if (hasLateRestarts && random.chance(0.4)) {
       const restart = guarded(
         [awaiting({ kind: 'receive', types: ['NEVER'], timeoutMs: undefined })],
@@ -127,7 +129,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
         depth: Math.min(2, inner.depth),
         tasks: [],
         kept: [],
-        isCompensation: true,
+        forbidsRestart: true,
       }
       statements.splice(random.between(0, statements.length - 1), 0, { kind: 'undo', block: block(own) })
     }
@@ -147,12 +149,12 @@ export function generateProgram(random: Random, mayCall = true): Program {
         block: block({ ...scope, tasks: [...scope.tasks, name] }, 3),
       }
     }
-    if (scope.depth > 0 && hasLateRestarts && !scope.isCompensation && random.chance(0.3))
+    if (scope.depth > 0 && hasLateRestarts && !scope.forbidsRestart && random.chance(0.3))
       return lateRestart(scope)
     if (scope.depth > 0 && hasRepeats && random.chance(0.25)) return keepStatement(scope)
     if (scope.depth > 0 && random.chance(0.4)) return tryStatement(scope)
     if (scope.depth > 0 && random.chance(0.08)) return { kind: 'twice', block: block(scope) }
-    if (!scope.isCompensation && random.chance(0.04)) return { kind: 'continueAsNew' }
+    if (!scope.forbidsRestart && random.chance(0.04)) return { kind: 'continueAsNew' }
     if (hasReturns && scope.finallyDepth < 2 && random.chance(0.1))
       return { kind: 'return', label: label('r') }
     if (!random.chance(hasBugs ? 0.12 : 0.07)) return awaiting(operation(scope))
@@ -236,7 +238,21 @@ export function generateProgram(random: Random, mayCall = true): Program {
     }
   }
 
+  /** Most begin with a compensation that is one call, which an operator can retry. Half of them have their error caught. */
+  function saga(scope: Scope): Operation {
+    const work = () => awaiting({ kind: 'activity', label: label('a'), isAwaited: false, isInline: true })
+    const first: Block = random.chance(0.7) ? [{ kind: 'undo', block: [work()] }, work()] : []
+    const rest = block({ ...branchOf(scope), depth: scope.depth, forbidsRestart: true })
+    const made: Operation = {
+      kind: 'saga',
+      of: [{ kind: 'call', block: [...first, ...rest] }],
+      concurrency: 1,
+    }
+    return random.chance(0.5) ? made : { kind: 'allSettled', of: [made], concurrency: 1 }
+  }
+
   function operation(scope: Scope): Operation {
+    if (hasSagas && scope.depth >= 0 && random.chance(0.35)) return saga(scope)
     if (hasManyShields && random.chance(0.3))
       return { kind: 'shield', of: [operation(branchOf(scope))], concurrency: 1 }
     if (scope.depth > 0 && random.chance(0.6)) return nested(scope)
@@ -290,7 +306,7 @@ export function generateProgram(random: Random, mayCall = true): Program {
 }
 
 /**
- * The source of `run`, which needs `step` and `undo` in its scope. It logs by `emit`. The input of an activity has its label and the value that was logged last.
+ * The source of `run`, which needs `step`, `saga` and `undo` in its scope. It logs by `emit`. The input of an activity has its label and the value that was logged last.
  * @param changed the label of the activity whose input a deploy has changed
  */
 export function sourceOf({ block }: Program, changed?: string): string {
@@ -298,7 +314,7 @@ export function sourceOf({ block }: Program, changed?: string): string {
 const { work, awaitedWork, begin, shield, reply, reject, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
 let last
 const inputOf = label => ({ label: label === '${changed}' ? label + ' changed' : label, last })
-const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(last = value, (_, one) => (one instanceof Error ? (one.code ?? one.message) : one)) })
+const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(last = value, (_, one) => (one instanceof Error ? (one.code === 'FailedByOperator' ? one.message : (one.code ?? one.message)) : one)) })
 const answers = { reply, reject: (event, label) => reject(event, new Error(label)) }
 const answering = (how, label, event) => (event && answers[how](event, label), event)
 const newKey = () => crypto.randomUUID()
@@ -362,7 +378,8 @@ function printOperation(operation: Operation): string {
     case 'again':
       return operation.name
     case 'shield':
-      return `shield(${printOperation(operation.of[0]!)})`
+    case 'saga':
+      return `${operation.kind}(${printOperation(operation.of[0]!)})`
     case 'callRoot':
       return `steps.callRoot({ key: 'root', event: { type: '${operation.type}', number: ${operation.number} } })`
     case 'sleep':
