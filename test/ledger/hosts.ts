@@ -11,6 +11,7 @@ import { jetstreamManager } from '@nats-io/jetstream'
 import { connect as connectNats } from '@nats-io/transport-node'
 import { type Client, connect, createRuntime, type Runtime, type RuntimeOptions, SetupError } from 'perdure'
 import { createTestRuntime, type NatsServer, startNatsServer, type TestRuntime } from 'perdure/testing'
+import { crashFor } from '../support/engine-fixture.js'
 import { between, type Link } from '../support/faults/link.js'
 import { stopwatch, TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
@@ -181,6 +182,10 @@ export class VirtualHost extends Host {
 
   crash(): Promise<void> {
     return this.client.crash()
+  }
+
+  crashFor(downMs: number): Promise<void> {
+    return crashFor(this.client as never, downMs)
   }
 
   /** `advance` would wait in real time for a late response. */

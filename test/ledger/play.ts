@@ -11,6 +11,7 @@ import { clientContext, Outside } from './outside.js'
 import type { Move, Plan } from './plan.js'
 import { judge, noteEndsByBugs, noteRemains } from './promises.js'
 import { ROWS } from './rows.js'
+import { settleSagaCalls } from './saga-trouble.js'
 import { type Actor, Scene } from './scene.js'
 import { drainStream, type Stream } from './stream.js'
 
@@ -118,6 +119,7 @@ async function attend(scene: Scene, tried: Set<string>, lines: string[]): Promis
   const triedBefore = tried.size
   const isNew = (what: string) => !tried.has(what) && Boolean(tried.add(what))
   await dropFullRuns(scene, isNew)
+  for (const settled of await settleSagaCalls(scene, 'sameKey')) isNew(settled)
   // A command that its record had no room for leaves a suspended actor to the operator.
   if (scene.host.setup.limits.heldCommandsMax !== undefined) await retryAll(scene, 'suspended')
   for (const { id } of await deadLettersOf(scene))

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { inspect } from 'node:util'
 import type { DeadLetter, HistoryEntry } from 'perdure'
 import { ACCOUNT, BUG, isToReject } from './actors/parts.js'
-import { isPartOf, nodesOf } from './actors/programs.js'
+import { isPartOf, type Kind, type Node, nodesOf, UNDONE } from './actors/programs.js'
 import { isAcknowledged, isRefused } from './clients.js'
 import { textOfOutbox } from './database.js'
 import { receiptOf } from './outside.js'
@@ -207,21 +207,40 @@ function* wrongRefunds(scene: Scene, { states }: View): Generator<string> {
     if (!step.endsWith('.refund') || timesAllowed(scene, step) > 1) continue
     const charge = step.replace(/refund$/, 'charge')
     if (calls.slice(index).some(call => call.step === charge)) yield `${step} has overtaken ${charge}`
-    for (const [actor, { status }] of states)
-      if (status === 'done' && isPartOf(step, actor.key))
+    for (const [actor, state] of states)
+      if (keptCharges(actor, state).some(({ name }) => step === `${name}.refund`))
         yield `${idOf(actor)} has succeeded in spite of ${step}`
   }
 }
 
+const CHILDREN: readonly Kind[] = ['child', 'children', 'machine', 'linked']
+
+/** The nodes whose charges may stay: those of a run that is done, or else of its outermost sagas that have returned. */
+function completed({ program }: Actor, { status, context }: State): Node[] {
+  const returned = outsideOfSagas(program).filter(
+    ({ kind, name }) => kind === 'saga' && `${name}.charge` in context.receipts,
+  )
+  return nodesOf(status === 'done' ? program : returned, UNDONE).filter(({ kind }) => !UNDONE.includes(kind))
+}
+
+/** Those whose charges must stay. A run with an `undo` of its own may enclose its sagas. */
+function keptCharges(actor: Actor, state: State): Node[] {
+  const mayEnclose = outsideOfSagas(actor.program).some(({ kind }) => kind === 'charge')
+  return mayEnclose && state.status !== 'done' ? [] : completed(actor, state)
+}
+
+const outsideOfSagas = (program: readonly Node[]) => nodesOf(program, [...CHILDREN, ...UNDONE, 'saga'])
+
 /** A child that has returned keeps its charges, so only those of the root's own run are judged. */
 function* missingRefunds({ outside, skippedCleanups }: Scene, { states }: View): Generator<string> {
   const isDone = (step: string) => outside.calls.some(call => call.step === step && call.isDone)
-  for (const [actor, { status }] of states)
-    for (const { name } of nodesOf(actor.program, ['child', 'children', 'machine', 'linked'])) {
+  for (const [actor, state] of states)
+    for (const node of nodesOf(actor.program, CHILDREN)) {
+      const { name } = node
       const [charge, refund] = [`${name}.charge`, `${name}.refund`]
-      if (status === 'done' || !isDone(charge) || isDone(refund)) continue
+      if (completed(actor, state).includes(node) || !isDone(charge) || isDone(refund)) continue
       if (!skippedCleanups.some(isSkipped => isSkipped(charge) || isSkipped(refund)))
-        yield `${idOf(actor)} is '${status}', and has kept ${charge}`
+        yield `${idOf(actor)} is '${state.status}', and has kept ${charge}`
     }
 }
 

@@ -14,6 +14,7 @@ import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
 import { chargeCard } from './redaction.js'
+import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { beginWork } from './unbegun-work.js'
 
@@ -248,7 +249,7 @@ const startsAgainAfterRestore: Row['run'] = async (scene, draw) => {
   const { host, outside } = scene
   const key = scene.newId('lost')
   const node = (kind: Kind, body: Node[] = []): Node => ({ kind, name: scene.newId(`${key}.`), body })
-  const program = [node('step'), node('saga'), node('child', [node('step'), node('pay')]), node('each')]
+  const program = [node('step'), node('charge'), node('child', [node('step'), node('pay')]), node('each')]
   const starts: Row['run'] = async () => {
     await host.awaited(outside.repair(host.client))
     await host.awaited(scene.handle({ type: 'order', key, program }).start({ program }, { id: key }))
@@ -578,6 +579,7 @@ const table = {
   ...operators,
   ...deploys,
   ...combined,
+  ...sagaRows,
   ...machine,
   redaction,
   movesIn,

@@ -30,10 +30,10 @@ export function inlineNodes(outside: Outside, code: Code, { attemptMs, hasNewNam
     return code.changes[name] === 'bug' && !response.ok ? {} : { [name]: receiptOf(name) }
   }
 
-  function* saga(name: string): Step<Receipts> {
+  function* charge(name: string): Step<Receipts> {
     yield* undo(() => pay(`${name}.refund`))
     return yield* pay(`${name}.charge`)
   }
 
-  return { step: pay, patientStep, unstorable, saga }
+  return { step: pay, patientStep, unstorable, charge }
 }

@@ -39,7 +39,13 @@ const KINDS = {
   /** The same with a result that cannot be stored, which only a bug reads. */
   unstorable: { weight: 1.5, by: WORKFLOWS },
   /** Adds a refund with `undo`, and then charges. */
-  saga: { weight: 6, by: WORKFLOWS },
+  charge: { weight: 4, by: WORKFLOWS },
+  /** The same within a `saga`, which then follows the body. */
+  saga: { weight: 3, by: WORKFLOWS, encloses: 'same' },
+  /** Such a saga that throws at its end. The code around it goes on. */
+  givenUp: { weight: 2, by: WORKFLOWS, encloses: 'same' },
+  /** Such a saga that loses a race. */
+  tooLate: { weight: 1, by: WORKFLOWS, encloses: 'same' },
   /** A call with a blob in its input. */
   file: { weight: 0.5, by: ['order'] },
   /** A call for each of `ITEMS`, by `each`. */
@@ -86,15 +92,25 @@ const KINDS = {
 
 export const ITEMS = ['x', 'y', 'z']
 export const PARTNERS = ['bob', 'cy']
+/** The sagas that never return. */
+export const UNDONE: readonly Kind[] = ['givenUp', 'tooLate']
 const DEPTH_MAX = 3
 
-export function drawProgram(random: Random, type: 'order' | 'shipment', key: string): Node[] {
+/** @param favored other weights for some kinds */
+export function drawProgram(
+  random: Random,
+  type: 'order' | 'shipment',
+  key: string,
+  favored: Partial<Record<Kind, number>> = {},
+): Node[] {
   let count = 0
   function draw(follower: Follower, depth: number, length: number): Node[] {
     const usable = Object.entries<Use>(KINDS).filter(
       ([, { by, encloses }]) => by.includes(follower) && (!encloses || depth < DEPTH_MAX),
     )
-    const weights = Object.fromEntries(usable.map(([kind, { weight }]) => [kind, weight]))
+    const weights = Object.fromEntries(
+      usable.map(([kind, { weight }]) => [kind, favored[kind as Kind] ?? weight]),
+    )
     return Array.from({ length }, () => {
       const kind = random.weighted<Kind>(weights)
       const name = `${key}.${++count}`
@@ -119,7 +135,7 @@ export function stepsOf(program: readonly Node[]): string[] {
     if (kind === 'payout') return PARTNERS.map(partner => `${name}.${partner}`)
     if (kind === 'agent') return [`${name}.tool`, `${name}.model`]
     if (kind === 'hold' || kind === 'rent') return [`${name}.take`, `${name}.giveBack`]
-    if (kind === 'saga') return [`${name}.charge`, `${name}.refund`]
+    if (['charge', 'saga', ...UNDONE].includes(kind)) return [`${name}.charge`, `${name}.refund`]
     return ['pay', 'payOnce', 'step', 'patientStep', 'unstorable', 'file', 'call', 'handler'].includes(kind)
       ? [name]
       : []

@@ -20,6 +20,7 @@ import {
   throwIfBuggy,
 } from './parts.js'
 import { type Node, PARTNERS } from './programs.js'
+import { followSaga } from './sagas.js'
 
 type Settled<Value> = Step<PromiseSettledResult<Value>[]>
 
@@ -135,8 +136,18 @@ export function* follow(
       case 'step':
       case 'patientStep':
       case 'unstorable':
-      case 'saga':
+      case 'charge':
         return yield* inlineNodes(outside, code, settings)[kind](name)
+      case 'saga':
+      case 'givenUp':
+      case 'tooLate':
+        return yield* followSaga(
+          node,
+          () => inTurn(body, mayReceive && kind !== 'tooLate'),
+          steps,
+          outside,
+          settings,
+        )
       case 'file':
         return { [name]: yield* steps.file({ step: name, file: file! }) }
       case 'each':
