@@ -8,7 +8,7 @@ import { z } from 'zod'
 import type { Limits } from '../../../../../actors/limits/limits.js'
 import { callsTools, modelAt, startModelServer } from '../../../../../examples/agents/model-server.js'
 import { defineAgent } from '../../../../../machines/agent/index.js'
-import { activity, defineMachine, defineWorkflow, undo } from '../../../../../runtime/index.js'
+import { activity, defineMachine, defineWorkflow, saga, undo } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { gate } from '../../../../support/engine-fixture.js'
 
@@ -31,10 +31,18 @@ interface Shop {
   readonly refund?: (refund: Work) => unknown
   readonly limits?: Partial<Limits>
   readonly losesRace?: true
+  /** Whether the order is a saga, beside a timer that is no part of its compensation. */
+  readonly isSaga?: true
 }
 
 /** Stops an order during its charge. */
-async function stopped({ pay = work => invoking(plain(work)), refund = plain, limits, losesRace }: Shop) {
+async function stopped({
+  pay = work => invoking(plain(work)),
+  refund = plain,
+  limits,
+  losesRace,
+  isSaga,
+}: Shop) {
   const effects: string[] = []
   const [began, provider] = [gate(), gate()]
   const charge: Work = async () => {
@@ -50,10 +58,13 @@ async function stopped({ pay = work => invoking(plain(work)), refund = plain, li
       pay: pay(charge) as typeof typed,
       refund: refund(async () => void effects.push('refund')) as ReturnType<typeof plain>,
     },
-    *run({ pay, refund, race, sleep }) {
-      yield* undo(() => refund())
-      yield* race({ paid: pay({ prompt: 'Pay' }), late: sleep('10s') })
-      throw new Error('not shipped')
+    *run({ pay, refund, race, sleep, all }) {
+      function* buy() {
+        yield* undo(() => refund())
+        yield* race({ paid: pay({ prompt: 'Pay' }), late: sleep('10s') })
+        throw new Error('not shipped')
+      }
+      yield* isSaga ? all([saga(buy), sleep('20s')]) : buy()
     },
   })
   const runtime = await createTestRuntime({
@@ -79,6 +90,12 @@ async function assertRefundsLast(options: Shop): Promise<void> {
 
 const WAITING: Record<string, Shop> = {
   'of a canceled machine': {},
+  'within a saga': { losesRace: true, isSaga: true },
+  'within a saga, if a child refunds': {
+    losesRace: true,
+    isSaga: true,
+    refund: work => invoking(plain(work)),
+  },
   'of a machine that lost a race': { losesRace: true },
   'of a machine that its cancelEvent ends': {
     pay: work =>
