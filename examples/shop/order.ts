@@ -24,7 +24,7 @@ const release = activity(async ({ actor, services }) => services.stock.release(a
 const charge = activity(
   ({ input: cents, actor, services, idempotencyKey }: ActivityArguments<number>) =>
     services.gateway.charge(actor.key, cents, idempotencyKey),
-  { retry: { attempts: Infinity, maxMs: '3s' } }, // short waits, because a visitor is watching
+  { retry: { attempts: Infinity, maxMs: '3s', pauseAfterMs: '23h' } }, // short waits, because a visitor is watching
 )
 
 const machine = setup({

@@ -16,7 +16,9 @@ export const order = defineWorkflow({
   events: { SHIPPED: z.object({ tracking: z.string() }) },
   types: { emitted: {} as { type: 'paid'; cents: number } | { type: 'completed'; tracking: string } },
   *run({ key, receive, emit }, { cents }) {
-    yield* step('charge', async () => console.log(`charging ${cents} cents for ${key}`))
+    yield* step('charge', async () => console.log(`charging ${cents} cents for ${key}`), {
+      retry: { pauseAfterMs: '23h' },
+    })
     emit({ type: 'paid', cents })
     const { tracking } = yield* receive('SHIPPED')
     emit({ type: 'completed', tracking })

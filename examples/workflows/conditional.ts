@@ -7,7 +7,9 @@ import { HOUR, runIfMain } from './run.js'
 const assess = activity(async ({ input }: { input: { damage: string } }) => ({
   amount: input.damage.length * 100,
 }))
-const pay = activity(async ({ input }: { input: number }) => ({ paid: input }))
+const pay = activity(async ({ input }: { input: number }) => ({ paid: input }), {
+  retry: { pauseAfterMs: '23h' },
+})
 
 export const claim = defineWorkflow({
   type: 'claim',

@@ -2,7 +2,7 @@
  * Starts another workflow with its own key. Other clients can reach the shipment by its key, and it is cancelled together
  * with the order.
  */
-import { activity, defineWorkflow, starts, undo } from 'perdure'
+import { activity, defineWorkflow, saga, starts, undo } from 'perdure'
 import { HOUR, runIfMain } from './run.js'
 
 const bookLorry = activity(async ({ input }: { input: string }) => `lorry to ${input}`)
@@ -16,10 +16,12 @@ export const shipment = defineWorkflow({
   actors: { bookLorry, sendBack },
   types: { events: {} as { type: 'DELIVERED' } },
   *run({ bookLorry, sendBack, receive, key }, { to }: { to: string }) {
-    yield* undo(() => sendBack(key))
-    const lorry = yield* bookLorry(to)
-    yield* receive('DELIVERED')
-    return lorry
+    return yield* saga(function* () {
+      yield* undo(() => sendBack(key))
+      const lorry = yield* bookLorry(to)
+      yield* receive('DELIVERED')
+      return lorry
+    })
   },
 })
 

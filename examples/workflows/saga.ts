@@ -1,5 +1,5 @@
 /** Compensates its steps when one fails or the trip is canceled. A compensation that fails for good is listed in Problems. */
-import { defineWorkflow, NonRetryableError, step, undo } from 'perdure'
+import { defineWorkflow, NonRetryableError, saga, step, undo } from 'perdure'
 import { runIfMain } from './run.js'
 
 type Part = 'flight' | 'hotel' | 'car'
@@ -17,11 +17,13 @@ export const trip = defineWorkflow({
   type: 'trip',
   version: '1',
   *run(_, parts: readonly Part[]) {
-    for (const part of parts) {
-      // Before its step, which may take effect and still fail or be canceled.
-      yield* undo(() => step('cancel', () => cancel(part), { input: part }))
-      yield* step('book', () => book(part), { input: part })
-    }
+    yield* saga(function* () {
+      for (const part of parts) {
+        // Before its step, which may take effect and still fail or be canceled.
+        yield* undo(() => step('cancel', () => cancel(part), { input: part }))
+        yield* step('book', () => book(part), { input: part })
+      }
+    })
     return 'booked'
   },
 })

@@ -110,7 +110,7 @@ export function callOutsideRuntime(
  * @example
  * const charge = activity(
  *   ({ input, idempotencyKey }: ActivityArguments<number>) => payments.charge(input, idempotencyKey),
- *   { retry: { attempts: 5 } },
+ *   { retry: { pauseAfterMs: '23h' } },
  * )
  */
 export function activity<Output, Input = NonReducibleUnknown, Live extends EventObject = EventObject>(

@@ -41,7 +41,9 @@ const DEFAULT_POLICY = editionPolicy()
  * workflow's variables. It must not change them, since a replay does not run it.
  *
  * @example
- * const receipt = yield* step('charge', ({ idempotencyKey }) => payments.charge(cents, idempotencyKey))
+ * const receipt = yield* step('charge', ({ idempotencyKey }) => payments.charge(cents, idempotencyKey), {
+ *   retry: { pauseAfterMs: '23h' },
+ * })
  */
 export function step<Output, Input = undefined>(
   name: string,

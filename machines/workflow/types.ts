@@ -86,7 +86,8 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   ): Step<{ -readonly [Index in keyof Steps]: PromiseSettledResult<ResultOf<Steps[Index]>> }>
   /**
    * The first step to end, by its name. The others are stopped: their signals are aborted and their results ignored.
-   * Effects that they already had outside remain, so undo them if necessary.
+   * Effects that they already had outside remain, unless they are undone by a `saga`. For a task of `begin`, only the wait is stopped,
+   * and the task goes on.
    */
   race<const Steps extends Readonly<Record<string, Awaitable<unknown>>>>(
     steps: Steps,

@@ -6,6 +6,7 @@ import {
   type ActorDefinition,
   activity,
   defineWorkflow,
+  saga as inSaga,
   type NoEvent,
   NonRetryableError,
   step,
@@ -23,9 +24,13 @@ const sagas = pages.flatMap(page =>
   blocksOf(page).flatMap(({ code }) =>
     [...code.matchAll(/defineWorkflow\(\{\n.*?^\}\)/gms)]
       .map(([source]) => ({ path: page.path, source }))
-      .filter(({ source }) => /\b(undo|shield)\(/.test(source)),
+      .filter(({ source }) => /\b(saga|undo|shield)\(/.test(source)),
   ),
 )
+
+const helper = pages
+  .flatMap(blocksOf)
+  .flatMap(({ code }) => /function\* pay\(.*undo\(.*?^\}/ms.exec(code) ?? [])[0]
 
 /** What the sagas refer to. The functions note in `held` what they have taken and not given back. */
 function scopeOf(source: string, held: Set<string>): Record<string, unknown> {
@@ -38,13 +43,31 @@ function scopeOf(source: string, held: Set<string>): Record<string, unknown> {
     name,
     source.includes('actors:') ? activity(run) : run,
   ])
-  return { defineWorkflow, NonRetryableError, step, undo, stock, gateway, ...Object.fromEntries(calls) }
+  const payments = { ...gateway, find: async () => (held.has('money') ? { id: 'ch-1' } : undefined) }
+  const surroundings = {
+    stock,
+    gateway,
+    payments,
+    mail: { send() {} },
+    Declined: class extends Error {},
+    payment: { retry: { pauseAfterMs: '23h' } },
+  }
+  return {
+    defineWorkflow,
+    NonRetryableError,
+    saga: inSaga,
+    step,
+    undo,
+    ...surroundings,
+    ...Object.fromEntries(calls),
+  }
 }
 
 test('the tutorial has a saga, and the guide has one with `undo` and one with `shield`', () => {
   for (const [path, call] of [
     ['docs/start/workflow.md', 'undo('],
     ['docs/guides/compensation.md', 'undo('],
+    ['docs/guides/compensation.md', 'race('],
     ['docs/guides/compensation.md', 'shield('],
   ] as const)
     assert.ok(
@@ -53,9 +76,13 @@ test('the tutorial has a saga, and the guide has one with `undo` and one with `s
     )
 })
 
+test('the manual compensates only within `saga`', () => {
+  for (const { path, source } of sagas) assert.doesNotMatch(source.split('saga(')[0]!, /\bundo\(/, path)
+})
+
 for (const { path, source } of sagas)
   test(`the saga ${/type: (\S+),/.exec(source)?.[1]} of ${path} completes or gives everything back`, async () => {
-    const { code } = transformSync(source, { loader: 'ts' })
+    const { code } = transformSync(`${source};${helper}`, { loader: 'ts' })
     const statuses = new Set<string>()
     const held = new Set<string>()
     const scope = scopeOf(source, held)
@@ -72,10 +99,15 @@ for (const { path, source } of sagas)
         async check(runtime) {
           const { status } = (await runtime.actor(saga, 's').getSnapshot())!
           statuses.add(status)
-          assert.deepEqual(
-            [...held],
-            status === 'done' && source.includes('charge') ? ['stock', 'money'] : [],
-          )
+          // A run that has reached the step after its saga keeps what it has bought.
+          let isSold = status === 'done'
+          for await (const { value } of runtime.actor(saga, 's').history()) isSold ||= value === 'notify'
+          const bought = source.includes('charge')
+            ? ['stock', 'money']
+            : source.includes('pay(')
+              ? ['money']
+              : []
+          assert.deepEqual([...held], isSold ? bought : [])
         },
       }),
       { lostReplies: true, only: ({ label }) => !/^fail:.*:release:/.test(label) },
