@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { saga, sleep, step, undo } from 'perdure'
 import { gate } from '../../support/engine-fixture.js'
+import { getJson } from '../../support/retry-fixture.js'
 import { caught, sagaShop } from '../../support/saga-shop.js'
 
 test('a saga that throws is undone newest first, before its error is caught, and is no problem', async t => {
@@ -115,12 +116,18 @@ test('continueAsNew within a saga, and a body that is no generator, are mistakes
     yield* sleep('1s')
     yield* caught(() => continueAsNew(undefined))
   })
-  assert.match((await restarting.run.why())!.sentence, /continueAsNew was called within a saga/)
+  assert.match(
+    JSON.stringify(await getJson(restarting.runtime, '/problems')),
+    /continueAsNew was called within a saga/,
+  )
   const awaiting = await sagaShop(t, function* () {
     yield* sleep('1s')
     yield* saga((async () => {}) as never)
   })
-  assert.match((await awaiting.run.why())!.sentence, /saga: expected a generator function/)
+  assert.match(
+    JSON.stringify(await getJson(awaiting.runtime, '/problems')),
+    /saga: expected a generator function/,
+  )
 })
 
 test('a saga can be put around one branch of a waiting run', async t => {

@@ -99,6 +99,24 @@ test('a compensation is retried after a deploy that has edited the definition of
   }
 })
 
+for (const status of ['active', 'done'])
+  test(`a failed compensation that was made by hand is settled during a pause, and its run is ${status}`, async t => {
+    const shop = await sagaShop(
+      t,
+      status === 'active' ? subscription : tools => soldOut(tools, 'money'),
+      REFUND_FAILS,
+    )
+    await shop.runtime.pause()
+    await shop.run.retry()
+    const [call] = await shop.run.pending()
+    await shop.run.settle(call!.id, { as: 'done', reason: 'refunded by hand' })
+    await shop.runtime.resume()
+    assert.deepEqual(
+      [await shop.status(), await shop.problems(), shop.keys.get('undo money')!.length],
+      [status, [], 1],
+    )
+  })
+
 test('a quarantined run is not retried', async t => {
   const shop = await sagaShop(t, subscription, REFUND_FAILS)
   await shop.run.quarantine('a test')
