@@ -100,8 +100,9 @@ export class KeyedOffers<Attempt extends Offer> {
       refillAt: undefined,
     }
     const wasWaiting = key.waiting > 0
-    if (before !== undefined) key[before === 'waiting' ? 'waiting' : 'running']--
-    if (attempt.state !== undefined) key[isWaiting(attempt) ? 'waiting' : 'running']++
+    if (before !== undefined && before !== 'setAside') key[before === 'waiting' ? 'waiting' : 'running']--
+    if (attempt.state !== undefined && attempt.state !== 'setAside')
+      key[isWaiting(attempt) ? 'waiting' : 'running']++
     if (isWaiting(attempt)) key.offers.push(attempt)
     if (key.offers.length > 2 * key.waiting) key.offers = heapOf(key.offers.data.filter(isWaiting))
     this.#waitingKeys += Number(key.waiting > 0) - Number(wasWaiting)

@@ -49,7 +49,7 @@ const SCAN_PAGE = 250
 /** Changed keys in one reply to the coordinator. */
 const REPORTED_KEYS_MAX = 400
 
-type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
+type State = 'waiting' | 'setAside' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
 export interface IndexedAttempt extends Offer, Route {
   readonly group: Group
@@ -252,7 +252,12 @@ export class QueueIndex {
 
   /** For an attempt whose claim has ended without a change of its record. */
   putBack(attempt: IndexedAttempt): void {
-    if (attempt.state === 'claiming') this.#set(attempt, 'waiting')
+    if (attempt.state === 'claiming' || attempt.state === 'setAside') this.#set(attempt, 'waiting')
+  }
+
+  /** Keeps an attempt that was taken out of its line and of all limits, until it is put back. */
+  setAside(attempt: IndexedAttempt): void {
+    this.#set(attempt, 'setAside')
   }
 
   /** Updates the index to a committed record. @param scanned the group for which a scan has found it. */
@@ -368,7 +373,8 @@ export class QueueIndex {
   /** Whether the indexed attempt still stands for the task; if so, it gets the state. One that waits again needs a new place. */
   #continues(old: IndexedAttempt, state: State, task: Task): boolean {
     if (old.token.attempt !== task.attempt) return false
-    if (state === 'waiting') return old.state === 'waiting' || old.state === 'claiming'
+    if (state === 'waiting')
+      return old.state === 'waiting' || old.state === 'claiming' || old.state === 'setAside'
     if (old.state !== state) this.#set(old, state)
     return true
   }
@@ -605,7 +611,7 @@ function recount(counts: Record<State, number>, from: State | undefined, to: Sta
 }
 
 function noAttempts(): Record<State, number> {
-  return { waiting: 0, claiming: 0, local: 0, leased: 0, handedOff: 0 }
+  return { waiting: 0, setAside: 0, claiming: 0, local: 0, leased: 0, handedOff: 0 }
 }
 
 function isEmpty({ counts, keyed }: Group): boolean {

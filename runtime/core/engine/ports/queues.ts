@@ -123,6 +123,7 @@ export interface QueueHost {
   readonly isPaused: boolean
   readonly refusal: PerdureError | undefined
   readonly waiting: { readonly pending: readonly Command[] }
+  waitsForInput(address: Address): boolean
   read(address: Address): ActorWork | undefined
   submit(command: Command): void
   deliver(delivery: Delivery): void
