@@ -97,7 +97,9 @@ export class ClusterCut {
         : [names.commandsStream, names.shardCommands(shard), this.#lastCommand]
     for await (const message of this.#messages(stream, filter, after ? firstAfter(after) : 1, to)) {
       const commands = inbox === 'sends' ? sentIn(message) : this.#commandsIn(message, shard)
-      yield* commands.slice(message.seq === after?.sequence ? after.index : 0)
+      const storedAt = Math.floor(message.info.timestampNanos / 1e6)
+      for (const unread of commands.slice(message.seq === after?.sequence ? after.index : 0))
+        yield unread.refusal === undefined ? { ...unread, command: { storedAt, ...unread.command } } : unread
     }
     // A purge would have removed the message at the position too.
     if (after !== undefined) await assertPosition(connection, stream, shard, after)

@@ -162,6 +162,7 @@ export class NewCluster {
     const { names } = this.layout
     const message = commandMessage(command, names)
     const withoutId = message.headers.filter(([name]) => name !== WIRE_HEADER.messageId)
+    if (command.storedAt !== undefined) withoutId.push([WIRE_HEADER.storedAt, String(command.storedAt)])
     this.#write(names.commandsStream, { ...message, headers: withoutId })
   }
 

@@ -36,6 +36,8 @@ export const HEADER = {
   version: 'Perdure-Version',
   /** Who asked for the command (actors/model/caller.ts). */
   caller: 'Perdure-Caller',
+  /** Set by a restore: when the original cluster stored the command, in ms since 1970. */
+  storedAt: 'Perdure-Stored-At',
   traceparent: 'traceparent',
   tracestate: 'tracestate',
   baggage: 'baggage',

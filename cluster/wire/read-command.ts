@@ -83,11 +83,13 @@ export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand
   const commandId = isRefusal(id) ? mintedId(message, deps) : id
   const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
   const command = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
-  if (!isRefusal(command))
+  if (!isRefusal(command)) {
+    const dated = fields.storedAt === undefined ? command : withStoredTime(command, fields.storedAt)
     return {
-      command: traced(versioned(attributed(conditional(command, fields), fields), fields), fields),
+      command: traced(versioned(attributed(conditional(dated, fields), fields), fields), fields),
       ...replyOptions,
     }
+  }
   const placeholder: Command = {
     kind: 'message',
     commandId,
@@ -107,6 +109,10 @@ function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
 
 function versioned(command: Command, { version }: HeaderFields): Command {
   return version === undefined ? command : { callerVersion: textOf(version) ?? version, ...command }
+}
+
+function withStoredTime(command: Command, header: string): Command {
+  return /^\d{1,15}$/.test(header) ? { storedAt: Number(header), ...command } : command
 }
 
 function conditional(command: Command, { ifActive }: HeaderFields): Command {

@@ -65,7 +65,7 @@ const OMITTED = [
 /** A damaged record is copied as it is, so that it is still recognized and rebuilt. */
 export interface SourceActor {
   /** All columns of the table `actor`. */
-  readonly row: KindOf & StoredRow & { readonly no: number }
+  readonly row: KindOf & StoredRow & { readonly no: number; readonly at: number }
   readonly snapshots: readonly StoredRow[]
   readonly base: StoredRow | undefined
   /** Of a root. */

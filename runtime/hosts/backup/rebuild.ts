@@ -77,6 +77,8 @@ export interface RebuildDeps extends RestoreDeps {
 }
 
 export interface RestoreReport {
+  /** The time of the last step in the backup, in ms since 1970. */
+  readonly at: number
   readonly shards: number
   readonly actors: number
   readonly entries: number
@@ -109,6 +111,7 @@ export class Rebuild {
   readonly #buffered = { entries: 0, bytes: 0 }
   #lastEntry: Pick<JournalEntry, 'address' | 'seq'> | undefined
   #copiedEntries = 0
+  #lastStepAt = 0
   #items = 0
 
   constructor(contents: BackupContents, target: RestoreTarget, deps: RebuildDeps) {
@@ -147,6 +150,7 @@ export class Rebuild {
     }
     const { actors, entries } = this.#totals
     return {
+      at: this.#lastStepAt,
       shards,
       actors,
       entries,
@@ -163,6 +167,7 @@ export class Rebuild {
       for (const actor of journal.actors()) {
         const builder = this.#builderOf(actor.row.address)
         builder.addActor(actor)
+        this.#lastStepAt = Math.max(this.#lastStepAt, actor.row.at)
         if (journal.historyFrom > 1) incomplete.add(builder)
         await this.#pace('restoring actors', ++copied, this.#totals.actors)
       }

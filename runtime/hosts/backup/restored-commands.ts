@@ -59,6 +59,7 @@ export async function applyRestoredCommands(
   }
   await commit()
   rmSync(journalFiles(directory).commands)
+  host.catchUp.remove('backup')
 }
 
 function appliedIn(taken: readonly InboxPosition[]): number {
