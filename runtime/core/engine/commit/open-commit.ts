@@ -62,7 +62,10 @@ export interface ShardState {
 }
 
 /** `journal` is needed only to answer an actor's repeated call from the history (repeated-calls.ts). */
-type CommitOptions = Pick<ShardOptions, 'bindings' | 'limits' | 'storeId' | 'isHere' | 'deploy' | 'time'> &
+type CommitOptions = Pick<
+  ShardOptions,
+  'bindings' | 'limits' | 'storeId' | 'isHere' | 'deploy' | 'time' | 'relay'
+> &
   Partial<Pick<ShardOptions, 'journal'>>
 
 /** A reply to send once the commit is durable. */
