@@ -148,6 +148,18 @@ const ShardView = object(
 )
 export type ShardView = Described<typeof ShardView>
 
+const CatchUpView = object(
+  {
+    since: number,
+    inputs: described(
+      array(string),
+      'What is not read yet: `cluster`, `outbox`, `backup`, or `source:` and a name.',
+    ),
+  },
+  { until: described(number, 'When the timers fire at the latest. Absent while a source waits for a fix.') },
+)
+export type CatchUpView = Described<typeof CatchUpView>
+
 export const SystemView = object(
   {
     at: number,
@@ -164,6 +176,7 @@ export const SystemView = object(
     queues: array(QueueView),
     cluster: object({ members: array(MemberView), shards: array(ShardView) }),
     sources: described(array(SourceView), 'Absent if there are none.'),
+    catchingUp: described(array(CatchUpView), 'One for each shard whose timers wait for stored input.'),
   },
 )
 export type SystemView = Described<typeof SystemView>
@@ -180,12 +193,3 @@ export const Finding = object(
   { advice: string },
 )
 export type Finding = Described<typeof Finding>
-
-/** A shard whose timers wait until it has read its stored input. */
-export interface CatchUpView {
-  readonly since: number
-  /** What is not read yet: `cluster` for the shard's own streams, `outbox`, or `source:` and a name. */
-  readonly inputs: readonly string[]
-  /** When the timers fire at the latest. Absent while a source waits for a fix. */
-  readonly until?: number
-}

@@ -32,6 +32,7 @@ const STUCK = [
 /** Of several reasons, the first in this order is shown. */
 const WAIT_KINDS = [
   ...STUCK,
+  'catchUp',
   'approval',
   'limit',
   'queue',

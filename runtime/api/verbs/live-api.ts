@@ -23,6 +23,7 @@ import { journalVerbs } from './journal-verbs.js'
 import { withProblemsOfFormat } from './legacy-problems.js'
 import { type PauseDeps, pauseVerbs } from './pause-verbs.js'
 import { withQueryWarnings } from './query-warnings.js'
+import { listedCatchUps } from './system/catching-up.js'
 import {
   FILES_NOT_CHECKED,
   findingsOf,
@@ -150,6 +151,7 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
         activitiesRunning: host.runner.running,
         load: host.loadHistory.view(stored.at),
         queues: host.queues.views(),
+        ...listedCatchUps([host.catchUp.view()]),
         ...listedSources(sourceViews(service.journal, host.sourceIntake.readers)),
       }
     },

@@ -280,6 +280,10 @@ function gaugesIn(registry: Registry) {
       'Commands held because this runtime lacks the type or version of their actor',
     ),
     deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
+    catchingUp: gauge(
+      'perdure_shards_catching_up',
+      'Shards whose timers wait until stored input has been read',
+    ),
     running: gauge('perdure_activities_running', 'Activity attempts that are running'),
     waiting: gauge('perdure_activities_waiting', 'Activity attempts waiting for a concurrency slot'),
     actors: gauge('perdure_cache_actors', 'Actors in memory'),
@@ -307,6 +311,7 @@ function levelsOf(load: Load): Readonly<Record<Level, number>> {
     pending: load.pendingCommands,
     held: load.heldCommands,
     deadLetters: load.deadLetters,
+    catchingUp: load.catchingUp,
     running: load.activitiesRunning,
     waiting: load.activitiesWaiting,
     actors: load.cacheActors,

@@ -15,6 +15,8 @@ export interface Load {
   readonly deadLetters: number
   readonly activitiesRunning: number
   readonly activitiesWaiting: number
+  /** Shards whose timers wait for stored input. */
+  readonly catchingUp: number
   readonly cacheActors: number
   /** Since the start. */
   readonly cacheHits: number

@@ -457,6 +457,7 @@ export class ShardService implements ActorService {
       deadLetters: journal.countDeadLetters() - host.heldForCode.count,
       activitiesRunning: host.runner.running,
       activitiesWaiting: host.runner.waiting,
+      catchingUp: Number(host.catchUp.view() !== undefined),
       cacheActors: host.cache.size,
       cacheHits: host.cache.hits,
       cacheMisses: host.cache.misses,

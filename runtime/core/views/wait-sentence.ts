@@ -23,6 +23,14 @@ export function unservedText({
   return `'${queue ?? computedQueue}' has had no worker for ${duration(forMs)}: ${waiting}`
 }
 
+/** Names the inputs for which the timers of a shard wait. */
+export function inputsText(inputs: readonly string[]): string {
+  const names = inputs.map(input =>
+    input === 'cluster' ? "the cluster's commands" : `the ${input.replace(/^source:(.*)/, "source '$1'")}`,
+  )
+  return listed(names, 'and') || 'the messages between actors'
+}
+
 function predicateOf(wait: Wait): string {
   const {
     kind,
@@ -59,6 +67,8 @@ function predicateOf(wait: Wait): string {
       return `has failed ${failures === 1 ? 'once' : plural(failures, 'time')}${withError(failure)}${time(', and is tried again at')}`
     case 'cycle':
       return `waits for ${target}, so they wait for each other`
+    case 'catchUp':
+      return `has a due timer that waits for ${inputsText(names)} to be read${time(', at most until')}`
     case 'approval':
       return `waits for the approval of ${listed(names, 'and')}${until}`
     case 'limit':

@@ -143,6 +143,7 @@ const NOTHING: Load = {
   deadLetters: 0,
   activitiesRunning: 0,
   activitiesWaiting: 0,
+  catchingUp: 0,
   cacheActors: 0,
   cacheHits: 0,
   cacheMisses: 0,

@@ -13,6 +13,7 @@ import { mergeLoads } from '../../../core/engine/index.js'
 import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
 import { mergeQueues } from '../../../features/queues/queue-views.js'
 import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
+import { listedCatchUps } from './catching-up.js'
 import { LagCounter, type ReadEvents } from './lag.js'
 import { cutNotice, LISTED_MAX } from './shard-system.js'
 import { listedSources } from './sources.js'
@@ -59,6 +60,7 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
       at: deps.clock.now(),
       schedules,
       groups,
+      ...listedCatchUps(views.flatMap(view => view.catchingUp)),
       ...listedSources(views.flatMap(view => view.sources ?? [])),
       notices: [...new Set([...missingNotices(parts), ...views.flatMap(view => view.notices), ...notices])],
       ...(views.length === parts.length && sumsOf(views)),

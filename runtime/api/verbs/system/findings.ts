@@ -16,6 +16,7 @@ import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { ActorCount } from '../../../../actors/ports/journal.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
 import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
+import { catchUpFindings } from './catching-up.js'
 import { sourceFindings } from './sources.js'
 
 /** How many actors a finding names. */
@@ -252,7 +253,7 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
         },
       ]
     })
-    return [...ofGroups, ...sourceFindings(system)]
+    return [...ofGroups, ...sourceFindings(system), ...catchUpFindings(system)]
   } catch (error) {
     return [{ about, verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` }]
   }

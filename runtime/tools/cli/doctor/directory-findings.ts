@@ -20,6 +20,7 @@ import {
 } from '../../../../journal/index.js'
 import { ControlConnection } from '../../../api/control/connection.js'
 import { runningHolder } from '../../../api/control/socket-path.js'
+import { TIMERS } from '../../../api/verbs/system/catching-up.js'
 import {
   type ActorFigures,
   actorFindings,
@@ -91,7 +92,7 @@ async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) => [REPLICA, OUTBOX, QUEUES, SOURCES].includes(about))
+    return findings.filter(({ about }) => [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS].includes(about))
   } catch (error) {
     return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
   }

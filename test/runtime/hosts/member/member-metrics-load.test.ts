@@ -12,6 +12,7 @@ const load = (n: number): Load => ({
   deadLetters: n,
   activitiesRunning: n,
   activitiesWaiting: 0,
+  catchingUp: 0,
   cacheActors: n,
   cacheHits: 10 * n,
   cacheMisses: 0,
