@@ -8,6 +8,7 @@
 import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
+import { catchUp } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { moveIn } from './moving-in.js'
@@ -573,6 +574,14 @@ const beginsWork: Row = {
   },
 }
 
+/** It needs a source or an outbox, so it is never drawn: their tests add it to their plans. */
+const catchesUp: Row = {
+  weight: 0,
+  hosts: [],
+  run: (scene, draw) =>
+    catchUp(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
+}
+
 const table = {
   ...clients,
   ...outsideWorld,
@@ -583,6 +592,7 @@ const table = {
   ...machine,
   redaction,
   movesIn,
+  catchesUp,
   beginsWork,
   pause,
 }

@@ -146,6 +146,8 @@ export interface VirtualTimeOptions extends TestRuntimeOptions {
   readonly patienceMs?: number
   /** Whether a step that mutates its arguments fails. Default: true. */
   readonly isFrozen?: boolean
+  /** Stored inputs for which timers wait. The caller reports how far they are. */
+  readonly inputs?: readonly string[] | undefined
 }
 
 /** Where `explore` watches and disturbs a runtime. */
@@ -223,6 +225,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.engine = new EmbeddedRuntime({
       actors: withActivities(options.actors, replaced).map(activity => this.#schemas.attach(activity)),
       isFrozen: options.isFrozen ?? true,
+      inputs: options.inputs,
       clock: this.clock,
       limits,
       logger,
@@ -259,7 +262,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       await this.#untilIdle()
     }
     this.clock.moveTo(until)
-    this.engine.shard.host.start()
+    this.engine.shard.host.wake()
     await this.#untilIdle()
   }
 

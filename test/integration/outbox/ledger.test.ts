@@ -21,8 +21,10 @@ for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
       index % 2 === 0 ? [move] : [{ ...move, row: 'transaction' }, move],
     )
     if (seed % 2 === 1) moves.unshift({ ...moves[0]!, row: 'secondStore' })
+    moves.splice(4, 0, { ...moves[0]!, row: 'catchesUp' })
     const plan = { ...drawn, moves }
     const result = await play(plan, { pool: postgres.pool })
     if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.match(result.lines.join(), /deadlines pass/)
     assert.match(result.lines.join(), /to the outbox/)
   })

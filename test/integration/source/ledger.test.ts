@@ -15,8 +15,10 @@ for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
     const moves = drawn.moves.flatMap((move, index): Move[] =>
       index % 2 === 0 ? [move] : [{ ...move, row: 'source' }, move],
     )
+    moves.splice(4, 0, { ...moves[0]!, row: 'catchesUp' })
     const plan = { ...drawn, moves }
     const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
     if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.match(result.lines.join(), /deadlines pass/)
     assert.match(result.lines.join(), /to the stream/)
   })

@@ -11,6 +11,7 @@ import {
 } from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
+import { invoiceParts } from './invoice.js'
 import {
   accountMachine,
   editedAccountMachine,
@@ -31,7 +32,7 @@ import {
 import type { RootType } from './programs.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
-export type Definitions = Record<RootType | 'job' | 'teller' | 'charge' | 'voucher' | 'parcel', AnyDefinition>
+export type Definitions = Record<RootType | 'job' | 'teller' | 'charge' | 'voucher' | 'invoice' | 'parcel', AnyDefinition>
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
@@ -103,6 +104,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
           return yield* debit(input)
         },
       }),
+      invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),

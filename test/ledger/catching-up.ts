@@ -1,0 +1,45 @@
+/** Deadlines pass during a pause, while a source or the outbox has payments. Those in time count, also after a retry. */
+import { inTransaction } from '../support/postgres.js'
+import { until } from '../support/until.js'
+import { unbookable } from './actors/invoice.js'
+import type { Scene } from './scene.js'
+
+export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
+  const { host, outside, findings } = scene
+  const [paid, retried, erased] = [scene.newId('paid'), scene.newId('retried'), scene.newId('erased')]
+  const handle = (key: string) => host.client.actor(host.definitions.invoice, key)
+  await host.awaited(outside.repair(host.client))
+  await until(() => host.client.pause().then(() => true as const))
+  for (const key of [paid, retried, paid, retried]) await pay(scene, key)
+  for (const key of [paid, retried, erased]) await handle(key).start(undefined)
+  const startedAt = Date.now()
+  await until(() => Date.now() > startedAt + 2 || undefined)
+  // The time of a row is known only to within the duration of a query.
+  if (host.stream !== undefined) await pay(scene, paid)
+  await meanwhile()
+  unbookable.add(retried)
+  await host.client.resume()
+  await handle(erased).erase()
+  await until(async () => Object(await handle(retried).getSnapshot()).status === 'error' || undefined)
+  unbookable.delete(retried)
+  await handle(retried).retry()
+  for (const key of [paid, retried]) {
+    const payments = await host.awaited(handle(key).output())
+    if (payments !== 2)
+      findings.push(`promise 1: invoice/${key} got 2 payments in time, and counts ${payments}`)
+  }
+  if (await handle(erased).getSnapshot()) findings.push(`promise 6: invoice/${erased} can be read`)
+  // An earlier backup lacks the invoices, which were not started through the stored input.
+  scene.backup = undefined
+  return 'deadlines pass during a pause, while their payments are stored'
+}
+
+async function pay(scene: Scene, key: string): Promise<void> {
+  const { stream, database, definitions } = scene.host
+  const name = scene.newId('payment')
+  await stream?.js.publish(`orders.${key}`, JSON.stringify({ type: 'invoice', key, name }))
+  if (database === undefined) return
+  await inTransaction(database.pool, transaction =>
+    database.outbox.in(transaction).actor(definitions.invoice, key).send({ type: 'NOTE', name }),
+  )
+}

@@ -1,0 +1,191 @@
+/** The rules of catching up, in virtual time. The test plays the input; test/integration/downtime has real ones. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { type AnyDefinition, activity, defineWorkflow, ref, workflow } from '../../../../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { assertRefolds, crashFor, listeningLogger } from '../../../../support/engine-fixture.js'
+
+const HOUR_MS = 3_600_000
+const types = { events: {} as { type: 'PAID' } }
+
+let hasBug = false
+
+const auction = defineWorkflow({
+  type: 'auction',
+  types,
+  *run({ receive }, ms: number) {
+    const until = new Date(Date.now() + ms)
+    let bids = 0
+    while (yield* receive('PAID', { until })) {
+      if (hasBug) throw new TypeError('a bug')
+      bids++
+    }
+    return bids
+  },
+})
+
+const forwarder = defineWorkflow({
+  type: 'forwarder',
+  types,
+  *run({ receive, sendTo }, keys: string[]) {
+    while (yield* receive('PAID')) for (const key of keys) sendTo(ref('auction', key), { type: 'PAID' })
+  },
+})
+
+async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}) {
+  const logger = listeningLogger()
+  const rt = new VirtualTimeRuntime({
+    actors: [auction, forwarder, ...more],
+    limits,
+    logger,
+    inputs: ['outbox'],
+  })
+  t.after(() => rt.stop())
+  const began = rt.clock.now()
+  let ids = 0
+  const report = (state: 'read' | 'behind' | 'stalled') => {
+    rt.engine.shard.host.catchUp.report('outbox', state, rt.clock.now())
+    return rt.advance(0)
+  }
+  /** Delivers a payment that was stored that long after the test began. */
+  const stored = (target: string, afterMs: number) =>
+    new Promise(settle => {
+      const command = { kind: 'message', commandId: `p-${++ids}`, target, event: { type: 'PAID' } } as const
+      const storedAt = began + afterMs
+      rt.engine.shard.host.deliver({
+        command,
+        bytes: 1,
+        storedAt,
+        isOfOutbox: true,
+        wantsNoReply: true,
+        settle,
+      })
+    })
+  const bidsOf = async (key: string) => (await rt.actor(auction, key).getSnapshot())?.output
+  await report('read')
+  return { rt, report, stored, bidsOf, logged: logger.logged }
+}
+
+test('a loop gets the events that were in time, also across a second crash, and no late or direct one', async t => {
+  const { rt, stored, bidsOf } = await fixture(t)
+  for (const key of ['a', 'b']) await rt.actor(auction, key).start(HOUR_MS)
+  await crashFor(rt, 2 * HOUR_MS)
+  await stored('auction/a', 1)
+  await rt.crash()
+  for (const ms of [HOUR_MS - 1, HOUR_MS]) await stored('auction/a', ms)
+  await rt
+    .actor(auction, 'b')
+    .send({ type: 'PAID' })
+    .catch(() => {})
+  assert.deepEqual([await bidsOf('a'), await bidsOf('b')], [2, 0])
+  assertRefolds(rt)
+})
+
+test('messages inherit the time of their cause, also in the journal', async t => {
+  const { rt, report, stored, bidsOf } = await fixture(t, [], { commitCommandsMax: 4 })
+  const keys = Array.from({ length: 20 }, (_, n) => `k-${n}`)
+  await Promise.all(keys.map((key, n) => rt.actor(auction, key).start(n % 2 === 0 ? 1_000 : HOUR_MS)))
+  await rt.actor(forwarder, 'f').start(keys)
+  await crashFor(rt, 2 * HOUR_MS)
+  await stored('forwarder/f', 2_000)
+  assert.ok(rt.engine.shard.journal.pending().length > 4)
+  rt.engine.restart()
+  await report('read')
+  assert.deepEqual(
+    await Promise.all(keys.map(bidsOf)),
+    keys.map((_, n) => n % 2),
+  )
+})
+
+test('new short timers and schedules are on time, and the others fire at the bound', async t => {
+  const job = defineWorkflow({
+    type: 'job',
+    *run({ sleep }) {
+      yield* sleep(1)
+    },
+  })
+  const { rt, bidsOf, logged } = await fixture(t, [job])
+  await rt.actor(auction, 'old').start(1_000)
+  await rt.schedule('tick', { cron: '* * * * *', start: job })
+  await rt.crash()
+  await rt.actor(auction, 'short').start(59_999)
+  await rt.actor(auction, 'long').start(60_000)
+  const all = () => Promise.all(['old', 'short', 'long'].map(bidsOf))
+  await rt.advance(59_999)
+  assert.deepEqual(await all(), [undefined, 0, undefined])
+  await rt.advance(240_000)
+  assert.deepEqual(await all(), [undefined, 0, undefined])
+  assert.ok((await rt.count(job)) >= 4)
+  await rt.advance(1)
+  assert.deepEqual(await all(), [0, 0, 0])
+  assert.match(logged.join(), /timers wait until.*not read within 'catchUpMsMax'/)
+})
+
+test('in normal running no timer waits, unless a source is stalled: then without a limit', async t => {
+  const { rt, report, bidsOf } = await fixture(t, [], { catchUpMsMax: 2_000 })
+  for (const ms of [-1, HOUR_MS, HOUR_MS + 1]) await rt.actor(auction, `${ms}`).start(ms)
+  assert.equal(await bidsOf('-1'), 0)
+  await report('behind')
+  await rt.advance(HOUR_MS)
+  assert.equal(await bidsOf(`${HOUR_MS}`), 0)
+  await report('stalled')
+  await rt.advance(10_000)
+  await report('behind')
+  await rt.advance(1_999)
+  assert.equal(await bidsOf(`${HOUR_MS + 1}`), undefined)
+  await rt.advance(1)
+  assert.equal(await bidsOf(`${HOUR_MS + 1}`), 0)
+})
+
+test('the deploy that fixes a suspended actor does not fire its deadline before the stored events', async t => {
+  const { rt, stored, bidsOf } = await fixture(t)
+  await rt.actor(auction, 'a').start(HOUR_MS)
+  hasBug = true
+  await stored('auction/a', 0)
+  await crashFor(rt, 2 * HOUR_MS)
+  await stored('auction/a', 1)
+  hasBug = false
+  await rt.crash()
+  await rt.advance(10_000)
+  for (const ms of [2, HOUR_MS + 1]) await stored('auction/a', ms)
+  assert.equal(await bidsOf('a'), 3)
+  assertRefolds(rt)
+})
+
+for (const [name, define] of Object.entries({ defineWorkflow, workflow }))
+  for (const options of [{}, { concurrency: 1 }])
+    test(`no attempt begins while a due timer waits, and others go on: ${name} with ${JSON.stringify(options)}`, async t => {
+      let isDown = true
+      const charged: string[] = []
+      const charge = activity(
+        async ({ input }: { input: string }) => {
+          if (isDown) throw new Error('503')
+          charged.push(input)
+        },
+        { ...options, overallMs: '1d' },
+      )
+      const order = define({
+        type: 'order',
+        version: '1',
+        types,
+        actors: { charge },
+        *run({ charge, receive, all, key }) {
+          function* confirmation() {
+            if (!(yield* receive('PAID', { timeoutMs: HOUR_MS }))) throw new Error('expired')
+          }
+          yield* all([charge(key), confirmation()])
+        },
+      })
+      const { rt, report, stored } = await fixture(t, [order])
+      for (const key of ['expired', 'confirmed']) await rt.actor(order, key).start()
+      await rt.advance(0)
+      isDown = false
+      await crashFor(rt, 2 * HOUR_MS)
+      await rt.actor(order, 'new').start()
+      await rt.advance(5_000)
+      assert.deepEqual(charged, ['new'])
+      await stored('order/confirmed', 1)
+      await report('read')
+      await rt.advance(5_000)
+      assert.deepEqual(charged, ['new', 'confirmed'])
+    })
