@@ -175,6 +175,10 @@ export const SystemView = object(
     load: LoadView,
     queues: array(QueueView),
     cluster: object({ members: array(MemberView), shards: array(ShardView) }),
+    queuedEvents: described(
+      object({ count: integer, longest: array(object({ actor: string, count: integer })) }),
+      'Stored events that wait until their actor has room, and the longest queues. Absent if there are none.',
+    ),
     sources: described(array(SourceView), 'Absent if there are none.'),
     catchingUp: described(array(CatchUpView), 'One for each shard whose timers wait for stored input.'),
   },

@@ -71,6 +71,7 @@ export const WhyView = object(
   {
     until: described(number, 'The time that the sentence names, in ms since 1970.'),
     call: described(CallView, 'The call of `actor` that is paused or stuck, for `settle`.'),
+    queuedEvents: described(integer, 'Stored events that wait until it has room.'),
     isPartial: described(boolean, 'Not all of its children and linked actors were read.'),
   },
 )
@@ -156,7 +157,10 @@ const Wait = object(
 export type Wait = Described<typeof Wait>
 
 /** What an actor and its children wait for. Never empty. */
-export const ActorWaits = object({ id: string, waits: array(Wait), isPartial: boolean })
+export const ActorWaits = object(
+  { id: string, waits: array(Wait), isPartial: boolean },
+  { queuedEvents: integer },
+)
 export type ActorWaits = Described<typeof ActorWaits>
 
 /** The attempts of one type and activity that wait in a queue without a worker. */

@@ -468,11 +468,12 @@ export class OlderOwnerError extends UnavailableError {
   }
 }
 
-/** The reply to a command that is stored, and waits for a member that has the code of its actor. */
+/** The reply to a command that is stored, and waits for a member that has the code of its actor, or without `code` for room. */
 export class CommandHeldError extends PerdureError {
   /** @param isFirst whether no earlier command waits for that actor */
-  constructor(actorId: string, code: string, position: number, isFirst: boolean) {
-    super('Unavailable', `${actorId}: the command is stored, and waits for a member that has ${code}`, {
+  constructor(actorId: string, code: string | undefined, position: number, isFirst: boolean) {
+    const awaited = code === undefined ? 'room in its actor' : `a member that has ${code}`
+    super('Unavailable', `${actorId}: the command is stored, and waits for ${awaited}`, {
       actorId,
       retryable: true,
       details: { held: { position, isFirst } },

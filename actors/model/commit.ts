@@ -170,9 +170,20 @@ export interface DeadLetter {
   readonly error: ErrorValue
   /**
    * Set if the command has not failed, but waits for a member that has this code
-   * (runtime/core/engine/commit/held-for-code.ts).
+   * (runtime/core/engine/commit/held-for-code.ts), or for room in its actor (runtime/core/engine/overflow/).
    */
-  readonly heldFor?: MissingCode
+  readonly heldFor?: MissingCode | QueuedPlace
+}
+
+export interface QueuedPlace {
+  /** When the event was first stored, which orders it against timers. */
+  readonly storedAt: number
+  /** A queue is ordered by rank, and then as its letters are. It is 0 except for events that were put in front. */
+  readonly rank: number
+}
+
+export function isQueued(heldFor: DeadLetter['heldFor']): heldFor is QueuedPlace {
+  return heldFor !== undefined && 'rank' in heldFor
 }
 
 export interface MissingCode {

@@ -14,6 +14,7 @@ import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
+import { overflow, QUEUE_FATES } from './queued-events.js'
 import { chargeCard } from './redaction.js'
 import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
@@ -582,6 +583,16 @@ const catchesUp: Row = {
     catchUp(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const queuedEvents: Row = {
+  weight: 2,
+  hosts: REAL,
+  async run(scene, { pick }) {
+    // The tally's activity would wait for the slots of late responses.
+    if (scene.host.setup.limits.activitiesRunningMax !== undefined) return undefined
+    return overflow(scene, pick(QUEUE_FATES)!, () => machine.crash.run(scene))
+  },
+}
+
 const table = {
   ...clients,
   ...outsideWorld,
@@ -592,6 +603,7 @@ const table = {
   ...machine,
   redaction,
   movesIn,
+  queuedEvents,
   catchesUp,
   beginsWork,
   pause,

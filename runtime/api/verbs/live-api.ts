@@ -112,7 +112,10 @@ export function liveApi(deps: LiveDeps): Api {
 function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'stats' | 'system' | 'doctor'> {
   const { service, about, startedAt } = deps
   const { bindings, clock, scan } = service
-  const readStored = storedSystem({ journal: () => service.journal, now: () => clock.now(), scan })
+  const readStored = storedSystem(
+    { journal: () => service.journal, now: () => clock.now(), scan },
+    () => deps.shard().host.overflow.letters,
+  )
   return {
     describe: async () => ({
       ...about,
@@ -128,7 +131,7 @@ function statusVerbs(deps: LiveDeps, api: () => Api): Pick<Api, 'describe' | 'st
         position: journal.position,
         bytes: journal.bytes(),
         actors: journal.counts(),
-        deadLetters: journal.countDeadLetters() - host.heldForCode.count,
+        deadLetters: journal.countDeadLetters() - host.heldLetters,
         ...defined({
           deadLettersExpireAt: host.deadLetterLimiter.expiresSoonAt,
           paused: deps.pause?.current,

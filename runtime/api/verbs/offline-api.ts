@@ -13,7 +13,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { runToCompletion } from '../../../journal/index.js'
-import { type Bindings, lettersExpireAt } from '../../core/engine/index.js'
+import { type Bindings, failedLetters, lettersExpireAt, QueuedLetters } from '../../core/engine/index.js'
 import { readPause } from '../../core/shard/pause-file.js'
 import { storedRedactedFields } from '../../core/shard/redacted-fields.js'
 import { forwardingApi } from '../../core/views/forwarding-api.js'
@@ -82,7 +82,7 @@ export function offlineApi(deps: OfflineDeps): Api {
       position: journal.position,
       bytes: journal.bytes(),
       actors: journal.counts(),
-      deadLetters: journal.countDeadLetters(),
+      deadLetters: journal.countDeadLetters() - new QueuedLetters(journal).size,
       ...defined({
         deadLettersExpireAt: lettersExpireAt(journal, deps.clock.now()),
         paused: readPause(path),
@@ -102,7 +102,7 @@ export function offlineApi(deps: OfflineDeps): Api {
         },
       }),
     published: request => publishedPage(request, { ...deps, journal: () => journal }),
-    deadLetters: async ({ after, limit } = {}) => journal.deadLetters(after, rows(limit)).map(letterView),
+    deadLetters: async ({ after, limit } = {}) => failedLetters(journal, after, rows(limit)).map(letterView),
   }
   const refusing = forwardingApi(name =>
     verbOf(name).stream === undefined ? Promise.reject(readOnly(deps)) : refusedStream(deps),

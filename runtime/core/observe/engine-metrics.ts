@@ -279,6 +279,7 @@ function gaugesIn(registry: Registry) {
       'perdure_held_commands',
       'Commands held because this runtime lacks the type or version of their actor',
     ),
+    queuedEvents: gauge('perdure_queued_events', 'Stored events that wait until their actor has room'),
     deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
     catchingUp: gauge(
       'perdure_shards_catching_up',
@@ -310,6 +311,7 @@ function levelsOf(load: Load): Readonly<Record<Level, number>> {
     internal: load.internalCommands,
     pending: load.pendingCommands,
     held: load.heldCommands,
+    queuedEvents: load.queuedEvents,
     deadLetters: load.deadLetters,
     catchingUp: load.catchingUp,
     running: load.activitiesRunning,

@@ -12,6 +12,7 @@ export interface Load {
   readonly pendingCommands: number
   /** Commands for actors whose version this runtime does not have. */
   readonly heldCommands: number
+  readonly queuedEvents: number
   readonly deadLetters: number
   readonly activitiesRunning: number
   readonly activitiesWaiting: number

@@ -196,7 +196,7 @@ export class ShardService implements ActorService {
    */
   async resolveDeadLetter(operation: DeadLetterOperation, caller?: Caller): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(operation.letter)
-    if (letter === undefined || this.#open().host.heldForCode.isHeld(letter.id))
+    if (letter === undefined || letter.heldFor !== undefined)
       throw new DeadLetterNotFoundError(operation.letter)
     if (operation.type === 'redrive') await awaitSchemas(letter.command, this.bindings, true)
     const command = {
@@ -232,14 +232,14 @@ export class ShardService implements ActorService {
     return reply
   }
 
-  /** Without the commands that wait for their actor's code. */
+  /** Without the commands that wait for their actor's code, or for room. */
   async deadLetters(after: string | undefined, limit: number): Promise<StoredDeadLetter[]> {
     const letters: StoredDeadLetter[] = []
     for (let last = after; ; await this.turn()) {
       const { host, journal } = this.#open()
-      const rows = host.heldForCode.count > 0 ? this.limits.pageRowsMax : limit
+      const rows = host.heldLetters > 0 ? this.limits.pageRowsMax : limit
       const page = journal.deadLetters(last, rows)
-      letters.push(...page.filter(({ id }) => !host.heldForCode.isHeld(id)))
+      letters.push(...page.filter(({ heldFor }) => heldFor === undefined))
       if (page.length < rows || letters.length >= limit) return letters.slice(0, limit)
       last = page.at(-1)!.id
     }
@@ -454,7 +454,8 @@ export class ShardService implements ActorService {
       internalCommands: internal,
       pendingCommands: pending.length,
       heldCommands: held,
-      deadLetters: journal.countDeadLetters() - host.heldForCode.count,
+      queuedEvents: host.overflow.count,
+      deadLetters: journal.countDeadLetters() - host.heldLetters,
       activitiesRunning: host.runner.running,
       activitiesWaiting: host.runner.waiting,
       catchingUp: Number(host.catchUp.view() !== undefined),

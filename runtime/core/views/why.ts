@@ -17,6 +17,7 @@ import {
 import { PerdureError } from '../../../actors/errors/errors.js'
 import { type Address, idOf, rootOf } from '../../../actors/model/address.js'
 import { defined } from '../../../actors/util/defined.js'
+import { plural } from '../util/plural.js'
 import { sentenceOf } from './wait-sentence.js'
 
 /** Links that are followed one after another. Each takes one request, for at most `EXPLAINED_MAX` actors. */
@@ -102,5 +103,13 @@ function viewOf(id: Address, known: Known): WhyView | undefined {
   const [wait] = waitsOf(id, [id], []).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
   if (wait === undefined) return undefined
   const { kind, actor, until, call } = wait
-  return { id, sentence: sentenceOf(wait), kind, actor, ...defined({ until, call, isPartial }) }
+  const queuedEvents = known.get(id)?.queuedEvents
+  const queued = queuedEvents === undefined ? '' : `; it has ${plural(queuedEvents, 'queued event')}`
+  return {
+    id,
+    sentence: sentenceOf(wait) + queued,
+    kind,
+    actor,
+    ...defined({ until, call, queuedEvents, isPartial }),
+  }
 }

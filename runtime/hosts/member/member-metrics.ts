@@ -140,6 +140,7 @@ const NOTHING: Load = {
   internalCommands: 0,
   pendingCommands: 0,
   heldCommands: 0,
+  queuedEvents: 0,
   deadLetters: 0,
   activitiesRunning: 0,
   activitiesWaiting: 0,

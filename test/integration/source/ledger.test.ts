@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drawPlan, type Move } from '../../ledger/plan.js'
 import { play } from '../../ledger/play.js'
+import { QUEUE_FATES } from '../../ledger/queued-events.js'
 import { report } from '../../ledger/shrink.js'
 import { isSoak } from '../../support/effort.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
@@ -21,4 +22,19 @@ for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.match(result.lines.join(), /deadlines pass/)
     assert.match(result.lines.join(), /to the stream/)
+  })
+
+for (const [name, setup] of Object.entries({
+  'the new names': {},
+  'the deprecated names': { hasNewNames: false },
+  'a low limit': { limits: { deployCommandsMax: 4 } },
+  'a cluster': { host: 'cluster' },
+} as const))
+  test(`the six promises hold for queued events, with ${name}`, async t => {
+    const { url: servers } = await serverFor(t)
+    const moves = QUEUE_FATES.map((_, choice): Move => ({ row: 'queuedEvents', key: 'a', step: 'a', choice }))
+    const plan = { ...drawPlan(1, 'directory'), hasNewNames: true, limits: {}, groups: [], moves, ...setup }
+    const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
+    if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.equal(result.lines.filter(line => line.includes('queued notes')).length, QUEUE_FATES.length)
   })

@@ -10,7 +10,9 @@ import { RetentionPolicy, type StreamConfig } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
 import { z } from 'zod'
 import { sourcesIn } from '../../../actors/model/source.js'
-import { permissionsOf } from '../../../cluster/index.js'
+import { namesOf } from '../../../cluster/connection/names.js'
+import { holdFormat, permissionsOf } from '../../../cluster/index.js'
+import { WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
 import { type StreamSourceOptions, streamSource } from '../../../runtime/addons/source/index.js'
 import type { EmbeddedRuntime } from '../../../runtime/hosts/embedded/embedded-runtime.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
@@ -23,6 +25,7 @@ import {
   sleep,
 } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
+import { connectionFor } from '../../support/cluster-log.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { between } from '../../support/faults/link.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
@@ -617,4 +620,85 @@ test("with onBug: 'wait', a bug stops the source until a resume or a deploy, and
   await sourceIs(fixed, { state: 'reading', sequence })
   assert.deepEqual(await itemsOf(fixed, 'a'), [3, 5, 6, 7])
   assert.equal((await lettersOf(fixed)).length, 3)
+})
+
+for (const mode of ['embedded', 'in a cluster'])
+  test(`deadlines wait for a source that waits for a fix, without a limit: ${mode}`, async t => {
+    const { start, publish, servers, at } = await fixture(t)
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      types: { events: {} as ReturnType<typeof add> },
+      *run({ receive }, until: Date) {
+        return (yield* receive('ADD', { until })) ? 'shipped' : 'canceled'
+      },
+    })
+    let hasBug = true
+    const route: Route = (message, to) => {
+      if (hasBug) throw new TypeError('a bug')
+      for (const key of KEYS) to.actor(order, key).send(add(message.json()))
+    }
+    const member = (id: string) => ({ path: at(id), cluster: { servers, shards: 2, member: id } })
+    const runtimes: Runtime[] = []
+    for (const place of mode === 'embedded' ? [{}] : [member(READER), member(OTHER)])
+      runtimes.push(
+        await start({ route, onBug: 'wait' }, { actors: [order], limits: { catchUpMsMax: '1h' }, ...place }),
+      )
+    const hosts = () =>
+      runtimes.flatMap(runtime =>
+        mode === 'embedded'
+          ? (runtime as EmbeddedRuntime).shard.host
+          : [0, 1].flatMap(number => (runtime as ClusterMember).shard(number)?.shard?.host ?? []),
+      )
+    const allShards = (holds: (view: { until?: number } | undefined) => boolean) =>
+      until(
+        () => hosts().filter(({ catchUp }) => holds(catchUp.view())).length === runtimes.length || undefined,
+      )
+    await until(() => mode === 'embedded' || (runtimes[1] as ClusterMember).owned.length === 1 || undefined)
+    await allShards(view => view === undefined)
+    await publish(['1'])
+    await allShards(view => view !== undefined && view.until === undefined)
+    const orders = KEYS.map(key => runtimes[0]!.actor(order, key))
+    const deadline = new Date(Date.now() + 1)
+    await until(() => Date.now() > +deadline || undefined)
+    for (const one of orders) await one.start(deadline)
+    hasBug = false
+    for (const one of orders) assert.equal(await one.output(), 'shipped')
+    await allShards(view => view === undefined)
+  })
+
+test('queued events have a gauge, are no dead letters without a runtime, and outlast a restore to a cluster', async t => {
+  const { start, publish, servers, at } = await fixture(t)
+  const first = await start({}, { metrics: true, limits: { heldCommandsMax: 1 } })
+  await first.actor(list, 'a').start(OWNER)
+  await first.actor(list, 'a').quarantine('a check')
+  await sourceIs(first, { sequence: await publish(['1', '2', '3']) })
+  assert.match(await first.metrics(), /^perdure_queued_events 2$/m)
+  await first.backup(at('backup'))
+  await first.stop()
+  const offline = async (...words: string[]) =>
+    (await perdure(undefined, ...words, '--path', at('data'))).stdout
+  assert.match(await offline('doctor'), /dead letters\W+none.*2 for list\/a/s)
+  assert.match(await offline('why', 'list/a'), /it has 2 queued events/)
+  assert.doesNotMatch(await offline('dead', 'list'), /list\/a/)
+  await perdure(undefined, 'restore', at('backup'), '--nats', servers, '--shards', '2')
+  const copy = await start({}, { path: at('copy'), cluster: { servers } })
+  assert.equal((await apiOf(copy).why({ address: 'list/a' }))?.queuedEvents, 2)
+  await copy.actor(list, 'a').release()
+  await until(async () => (await itemsOf(copy, 'a'))?.length === 3 || undefined)
+  assert.deepEqual(await itemsOf(copy, 'a'), [1, 2, 3])
+})
+
+test('a cluster queues no event before it writes format 8', async t => {
+  const { start, publish, servers, js } = await fixture(t)
+  const options = { cluster: { servers, shards: 1 }, limits: { heldCommandsMax: 1 } }
+  await (await start({}, options)).stop()
+  const names = namesOf()
+  await js.publish(`$KV.${names.membersBucket}.${WRITTEN_FORMAT}`, JSON.stringify({ written: 7 }))
+  await holdFormat({ connection: await connectionFor(t, servers), names }, true, 1)
+  const member = await start({}, options)
+  await member.actor(list, 'a').start(OWNER)
+  await member.actor(list, 'a').quarantine('a check')
+  await sourceIs(member, { sequence: await publish(['1', '2']) })
+  assert.equal((await lettersOf(member)).length, 1)
 })

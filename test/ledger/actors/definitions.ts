@@ -30,9 +30,13 @@ import {
   types,
 } from './parts.js'
 import type { RootType } from './programs.js'
+import { tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
-export type Definitions = Record<RootType | 'job' | 'teller' | 'charge' | 'voucher' | 'invoice' | 'parcel', AnyDefinition>
+export type Definitions = Record<
+  RootType | 'job' | 'teller' | 'charge' | 'tally' | 'voucher' | 'invoice' | 'parcel',
+  AnyDefinition
+>
 
 /** The workflows read `code.changes` whenever they run. */
 export function definitions(outside: Outside, code: Code, settings: Settings): Definitions {
@@ -105,6 +109,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         },
       }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
+      tally: tallyOf(asWorkflow, after('tally')),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),

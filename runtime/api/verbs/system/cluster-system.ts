@@ -15,6 +15,7 @@ import { mergeQueues } from '../../../features/queues/queue-views.js'
 import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
 import { listedCatchUps } from './catching-up.js'
 import { LagCounter, type ReadEvents } from './lag.js'
+import { mergedQueuedEvents } from './queued-events.js'
 import { cutNotice, LISTED_MAX } from './shard-system.js'
 import { listedSources } from './sources.js'
 
@@ -62,6 +63,7 @@ export function clusterSystem(deps: ClusterSystemDeps): () => Promise<SystemView
       groups,
       ...listedCatchUps(views.flatMap(view => view.catchingUp)),
       ...listedSources(views.flatMap(view => view.sources ?? [])),
+      ...mergedQueuedEvents(views),
       notices: [...new Set([...missingNotices(parts), ...views.flatMap(view => view.notices), ...notices])],
       ...(views.length === parts.length && sumsOf(views)),
       ...(tables && { cluster: clusterView(tables, parts) }),

@@ -17,6 +17,7 @@ import type { ActorCount } from '../../../../actors/ports/journal.js'
 import { unservedText } from '../../../core/views/wait-sentence.js'
 import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
 import { catchUpFindings } from './catching-up.js'
+import { queuedEventFindings } from './queued-events.js'
 import { sourceFindings } from './sources.js'
 
 /** How many actors a finding names. */
@@ -253,7 +254,12 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
         },
       ]
     })
-    return [...ofGroups, ...sourceFindings(system), ...catchUpFindings(system)]
+    return [
+      ...ofGroups,
+      ...sourceFindings(system),
+      ...queuedEventFindings(system),
+      ...catchUpFindings(system),
+    ]
   } catch (error) {
     return [{ about, verdict: STORED_NAME.warning, found: `not checked: ${toErrorValue(error).message}` }]
   }

@@ -7,6 +7,7 @@ import { type Address, idOf } from '../../../../actors/model/address.js'
 import type { Journal, TimeSliced } from '../../../../actors/ports/journal.js'
 import { defined } from '../../../../actors/util/defined.js'
 import { readableState } from '../../../../machines/index.js'
+import { QueuedLetters } from '../../../core/engine/index.js'
 import { journalPage } from '../../../core/shard/journal-events.js'
 import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
 import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
@@ -15,6 +16,7 @@ import { SCHEDULE_TYPE } from '../../../features/schedules/schedule-actor.js'
 import { nextTickOf } from '../../../features/schedules/ticks.js'
 import type { ScheduleContext } from '../../../features/schedules/types.js'
 import { LagCounter } from './lag.js'
+import { queuedEventsIn } from './queued-events.js'
 import { listedSources, sourceViews } from './sources.js'
 
 /** Schedules, and consumer groups, that a response has at most. */
@@ -28,7 +30,10 @@ interface SystemDeps {
 }
 
 /** Returns a function that reads the stored part of the response. */
-export function storedSystem({ journal, now, scan }: SystemDeps): () => Promise<SystemView> {
+export function storedSystem(
+  { journal, now, scan }: SystemDeps,
+  queued = () => new QueuedLetters(journal()),
+): () => Promise<SystemView> {
   const lags = new LagCounter((type, after) => scan(pageSlice(journal, type, after)))
   return async () => {
     const schedules = await scan(viewsOf(SCHEDULE_TYPE, journal, scheduleView))
@@ -39,6 +44,7 @@ export function storedSystem({ journal, now, scan }: SystemDeps): () => Promise<
       at: now(),
       schedules: schedules.views,
       ...listedSources(sourceViews(journal())),
+      ...queuedEventsIn(queued()),
       groups: isOwnLog ? await lags.withLag(groups.views) : groups.views,
       notices: [schedules, groups].flatMap(({ type, isCut }) => (isCut ? cutNotice(type) : [])),
     }

@@ -4,7 +4,9 @@ import { type ActorWaits, checkedAddresses, rankOf, type Wait } from '../../../.
 import { type Address, childAddress, idOf } from '../../../../actors/model/address.js'
 import type { ActorRecord, Child } from '../../../../actors/model/record.js'
 import type { TimeSliced } from '../../../../actors/ports/journal.js'
+import { defined } from '../../../../actors/util/defined.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { QueuedLetters } from '../../../core/engine/index.js'
 import type { ListingDeps } from '../listing.js'
 import { endingOf, type Found, heldWaits, ownWaits, type WaitDeps } from './own-waits.js'
 
@@ -22,6 +24,7 @@ export async function waitsOf(
 ): Promise<ActorWaits[]> {
   const recordsMax = Math.min(ACTOR_RECORDS_MAX, REQUEST_RECORDS_MAX / checkedAddresses(addresses).length)
   const actors: ActorWaits[] = []
+  const { queues } = deps.host?.overflow.letters ?? new QueuedLetters(deps.journal())
   for (const id of addresses) {
     const tree = new Tree(deps, recordsMax)
     const all = await scan(tree.waits(id, []))
@@ -37,7 +40,12 @@ export async function waitsOf(
     const worst = all.filter(wait => !isOpen(wait)).sort((a, b) => rankOf(a.kind) - rankOf(b.kind))
     const waits = [...worst.slice(0, 1), ...open.slice(0, OPEN_WAITS_MAX)]
     if (waits.length > 0)
-      actors.push({ id, waits, isPartial: tree.isPartial || open.length > OPEN_WAITS_MAX })
+      actors.push({
+        id,
+        waits,
+        isPartial: tree.isPartial || open.length > OPEN_WAITS_MAX,
+        ...defined({ queuedEvents: queues.get(id)?.events.length }),
+      })
   }
   return actors
 }

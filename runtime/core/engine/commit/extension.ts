@@ -27,7 +27,7 @@ export interface Extension {
   /** May hold or refuse a command. If it returns true, the command is not stepped. */
   hold?(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean
   /** Called for a command with `heldAs`, which is stepped only if an extension returns true. */
-  release?(heldAs: string, open: OpenCommit): boolean
+  release?(heldAs: string, open: OpenCommit, command: Command, steps: Steps): boolean
   /** If timers of the target may be waiting: when the command was stored. Those that were due by then are stepped before it. */
   storedTime?(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined
   /**
@@ -37,6 +37,8 @@ export interface Extension {
   intercept?(command: Command, delivery: Delivery | undefined, steps: Steps): boolean
   /** A command that the target must get before this one. */
   beforeStep?(command: Command, open: OpenCommit): Command | undefined
+  /** Like `hold`, right before the step, and also for the commands that an actor has held. */
+  defer?(command: Command, delivery: Delivery | undefined, steps: Steps): boolean
   /** May refuse to create the command's actor. No dead letter is added, since one must exist already. */
   refuseStart?(command: Command): PerdureError | undefined
   /** Called with the record of a step whose command has a stored time, while the commit still has the record before it. */
@@ -88,6 +90,7 @@ export function byMember(extensions: readonly Extension[]): ExtensionsWith {
     storedTime: having('storedTime'),
     intercept: having('intercept'),
     beforeStep: having('beforeStep'),
+    defer: having('defer'),
     refuseStart: having('refuseStart'),
     stepped: having('stepped'),
     tookEffect: having('tookEffect'),

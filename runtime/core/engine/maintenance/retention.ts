@@ -46,7 +46,7 @@ interface Erasure {
 
 interface RetentionHost extends Pick<Host, 'wake' | 'isPaused'> {
   readonly cache: ActorCache
-  readonly heldForCode: { hasCommandsFor(root: Address): boolean }
+  hasHeldLetters(root: Address): boolean
 }
 
 export class Retention implements Extension {
@@ -140,7 +140,7 @@ export class Retention implements Extension {
     this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
     for (const address of open.instances.keys()) busy.add(rootOf(address))
     const expired = this.#expired(open.instances.size).filter(
-      ({ address }) => !busy.has(address) && !this.#host.heldForCode.hasCommandsFor(address),
+      ({ address }) => !busy.has(address) && !this.#host.hasHeldLetters(address),
     )
     for (const actor of expired) warnOfUndelivered(actor, this.#deps)
     const erased = this.#committing.filter(({ isOnlyOfEvents }) => isOnlyOfEvents !== true)

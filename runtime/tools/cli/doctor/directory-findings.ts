@@ -37,7 +37,13 @@ import {
 } from '../../../api/verbs/system/findings.js'
 import { storedSystem } from '../../../api/verbs/system/shard-system.js'
 import { SOURCES } from '../../../api/verbs/system/sources.js'
-import { type Bindings, checkDefinitions, lettersExpireAt } from '../../../core/engine/index.js'
+import {
+  type Bindings,
+  checkDefinitions,
+  failedLetters,
+  lettersExpireAt,
+  QueuedLetters,
+} from '../../../core/engine/index.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../../core/shard/directory-mode.js'
 import { readPause } from '../../../core/shard/pause-file.js'
 import { SystemClock } from '../../../core/util/system-clock.js'
@@ -255,13 +261,16 @@ function actorFigures(journal: Journal): ActorFigures {
     const first = count === 0 ? [] : journal.list({ ...filter, limit: NAMED_MAX })
     return { count, first: first.map(({ address }) => address) }
   }
-  const [letter] = journal.deadLetters(undefined, 1)
+  const [letter] = failedLetters(journal, undefined, 1)
   const slices = journal.problems(undefined)
   let slice = slices.next()
   while (!slice.done) slice = slices.next()
   return {
     problems: slice.value.problems,
-    deadLetters: letter && { count: journal.countDeadLetters(), oldest: formatTime(letter.at) },
+    deadLetters: letter && {
+      count: journal.countDeadLetters() - new QueuedLetters(journal).size,
+      oldest: formatTime(letter.at),
+    },
     lettersExpireAt: lettersExpireAt(journal, new SystemClock().now()),
     quarantined: found({ roots: true, quarantined: true }),
     retrying: retryingIn(slice.value.problems, found({ retrying: true })),

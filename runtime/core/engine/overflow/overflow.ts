@@ -1,0 +1,334 @@
+/**
+ * Queues the stored events for which an actor has no room, and delivers them again once it has. Like a command that is held for a deploy,
+ * each is stored as a letter with `heldFor`, so it moves with the shard and is part of checkpoints, backups and erasures.
+ *
+ * Invariants:
+ * - An event passes earlier ones only if a `receive` takes it and none of them.
+ * - No timer fires while its actor awaits a queued event that was stored before the timer's time.
+ * - The commit that steps an event removes its letter. A delivery is only an offer, which `release` checks against the present state.
+ * - The index includes the commits that are not durable yet, and is read again if they are rolled back.
+ */
+
+import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
+import { endRequestIn } from '../../../../actors/contract/command-verbs.js'
+import { CommandHeldError, OverloadedError, PerdureError } from '../../../../actors/errors/errors.js'
+import { type Address, typeOf } from '../../../../actors/model/address.js'
+import { ERASED } from '../../../../actors/model/audit.js'
+import type { ActorEvent, Command, MessageCommand } from '../../../../actors/model/command.js'
+import { type Commit, isQueued } from '../../../../actors/model/commit.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { required } from '../../../../actors/util/invariant.js'
+import type { Extension, Host, Steps } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { withoutDeployFields } from '../commit/stepper.js'
+import { addDeadLetter } from '../commit/unapplied.js'
+import { BEFORE_TIMERS, fireEarlierTimers, storedTimeOf } from '../inbox/stored-time.js'
+import type { ShardOptions } from '../ports/shard-options.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import { implicitStartFor, mayReopen } from '../step/create-actor.js'
+import { eventChecks, parseCommand } from '../step/parse-command.js'
+import { repetition } from '../step/recent-commands.js'
+import { suspendCommand } from '../step/suspension.js'
+import { type EventQueue, mayMatch, type QueuedEvent } from './event-queue.js'
+import { QueuedLetters } from './queued-letters.js'
+import { hasRoom, isRunning, mayMakeRoom } from './room.js'
+
+interface OverflowHost extends Host {
+  readonly refusal: PerdureError | undefined
+  deliver(delivery: Delivery): void
+}
+
+/** What is offered at once, so that other input gets its turn. */
+const OFFER_EVENTS_MAX = 256
+const OFFER_BYTES_MAX = 4 * 1024 * 1024
+
+export class Overflow implements Extension {
+  letters!: QueuedLetters
+  /** The number of queued events as of the last commit. */
+  count = 0
+  readonly #options: ShardOptions
+  readonly #host: OverflowHost
+  /** The actors that may be able to take events. */
+  #changed = new Set<Address>()
+  /** The ids of the letters that are on their way to `release`. */
+  readonly #offered = new Set<string>()
+  /** The events whose schemas this process has run. */
+  readonly #checked = new WeakSet<ActorEvent>()
+  /** The event that has just left its queue, and is stepped next. */
+  #released: ActorEvent | undefined
+  #countAfterCommit = 0
+
+  constructor(options: ShardOptions, host: OverflowHost) {
+    this.#options = options
+    this.#host = host
+    this.rolledBack()
+  }
+
+  rolledBack(): void {
+    const { journal } = this.#options
+    this.letters = new QueuedLetters(journal)
+    this.count = this.letters.size
+    this.#changed = new Set(this.letters.queues.keys())
+    this.#offered.clear()
+    // The search for poison may have stored the rest of the events that were being put in front.
+    for (const { kind, target, heldAs } of this.count > 0 ? journal.pending() : []) {
+      const queue = this.letters.queues.get(target)
+      if (queue && kind === 'message' && heldAs === undefined)
+        queue.frontRank = queue.events[0]!.rank || undefined
+    }
+  }
+
+  /** An arrival joins an existing queue before the search for poison can store it. So an event without a delivery is older than the queue. */
+  hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    if (delivery?.wantsNoReply !== true || !this.letters.queues.has(command.target)) return false
+    if (command.heldAs !== undefined || delivery.refusal !== undefined) return false
+    return (
+      mayQueue(command, delivery) && !isToReopen(command, open) && this.#queueIfFull(command, delivery, open)
+    )
+  }
+
+  storedTime(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined {
+    if (this.#released === undefined && !this.letters.queues.has(command.target)) return undefined
+    return this.#host.isPaused ? undefined : storedTimeOf(command, delivery, open)
+  }
+
+  defer(command: Command, delivery: Delivery | undefined, steps: Steps): boolean {
+    if (command.kind === 'message' && command.event === this.#released) {
+      this.#released = undefined
+      return false
+    }
+    const { open } = steps
+    const queue = this.letters.queues.get(command.target)
+    if (queue !== undefined) {
+      if (command.kind === 'timer') return this.#hasEarlierEvent(queue, command.timer, open)
+      queue.noteEnd(open.tryActor(command.target))
+      if (endRequestIn(command)?.reason === ERASED) queue.isErased = true
+    }
+    if (command.kind !== 'message' || !mayQueue(command, delivery)) return false
+    if (queue !== undefined && isToReopen(command, open) && !reopen(command, steps)) return false
+    return this.#queueIfFull(command, delivery, open)
+  }
+
+  /** If so, the timer stays in the record, and is fetched again. */
+  #hasEarlierEvent(queue: EventQueue, timer: number, open: OpenCommit): boolean {
+    const actor = open.tryActor(queue.address)
+    const dueAt = actor?.record.timers.find(({ number }) => number === timer)?.dueAt ?? BEFORE_TIMERS
+    this.#changed.add(queue.address)
+    for (const { storedAt } of queue.awaited(actor, open.now)) if (storedAt < dueAt) return true
+    return false
+  }
+
+  #queueIfFull(command: MessageCommand, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    const { limits, time } = this.#options
+    const actor = open.tryActor(command.target)
+    const queue = this.letters.queues.get(command.target)
+    if (delivery === undefined ? queue?.frontRank === undefined : queue === undefined) {
+      if (actor?.record.status !== 'active' || actor.record.child !== undefined) return false
+      if (hasRoom(actor, 1, delivery?.bytes ?? encodedLength(command), limits)) return false
+      if (queue === undefined && !mayMakeRoom(actor.record)) return false
+    }
+    if (open.format < FORMAT_OF.queuedEvents || time === 'event') return false
+    if (actor?.record.status === 'done' || actor?.record.status === 'stopped') return false
+    if (actor !== undefined && repetition(actor, command, open.olderId) !== undefined) return false
+    const { attempts: _, unheard: __, ...original } = withoutDeployFields(command) as MessageCommand
+    const error = new CommandHeldError(command.target, undefined, open.position, false)
+    if (!this.letters.has(original)) {
+      if (this.#limitError(command.target))
+        return queue !== undefined && this.#spill(original, delivery, queue, open)
+      const rank = delivery ? 0 : (queue?.frontRank ?? (queue?.events[0]!.rank ?? 0) - 1)
+      const storedAt = (delivery ? undefined : open.storedAt) ?? storedTimeOf(command, delivery, open)
+      const heldFor = { storedAt, rank }
+      const added = this.letters.add(original, heldFor)
+      if (delivery === undefined) added.queue.frontRank = rank
+      open.deadLetters.push({
+        position: open.position,
+        at: open.now,
+        command: original,
+        error: toErrorValue(error),
+        heldFor,
+      })
+    }
+    open.reply(delivery, { ok: false, error })
+    return true
+  }
+
+  #limitError(target: Address): PerdureError | undefined {
+    const { deployCommandsMax, deployBytesMax } = this.#options.limits
+    const beyond = (name: string, max: number) =>
+      new OverloadedError(
+        `the queue of events that wait for room (half of ${name})`,
+        Math.ceil(max / 2),
+        target,
+      )
+    if (this.letters.size >= deployCommandsMax / 2) return beyond('deployCommandsMax', deployCommandsMax)
+    return this.letters.bytes >= deployBytesMax / 2 ? beyond('deployBytesMax', deployBytesMax) : undefined
+  }
+
+  /** Makes a dead letter of an event beyond the limits, unless it is awaited and may pass. */
+  #spill(
+    command: MessageCommand,
+    delivery: Delivery | undefined,
+    queue: EventQueue,
+    open: OpenCommit,
+  ): boolean {
+    const actor = open.tryActor(command.target)
+    const { type } = command.event
+    const isAwaited =
+      isRunning(actor) && actor.binding.logic.mailbox?.(actor.state).awaitedTypes.includes(type)
+    if (isAwaited && !queue.hasType(type)) return false
+    const error = this.#limitError(command.target)!
+    addDeadLetter(open, command, toErrorValue(error))
+    open.reply(delivery, { ok: false, error })
+    // Later commands and timers would pass that letter.
+    const suspension = actor?.record.quarantine?.suspension
+    if (actor && suspension && !suspension.needsOperator) {
+      open.send(suspendCommand(actor.record, suspension.error, { needsOperator: true }))
+    }
+    return true
+  }
+
+  release(id: string, open: OpenCommit, command: Command, steps: Steps): boolean {
+    const event = this.letters.byId.get(id)
+    this.#offered.delete(id)
+    if (event === undefined || command.kind !== 'message') return false
+    this.#changed.add(command.target)
+    if (this.#host.isPaused || !this.#isNext(event, command, open)) return false
+    const { position } = open
+    if (!event.isLeft) fireEarlierTimers(command, event.storedAt, steps)
+    if (open.position > position && !this.#isNext(event, command, open)) return false
+    this.letters.remove(event)
+    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    if (event.isLeft) addDeadLetter(open, this.#commandOf(id), toErrorValue(leftError(command)))
+    else this.#released = command.event
+    return !event.isLeft
+  }
+
+  #isNext(event: QueuedEvent, command: MessageCommand, open: OpenCommit): boolean {
+    const { limits } = this.#options
+    const { queue } = event
+    const actor = open.tryActor(queue.address)
+    queue.noteEnd(actor)
+    if (queue.isErased || event.isLeft) return !queue.isErased
+    if (!isRunning(actor)) return false
+    // An offer that an earlier process has stored lacks the results of asynchronous schemas.
+    if (!this.#checked.has(command.event) && parsedEvent(command, actor, open) === undefined) return false
+    if (event === queue.events[0] && hasRoom(actor, 1, event.bytes, limits)) return true
+    event.parsed ??= parsedEvent(command, actor, open)
+    return mayMatch(event, actor, open.now) && queue.awaited(actor, open.now).next().value === event
+  }
+
+  /** Events are offered before a commit, when the newest states are at hand. An empty commit is not written. */
+  get wantsCommit(): boolean {
+    return (
+      this.#changed.size > 0 &&
+      this.#offered.size === 0 &&
+      !this.#host.isPaused &&
+      this.#host.refusal === undefined
+    )
+  }
+
+  beforeCommit(open: OpenCommit): void {
+    const { letters } = this
+    if (letters.queues.size > 0) {
+      for (const root of open.removals?.roots ?? []) letters.removeQueue(root)
+      for (const address of open.instances.keys()) if (letters.queues.has(address)) this.#changed.add(address)
+    }
+    this.#released = undefined
+    this.#countAfterCommit = letters.size
+    if (this.wantsCommit) this.#offer(this.#nextDeliveries(open))
+  }
+
+  committed({ deadLetters }: Commit): void {
+    this.count = this.#countAfterCommit
+    if (this.count === 0) return
+    const added = deadLetters.filter(({ heldFor }) => isQueued(heldFor))
+    for (const { command } of added) this.#changed.add(command.target)
+    if (added.length > 0) this.letters.readIds()
+  }
+
+  #nextDeliveries(open: OpenCommit): Delivery[] {
+    const deliveries: Delivery[] = []
+    let total = 0
+    for (const address of this.#changed) {
+      // `release` adds it again, behind the others.
+      this.#changed.delete(address)
+      const events = this.letters.queues
+        .get(address)
+        ?.next(open.tryActor(address), this.#options.limits, open.now)
+      for (const { id, bytes, storedAt } of events ?? []) {
+        if (id === undefined) break
+        this.#offered.add(id)
+        const command = { heldAs: id, ...this.#commandOf(id) }
+        this.#checked.add(command.event)
+        deliveries.push({ command, bytes, storedAt, wantsNoReply: true, settle() {} })
+        total += bytes
+        if (deliveries.length >= OFFER_EVENTS_MAX || total >= OFFER_BYTES_MAX) return deliveries
+      }
+    }
+    return deliveries
+  }
+
+  /** A step cannot wait for asynchronous schemas, so they run first. */
+  #offer(deliveries: readonly Delivery[]): void {
+    const { bindings } = this.#options
+    const deliver = (): void => {
+      if (this.#host.refusal === undefined) for (const delivery of deliveries) this.#host.deliver(delivery)
+    }
+    const checks = deliveries.flatMap(({ command }) =>
+      bindings.has(typeOf(command.target)) ? eventChecks(command, bindings, false) : [],
+    )
+    if (checks.some(check => check instanceof Promise)) void Promise.allSettled(checks).then(deliver)
+    else deliver()
+  }
+
+  #commandOf(id: string): MessageCommand {
+    return required(this.#options.journal.deadLetter(id), 'a queued event has a letter')
+      .command as MessageCommand
+  }
+}
+
+/** Whether it is an event of a stream or an outbox, or one that an actor has held, and nobody waits for its outcome. */
+function mayQueue(command: Command, delivery: Delivery | undefined): command is MessageCommand {
+  if (command.kind !== 'message' || (command.ask ?? command.delayMs ?? command.onlyIf) !== undefined)
+    return false
+  if (delivery !== undefined) return delivery.wantsNoReply === true
+  return command.unheard === true || (command.sender ?? command.attempts) === undefined
+}
+
+function isToReopen({ target }: Command, open: OpenCommit): boolean {
+  const record = open.tryActor(target)?.record
+  return record?.status === 'error' && mayReopen(record, open.stepDeps())
+}
+
+/** Lets an event reopen a failed actor without passing its queue. False if `create` throws, which the event's own step reports. */
+function reopen(command: MessageCommand, steps: Steps): boolean {
+  let start: Command | undefined
+  try {
+    start = implicitStartFor(command, steps.open.options)
+  } catch {
+    return false
+  }
+  if (start !== undefined) steps.take(start)
+  return true
+}
+
+/** Undefined if its schema refuses the event, which its step reports. */
+function parsedEvent(
+  command: MessageCommand,
+  { binding }: ActorInstance,
+  open: OpenCommit,
+): ActorEvent | undefined {
+  try {
+    const step = { position: open.position + 1, at: open.now }
+    return (parseCommand(command, binding, step, open.options.limits) as MessageCommand).event
+  } catch {
+    return undefined
+  }
+}
+
+function leftError({ target: actorId, event }: MessageCommand): PerdureError {
+  return new PerdureError('NotHandled', `${actorId} has ended while '${event.type}' was queued for it`, {
+    actorId,
+  })
+}

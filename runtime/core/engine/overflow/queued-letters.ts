@@ -1,0 +1,110 @@
+/** Reads queued events from a journal, where they are stored among the dead letters. */
+
+import { encodedLength } from '../../../../actors/codec/codec.js'
+import type { Address } from '../../../../actors/model/address.js'
+import type { Command, MessageCommand } from '../../../../actors/model/command.js'
+import { isQueued, type QueuedPlace } from '../../../../actors/model/commit.js'
+import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import { commandHash } from '../step/recent-commands.js'
+import { EventQueue, type QueuedEvent } from './event-queue.js'
+
+const PAGE_LETTERS = 256
+
+/** The queues of one shard. */
+export class QueuedLetters {
+  readonly queues = new Map<Address, EventQueue>()
+  readonly byId = new Map<string, QueuedEvent>()
+  bytes = 0
+  readonly #byKey = new Map<string, QueuedEvent>()
+  readonly #journal: Journal
+  #lastRead: string | undefined
+
+  constructor(journal: Journal) {
+    this.#journal = journal
+    for (const { id, command, heldFor } of this.#newLetters()) this.#name(this.add(command, heldFor), id)
+  }
+
+  get size(): number {
+    return this.#byKey.size
+  }
+
+  /** The number of queued events of each actor that has some. */
+  counts(): { actor: Address; count: number }[] {
+    return Array.from(this.queues, ([actor, { events }]) => ({ actor, count: events.length }))
+  }
+
+  has(command: Command): boolean {
+    return this.#byKey.has(keyOf(command))
+  }
+
+  add(command: MessageCommand, { storedAt, rank }: QueuedPlace): QueuedEvent {
+    const queue = this.queues.get(command.target) ?? new EventQueue(command.target)
+    const bytes = encodedLength(command)
+    const event = { queue, key: keyOf(command), type: command.event.type, bytes, storedAt, rank }
+    queue.add(event)
+    this.queues.set(queue.address, queue)
+    this.#byKey.set(event.key, event)
+    this.bytes += bytes
+    return event
+  }
+
+  remove(event: QueuedEvent): void {
+    const { queue } = event
+    queue.remove(event)
+    if (queue.events.length === 0) this.queues.delete(queue.address)
+    this.#forget(event)
+  }
+
+  removeQueue(address: Address): void {
+    for (const event of this.queues.get(address)?.events ?? []) this.#forget(event)
+    this.queues.delete(address)
+  }
+
+  /** Gives the events of the last commit the ids of their letters. */
+  readIds(): void {
+    for (const { id, command } of this.#newLetters()) {
+      const event = this.#byKey.get(keyOf(command))
+      if (event !== undefined) this.#name(event, id)
+    }
+  }
+
+  #name(event: QueuedEvent, id: string): void {
+    event.id = id
+    this.byId.set(id, event)
+  }
+
+  #forget({ id, key, bytes }: QueuedEvent): void {
+    if (id !== undefined) this.byId.delete(id)
+    this.#byKey.delete(key)
+    this.bytes -= bytes
+  }
+
+  *#newLetters(): Generator<{ id: string; command: MessageCommand; heldFor: QueuedPlace }> {
+    for (;;) {
+      const page = this.#journal.deadLetters(this.#lastRead, PAGE_LETTERS, 'rare')
+      this.#lastRead = page.at(-1)?.id ?? this.#lastRead
+      for (const { id, command, heldFor } of page)
+        if (isQueued(heldFor) && command.kind === 'message') yield { id, command, heldFor }
+      if (page.length < PAGE_LETTERS) return
+    }
+  }
+}
+
+function keyOf(command: Command): string {
+  return `${command.target} ${command.sender} ${command.commandId} ${commandHash(command)}`
+}
+
+/** A page of a journal's dead letters, without queued events. */
+export function failedLetters(
+  journal: Journal,
+  after: string | undefined,
+  limit: number,
+): StoredDeadLetter[] {
+  const letters: StoredDeadLetter[] = []
+  for (let last = after; ; ) {
+    const page = journal.deadLetters(last, PAGE_LETTERS)
+    letters.push(...page.filter(({ heldFor }) => !isQueued(heldFor)))
+    if (page.length < PAGE_LETTERS || letters.length >= limit) return letters.slice(0, limit)
+    last = page.at(-1)!.id
+  }
+}
