@@ -16,7 +16,7 @@ import { openDataDirectory } from '../../runtime/core/shard/data-directory.js'
 import { mintCommandId } from '../../runtime/core/util/command-id.js'
 import { SystemClock } from '../../runtime/core/util/system-clock.js'
 import { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { activity, createRuntime, createWorker, type Runtime, workflow } from '../../runtime/index.js'
+import { activity, createRuntime, createWorker, defineWorkflow, type Runtime } from '../../runtime/index.js'
 import { createTestRuntime } from '../../runtime/tools/testing/index.js'
 import { bytesOf, gone, report, sha256, shelf, shelfWith } from '../support/blob-actors.js'
 import { isFull } from '../support/effort.js'
@@ -135,7 +135,7 @@ test('virtual time waits for blobs, and reading an input counts as no silence', 
     heartbeatMs: 1,
     retry: { attempts: 1 },
   })
-  const measuring = workflow({
+  const measuring = defineWorkflow({
     type: 'measuring',
     version: '1',
     actors: { size },
@@ -159,7 +159,7 @@ test('without space a send is refused, and a result waits without another attemp
   const path = directory(t)
   let attempts = 0
   const make = activity(async () => new Blob([bytesOf(`attempt ${++attempts}`, 2 * MB)]))
-  const making = workflow({
+  const making = defineWorkflow({
     type: 'making',
     version: '1',
     actors: { make },
@@ -297,7 +297,7 @@ for (const transport of ['path', 'url'] as const)
     const double = activity(async ({ input }: { input: Blob }) => new Blob([input, input]), {
       queue: 'files',
     })
-    const doubling = workflow({
+    const doubling = defineWorkflow({
       type: 'doubling',
       version: '1',
       actors: { double },

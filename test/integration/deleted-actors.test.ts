@@ -7,7 +7,7 @@ import { limitsWith } from '../../actors/limits/limits.js'
 import { BaseClient } from '../../runtime/api/client/base-client.js'
 import { RemoteService } from '../../runtime/api/remote/remote-service.js'
 import type { Transport } from '../../runtime/api/remote/transport.js'
-import { connect, createRuntime, defineActor, workflow } from '../../runtime/index.js'
+import { connect, createRuntime, defineMachine, defineWorkflow } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { engineFixture, gate, listeningLogger } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
@@ -17,7 +17,7 @@ import { until } from '../support/until.js'
 import { verbTransport } from '../support/verb-transport.js'
 
 const jobOf = (type: string, retention: { retainMs?: number; rememberIdsMs?: number }) =>
-  workflow({
+  defineWorkflow({
     type,
     version: '1',
     ...retention,
@@ -28,7 +28,7 @@ const jobOf = (type: string, retention: { retainMs?: number; rememberIdsMs?: num
     },
   })
 const [brief, kept] = [jobOf('brief', { retainMs: 0, rememberIdsMs: 0 }), jobOf('kept', {})]
-const light = defineActor({
+const light = defineMachine({
   machine: createMachine({ id: 'light' }),
   version: '1',
   retainMs: 0,

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
-import { activity, createRuntime, defineActor } from '../../runtime/index.js'
+import { activity, createRuntime, defineMachine } from '../../runtime/index.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 
 let works = 0
@@ -39,7 +39,7 @@ const machine = setup({
   },
   output: ({ context }) => context.result,
 })
-const job = defineActor({ machine, version: '1' })
+const job = defineMachine({ machine, version: '1' })
 
 test('timers, retries and activities run on the real clock, and continue in a second runtime', async () => {
   const path = await mkdtemp(join(tmpdir(), 'perdure-real-'))

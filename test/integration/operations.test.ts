@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import { activity, createRuntime, type Runtime, workflow } from '../../runtime/index.js'
+import { activity, createRuntime, defineWorkflow, type Runtime } from '../../runtime/index.js'
 import { deployments, owningAll } from '../support/deployments.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { testLimits } from '../support/timeouts.js'
@@ -13,7 +13,7 @@ const notify = activity(
     input === 'fine' || attempt === 3 ? elsewhere() : Promise.reject(new Error('busy')),
   { attemptMs: '1d', overallMs: '9d', retry: { attempts: 9, initialMs: '1d', maxMs: '1d' } },
 )
-const parcel = workflow({
+const parcel = defineWorkflow({
   type: 'parcel',
   version: '1',
   actors: { notify },
@@ -21,7 +21,7 @@ const parcel = workflow({
     yield* notify(input)
   },
 })
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { parcel },
@@ -29,7 +29,7 @@ const order = workflow({
     yield* parcel(input)
   },
 })
-const bill = workflow({
+const bill = defineWorkflow({
   type: 'bill',
   version: '1',
   input: z.object({

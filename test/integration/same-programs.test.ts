@@ -6,16 +6,16 @@ import { tool } from 'ai'
 import { Decimal } from 'decimal.js'
 import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer } from '../../examples/agents/model-server.js'
-import { agent } from '../../machines/agent/index.js'
+import { defineAgent } from '../../machines/agent/index.js'
 import {
   type ActivityArguments,
   activity,
   createRuntime,
   createWorker,
   defineClass,
+  defineWorkflow,
   type Runtime,
   starts,
-  workflow,
 } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
@@ -37,7 +37,7 @@ const charge = activity(
   },
 )
 
-const cart = workflow({
+const cart = defineWorkflow({
   type: 'cart',
   version: '1',
   input: z.object({ tenant: z.string().default('acme') }),
@@ -59,7 +59,7 @@ const cart = workflow({
     return yield* charge({ tenant, total: new Decimal(context.cents).div(100) })
   },
 })
-const payroll = workflow({
+const payroll = defineWorkflow({
   type: 'payroll',
   version: '1',
   types: { emitted: {} as { type: 'paid'; n: number; at: Date; fee: Decimal } },
@@ -70,14 +70,14 @@ const payroll = workflow({
     return amounts.length
   },
 })
-const sleeper = workflow({
+const sleeper = defineWorkflow({
   type: 'sleeper',
   version: '1',
   *run({ sleep }) {
     yield* sleep('1d')
   },
 })
-const parent = workflow({
+const parent = defineWorkflow({
   type: 'parent',
   version: '1',
   actors: { child: starts(sleeper) },
@@ -85,7 +85,7 @@ const parent = workflow({
     yield* all(range(children).map(n => child({ key: `${key}-${n}`, input: undefined })))
   },
 })
-const photo = workflow({
+const photo = defineWorkflow({
   type: 'photo',
   version: '1',
   actors: { thumbnail },
@@ -93,7 +93,7 @@ const photo = workflow({
     return yield* thumbnail(image)
   },
 })
-const report = workflow({
+const report = defineWorkflow({
   type: 'report',
   version: '1',
   actors: { double },
@@ -106,7 +106,7 @@ const model = await startModelServer(
   range(2).flatMap(() => [callsTools(['refund', { cents: 80 }]), says('Refunded.')]),
 )
 after(() => model[Symbol.asyncDispose]())
-const support = agent({
+const support = defineAgent({
   type: 'support',
   version: '1',
   model: modelAt(model.url),

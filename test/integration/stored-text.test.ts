@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { compareStrings } from '../../actors/model/attributes.js'
-import { createRuntime, defineActor } from '../../runtime/index.js'
+import { createRuntime, defineMachine } from '../../runtime/index.js'
 import { historyOf } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 
@@ -26,7 +26,7 @@ const ODD = [
 const TEXTS = [...ODD, ...ODD.map(text => `a${text}`), '\ufeff'.padEnd(100, 'x')].sort(compareStrings)
 const NAME = 'na\ud83dme'
 
-const note = defineActor({
+const note = defineMachine({
   version: '1',
   machine: setup({
     types: { input: {} as string, context: {} as { text: string; by?: unknown } },
@@ -98,7 +98,7 @@ test("a leading U+FEFF is kept without msgpackr's native addon", () => {
 test('an attribute may be named __proto__', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
-  const named = defineActor({
+  const named = defineMachine({
     version: '1',
     machine: setup({ types: { input: {} as string, context: {} as { text: string } } }).createMachine({
       id: 'named',

@@ -9,21 +9,22 @@ import { jsonSchema, tool } from 'ai'
 import { assign, createMachine } from 'xstate'
 import type { WhyView } from '../../actors/contract/waits.js'
 import { callsTools, modelAt, startModelServer } from '../../examples/agents/model-server.js'
-import { agent, chatResponse } from '../../machines/agent/index.js'
+import { chatResponse, defineAgent } from '../../machines/agent/index.js'
 import {
   type AnyDefinition,
   activity,
   calls,
   createRuntime,
-  defineActor,
+  defineMachine,
+  defineWorkflow,
   each,
   type Permission,
   type Runtime,
   type RuntimeOptions,
   starts,
-  workflow,
 } from '../../runtime/index.js'
 import { perdure } from '../scenarios/cli/terminal.js'
+import { makeDeadLetter } from '../support/dead-letter.js'
 import { deployments, owningAll } from '../support/deployments.js'
 import { testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
@@ -33,7 +34,7 @@ const patient = { attemptMs: DAY_MS, overallMs: 9 * DAY_MS, retry: { initialMs: 
 
 /** A workflow that passes its input to one step. */
 function oneStep(type: string, name: string, step: unknown): AnyDefinition {
-  return workflow({
+  return defineWorkflow({
     type,
     version: '1',
     actors: { [name]: step } as Record<'step', typeof notify>,
@@ -49,7 +50,7 @@ const notify = activity(
 )
 const parcel = oneStep('parcel', 'notify', notify)
 const order = oneStep('order', 'parcel', parcel)
-const review = workflow({
+const review = defineWorkflow({
   type: 'review',
   types: { events: {} as { type: 'APPROVE' } },
   version: '1',
@@ -58,7 +59,7 @@ const review = workflow({
   },
 })
 const nap = (version: string) =>
-  workflow({
+  defineWorkflow({
     type: 'nap',
     version,
     *run({ sleep }) {
@@ -70,7 +71,7 @@ const jam = assign(() => assert.fail('jammed'))
 const actors = [
   order,
   review,
-  defineActor({
+  defineMachine({
     type: 'door',
     machine: createMachine({
       id: 'door',
@@ -109,6 +110,7 @@ interface Host {
   start(actors: readonly AnyDefinition[], options: Partial<RuntimeOptions>): Promise<Runtime>
   /** How the command line reaches it. */
   readonly flags: readonly string[]
+  readonly servers?: string
 }
 
 async function embedded(t: TestContext): Promise<Host> {
@@ -139,6 +141,7 @@ async function cluster(t: TestContext): Promise<Host> {
   let members: Runtime[] = []
   return {
     flags: ['--nats', deploy.url],
+    servers: deploy.url,
     async start(actors, options) {
       await Promise.all(members.map(member => member.stop()))
       const started = await Promise.all([deploy('a', actors, { options }), deploy('b', actors, { options })])
@@ -157,7 +160,7 @@ for (const open of [embedded, cluster])
       needsApproval: true,
       execute: async () => 'ok',
     })
-    const clerk = agent({ type: 'clerk', version: '1', model: modelAt(server.url), tools: { refund } })
+    const clerk = defineAgent({ type: 'clerk', version: '1', model: modelAt(server.url), tools: { refund } })
     let may = (_: Permission) => true
     const options: Partial<RuntimeOptions> = {
       queues: 'elsewhere',
@@ -272,9 +275,12 @@ for (const open of [embedded, cluster])
     })
 
     await t.test('a dead letter, a quarantine, a pause', async () => {
+      assert.equal((await request('/actors/door/d/send', { type: 'FORCE' })).status, 422)
+      await says('door/d', 'waits for OPEN or FORCE')
       // More than are read.
-      for (let kicks = 0; kicks < 9; kicks++) await request('/actors/door/d/send', { type: 'KICK' })
-      await request('/actors/door/d/send', { type: 'FORCE' })
+      for (let kicks = 0; kicks < 9; kicks++)
+        await makeDeadLetter(runtime, 'door/d', { type: 'KICK' }, host.servers)
+      await makeDeadLetter(runtime, 'door/d', { type: 'FORCE' }, host.servers)
       await says('door/d', 'could not apply FORCE, which is a dead letter')
       await http('/actors/door/d/send', { type: 'OPEN' })
       await says('door/d', 'waits for SHUT until TIME')

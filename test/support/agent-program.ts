@@ -3,7 +3,7 @@ import { isLoopFinished, tool } from 'ai'
 import { z } from 'zod'
 import { modelAt } from '../../examples/agents/model-server.js'
 import { refunds } from '../../examples/agents/refunds.js'
-import { agent } from '../../machines/agent/index.js'
+import { defineAgent } from '../../machines/agent/index.js'
 import { createRuntime } from '../../runtime/index.js'
 
 export function agentsAt(url: string) {
@@ -14,13 +14,15 @@ export function agentsAt(url: string) {
     refund: (_, __, key) => post('/refund', key),
   })
   const run = tool({ inputSchema: z.object({}), execute: (_, { toolCallId }) => post('/run', toolCallId) })
-  const coder = agent({
+  const coder = defineAgent({
     type: 'coder',
     version: '1',
     model: modelAt(`${url}/coder`),
     stopWhen: isLoopFinished(),
     tools: { research: tool({ inputSchema: z.object({ prompt: z.string() }) }) },
-    actors: { research: agent({ type: 'researcher', model: modelAt(`${url}/researcher`), tools: { run } }) },
+    actors: {
+      research: defineAgent({ type: 'researcher', model: modelAt(`${url}/researcher`), tools: { run } }),
+    },
   })
   return [support, coder] as const
 }

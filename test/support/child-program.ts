@@ -14,6 +14,8 @@ export interface ChildSetting {
   readonly env?: Readonly<Record<string, string>>
   /** Options for the node executable. */
   readonly execArgv?: readonly string[]
+  /** Whether it runs as one file, which starts faster. By default, the programs that are started often do. */
+  readonly isBundled?: boolean | undefined
 }
 
 export class ChildProgram {
@@ -25,8 +27,12 @@ export class ChildProgram {
   readonly #firstLine: Promise<string | undefined>
 
   /** @param program usually relative to the calling module: `new URL('./program.js', import.meta.url)` */
-  constructor(program: URL, args: readonly string[], { env = {}, execArgv = [] }: ChildSetting = {}) {
-    const path = OFTEN_STARTED.test(program.pathname) ? bundled(program) : fileURLToPath(program)
+  constructor(
+    program: URL,
+    args: readonly string[],
+    { env = {}, execArgv = [], isBundled = OFTEN_STARTED.test(program.pathname) }: ChildSetting = {},
+  ) {
+    const path = isBundled ? bundled(program) : fileURLToPath(program)
     this.#name = [path, ...args].join(' ')
     this.process = spawn(process.execPath, ['--import', EXIT_WITH_PARENT, ...execArgv, path, ...args], {
       // The child exits when its stdin closes, so it ends with the test process even if that is killed.

@@ -1,9 +1,9 @@
 /** A member that hosts counters until SIGTERM. Argument: the runtime's options as JSON. */
-import { createRuntime, defineActor } from '../../runtime/index.js'
+import { createRuntime, defineMachine } from '../../runtime/index.js'
 import { counterMachine } from './engine-counter.js'
 
 const runtime = await createRuntime({
-  actors: [defineActor({ machine: counterMachine, version: '1' })],
+  actors: [defineMachine({ machine: counterMachine, version: '1' })],
   control: false,
   ...JSON.parse(process.argv[2] ?? '{}'),
 })

@@ -1,12 +1,15 @@
 /**
  * A program with five activities: one kills the process on every attempt, the others are slow. It logs warnings about
- * suspects to stderr and, once all actors have ended, prints their outcomes as a line of JSON.
+ * suspects to stderr and, once all actors have ended or are suspended, prints their outcomes as a line of JSON.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '../../runtime/index.js'
 import { workerOf } from './engine-worker.js'
+import { BOTH_NAMES } from './names.js'
+import { until } from './until.js'
 
-const [path = '', how = ''] = process.argv.slice(2)
+const [path = '', how = '', label] = process.argv.slice(2)
 
 const ends: Record<string, () => void> = {
   exit: () => process.exit(7),
@@ -16,11 +19,15 @@ const ends: Record<string, () => void> = {
   },
 }
 
-const worker = workerOf(async ({ input }) => {
-  await sleep(input === how ? 20 : 300)
-  ends[String(input)]?.()
-  return input
-})
+const worker = workerOf(
+  async ({ input }) => {
+    await sleep(input === how ? 20 : 300)
+    ends[String(input)]?.()
+    return input
+  },
+  {},
+  BOTH_NAMES.find(names => names.label === label),
+)
 const runtime = await createRuntime({
   actors: [worker],
   path,
@@ -29,10 +36,14 @@ const runtime = await createRuntime({
 const inputs = ['a', 'b', how, 'y', 'z']
 await Promise.all(inputs.map(arg => runtime.actor(worker, arg).start({ arg }, { id: 'start' })))
 const ended = await Promise.all(
-  inputs.map(async arg => {
-    const { value, context } = await runtime.actor(worker, arg).waitFor(one => one.value !== 'working')
-    return [arg, value, context.error?.code ?? context.result]
-  }),
+  inputs.map(arg =>
+    until(async () => {
+      const { value, context } = (await runtime.actor(worker, arg).getSnapshot())!
+      if (value !== 'working') return [arg, value, context.error?.code ?? context.result]
+      const { record } = (runtime as EmbeddedRuntime).shard.journal.read(`worker/${arg}`)!
+      return record.quarantine?.suspension && [arg, value, 'suspended']
+    }),
+  ),
 )
 await runtime.stop()
 process.stdout.write(`${JSON.stringify(ended)}\n`)

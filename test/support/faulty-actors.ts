@@ -1,40 +1,48 @@
 /**
  * Deliberately faulty actors, for members in child processes. `counter` has a command that kills the process, unless
  * `FAULT_FIXED` is set. `dice` reads `FAULT_SALT`, which differs between processes. `ticker` runs activities until
- * STOP. `archive` has a large state. The activity of `worker` kills the process on the input `deadly`.
+ * STOP. `archive` has a large state. The activity of `worker` kills the process on the input `deadly`, unless
+ * `FAULT_FIXED` is set; `FAULT_NAMES` has the label of the names that define them all.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity, defineActor } from '../../runtime/index.js'
+import { activity } from '../../runtime/index.js'
 import { workerOf } from './engine-worker.js'
 import { doomed, fickleDice, mortalCounter } from './faulty-machines.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from './names.js'
 
-export const counter = defineActor({
+const names = process.env.FAULT_NAMES === DEPRECATED_NAMES.label ? DEPRECATED_NAMES : NEW_NAMES
+
+export const counter = names.defineMachine({
   machine: mortalCounter(() => process.env.FAULT_FIXED === 'yes'),
   version: '1',
   create: () => undefined,
 })
 
 /** Creating this actor kills the process. */
-export const unborn = defineActor({
+export const unborn = names.defineMachine({
   machine: doomed(() => process.env.FAULT_FIXED === 'yes'),
   version: '1',
   create: () => undefined,
 })
 
-export const worker = workerOf(async ({ input }) => {
-  await sleep(input === 'deadly' ? 20 : 300)
-  if (input === 'deadly') process.kill(process.pid, 'SIGKILL')
-  return input
-})
+export const worker = workerOf(
+  async ({ input }) => {
+    await sleep(input === 'deadly' ? 20 : 300)
+    if (input === 'deadly' && process.env.FAULT_FIXED !== 'yes') process.kill(process.pid, 'SIGKILL')
+    return input
+  },
+  {},
+  names,
+)
 
-export const dice = defineActor({
+export const dice = names.defineMachine({
   machine: fickleDice(() => Number(process.env.FAULT_SALT)),
   version: '1',
   create: () => undefined,
 })
 
-export const ticker = defineActor({
+export const ticker = names.defineMachine({
   machine: setup({
     types: { context: {} as { ticks: number }, events: {} as { type: 'STOP' } },
     actors: { tick: activity<string, undefined>(async () => 'x'.repeat(1_000)) },
@@ -68,7 +76,7 @@ const PAGES: readonly string[] = Array.from({ length: 100 }, (_, page) =>
   ),
 )
 
-export const archive = defineActor({
+export const archive = names.defineMachine({
   machine: setup({
     types: {
       context: {} as { pages: readonly string[]; written: number },

@@ -28,6 +28,7 @@ export interface Fleet {
   readonly name: string
   readonly shards: number
   readonly limits?: Partial<Limits>
+  readonly isBundled?: boolean
 }
 
 type Env = Readonly<Record<string, string>>
@@ -65,13 +66,13 @@ export class FaultyMembers {
 
   /** Resolves once the member has joined, or has died before joining. */
   async start(member: string, env: Env = {}): Promise<ChildProcess> {
-    const { limits = {}, name, shards } = this.#fleet
+    const { limits = {}, name, shards, isBundled } = this.#fleet
     const options = {
       path: join(this.directory, member),
       limits: { ...SHORT, ...limits },
       cluster: { servers: this.server.url, name, shards, member },
     }
-    const child = new ChildProgram(PROGRAM, [JSON.stringify(options)], { env })
+    const child = new ChildProgram(PROGRAM, [JSON.stringify(options)], { env, isBundled })
     this.#children.set(member, child)
     child.process.once('exit', (_, signal) => {
       if (this.#isStopping || this.#children.get(member) !== child) return

@@ -1,8 +1,8 @@
 /** The actor of the outbox's tests: it lists what it has received. */
 import { z } from 'zod'
-import { type Client, workflow } from '../../runtime/index.js'
+import { type Client, defineWorkflow } from '../../runtime/index.js'
 
-export const list = workflow({
+export const list = defineWorkflow({
   type: 'list',
   version: '1',
   input: z.object({ owner: z.string() }),

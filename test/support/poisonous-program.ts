@@ -4,11 +4,11 @@
  * it does so with a fixed machine, and with `look` it does nothing; each then prints the remaining dead letters.
  */
 import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineActor, PerdureError } from '../../runtime/index.js'
+import { createRuntime, defineMachine, PerdureError } from '../../runtime/index.js'
 import { mortalCounter } from './faulty-machines.js'
 
 const [path = '', run = '', task = ''] = process.argv.slice(2)
-const counter = defineActor({
+const counter = defineMachine({
   machine: mortalCounter(() => task === 'fixed'),
   version: '1',
   create: () => undefined,

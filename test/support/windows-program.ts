@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { restoreJournal } from '../../journal/index.js'
-import { connect, createRuntime, queryJournal, workflow } from '../../runtime/index.js'
+import { connect, createRuntime, defineWorkflow, queryJournal } from '../../runtime/index.js'
 import { noise } from './journal-commits.js'
 
-const note = workflow({
+const note = defineWorkflow({
   type: 'note',
   version: '1',
   *run({ sleep }, text: string) {

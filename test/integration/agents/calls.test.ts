@@ -13,13 +13,13 @@ import {
 import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer, status } from '../../../examples/agents/model-server.js'
 import {
-  agent,
   type ChatResponseOptions,
   chatMessages,
   chatResponse,
   chatStream,
+  defineAgent,
 } from '../../../machines/agent/index.js'
-import { workflow } from '../../../runtime/index.js'
+import { defineWorkflow } from '../../../runtime/index.js'
 import { agentFixture, StreamReader, type TestSettings } from '../../support/agent-fixture.js'
 import { ChatPage } from '../../support/chat-page.js'
 import { until } from '../../support/until.js'
@@ -56,7 +56,10 @@ for (const where of ['an agent', 'a sub-agent'])
       [...(isNested ? [DELEGATE] : []), REFUND, says('Paid'), says('Done')],
       model =>
         isNested
-          ? { tools: { delegate }, actors: { delegate: agent({ type: 'cashier', model, ...settings }) } }
+          ? {
+              tools: { delegate },
+              actors: { delegate: defineAgent({ type: 'cashier', model, ...settings }) },
+            }
           : settings,
     )
     const { actor } = fixture
@@ -142,7 +145,7 @@ for (const isNested of [false, true])
         isNested
           ? {
               tools: { delegate },
-              actors: { delegate: agent({ type: 'cashier', model, tools: { refund } }) },
+              actors: { delegate: defineAgent({ type: 'cashier', model, tools: { refund } }) },
             }
           : { tools: { refund } },
     )
@@ -219,7 +222,10 @@ test('after a reset, an agent waits for what its continuing sub-agent waits for 
   const { paid, settings } = refunds()
   await using fixture = await agentFixture(
     [DELEGATE, REFUND, callsTools(['refund', { amount: 5 }]), says('Paid'), says('Done')],
-    model => ({ tools: { delegate }, actors: { delegate: agent({ type: 'cashier', model, ...settings }) } }),
+    model => ({
+      tools: { delegate },
+      actors: { delegate: defineAgent({ type: 'cashier', model, ...settings }) },
+    }),
   )
   const { actor } = fixture
   const first = (await fixture.say('Go', '#waiting')).waiting[0]!
@@ -275,7 +281,7 @@ for (const calls of [[INVALID], [INVALID, DONE]])
 test('the invalid answer of a sub-agent is an error for its caller', async () => {
   await using fixture = await agentFixture([DELEGATE, callsTools(INVALID), says('Done')], model => ({
     tools: { delegate },
-    actors: { delegate: agent({ type: 'solver', model, ...answering }) },
+    actors: { delegate: defineAgent({ type: 'solver', model, ...answering }) },
   }))
   assert.match(
     Object((await fixture.say('Go')).messages[1]?.parts[1]).errorText,
@@ -414,7 +420,7 @@ for (const isOptional of [false, true])
     await using fixture = await agentFixture(
       [DELEGATE, says('Found'), says('Done'), DELEGATE, says('Found'), says('Done')],
       model => {
-        const finder = agent({
+        const finder = defineAgent({
           type: 'finder',
           model,
           callOptionsSchema: isOptional ? schema.optional() : schema,
@@ -423,7 +429,7 @@ for (const isOptional of [false, true])
             instructions: options?.tenant ?? 'none',
           }),
         })
-        const office = workflow({
+        const office = defineWorkflow({
           type: 'office',
           actors: { finder },
           *run({ finder }, input: { prompt: string }) {
@@ -457,7 +463,7 @@ for (const [stopWhen, state] of [
     await using fixture = await agentFixture([DELEGATE, REFUND, says('Done')], model => ({
       tools: { delegate },
       actors: {
-        delegate: agent({
+        delegate: defineAgent({
           type: 'cashier',
           model,
           tools: refunds().settings.tools,
@@ -478,7 +484,12 @@ for (const [how, amount] of [
       model => ({
         tools: { delegate },
         actors: {
-          delegate: agent({ type: 'cashier', model, ...refunds().settings, stopWhen: hasToolCall('refund') }),
+          delegate: defineAgent({
+            type: 'cashier',
+            model,
+            ...refunds().settings,
+            stopWhen: hasToolCall('refund'),
+          }),
         },
       }),
     )
@@ -494,7 +505,7 @@ for (const [amount, times, result] of [
     const twice = callsTools(['refund', { amount: 80 }], ['refund', { amount: 80 }])
     await using fixture = await agentFixture([DELEGATE, twice, says('Paid'), says('Done')], model => ({
       tools: { delegate },
-      actors: { delegate: agent({ type: 'cashier', model, ...settings }) },
+      actors: { delegate: defineAgent({ type: 'cashier', model, ...settings }) },
     }))
     const responses = (await fixture.say('Go', '#waiting')).waiting.map(
       ({ toolCallId, input }, index) =>

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { agent, chatMessages, chatResponse, chatStream } from '../../../machines/agent/index.js'
+import { chatMessages, chatResponse, chatStream, defineAgent } from '../../../machines/agent/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { localFixture, remoteFixture } from '../../contracts/client-fixtures.js'
 import { haltAfter, StreamReader } from '../../support/agent-fixture.js'
@@ -31,7 +31,7 @@ for (const [where, open] of Object.entries(fixtures))
       says('The first attempt', haltAfter(2)),
       says('A second attempt ends', halt),
     ])
-    const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+    const definition = defineAgent({ type: 'chat', version: '1', model: modelAt(server.url) })
     await using fixture = await open([definition])
     const chat = fixture.client.actor(definition, 'c')
     await chat.ask({ type: 'MESSAGE', message: 'One' }, { until: 'idle' })
@@ -56,7 +56,7 @@ for (const [where, open] of Object.entries(fixtures))
 for (const where of ['through the socket', 'in a cluster'] as const)
   test(`${where}: a page sends a photo and regenerates its answer; an ended conversation refuses it`, async () => {
     await using server = await startModelServer([says('A cat'), says('A dog')])
-    const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+    const definition = defineAgent({ type: 'chat', version: '1', model: modelAt(server.url) })
     await using fixture = await fixtures[where]([definition])
     const chat = fixture.client.actor(definition, 'c')
     const page = new ChatPage(request => chatResponse(chat, request))
@@ -81,7 +81,7 @@ for (const where of ['embedded', 'in a cluster'] as const)
       )
     })
     const definitions = ['a', 'b'].map(type =>
-      agent({ type, version: '1', model: modelAt(server.url), modelCallConcurrency: 2 }),
+      defineAgent({ type, version: '1', model: modelAt(server.url), modelCallConcurrency: 2 }),
     )
     await using fixture = await fixtures[where](definitions)
     const actors = definitions.flatMap(one => ['1', '2', '3'].map(key => fixture.client.actor(one, key)))
@@ -97,7 +97,7 @@ for (const where of ['embedded', 'in a cluster'] as const)
 for (const where of ['through the socket', 'in a cluster'] as const)
   test(`${where}: a fork has all messages and files, also when the original is erased`, async () => {
     await using server = await startModelServer(Array(9).fill(says('x '.repeat(150_000))))
-    const definition = agent({
+    const definition = defineAgent({
       type: 'chat',
       version: '1',
       model: modelAt(server.url),

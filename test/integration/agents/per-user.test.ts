@@ -6,9 +6,9 @@ import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
 import {
   type AgentSettings,
-  agent,
   chatMessages,
   chatResponse,
+  defineAgent,
   toolScope,
 } from '../../../machines/agent/index.js'
 import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
@@ -25,7 +25,7 @@ test('prepareCall chooses model, instructions and tools once for each answer', a
       return [actor.key, metadata, Object(services).db]
     },
   })
-  const clerk = agent({
+  const clerk = defineAgent({
     type: 'clerk',
     model: modelAt(server.url),
     tools: { who },
@@ -85,7 +85,7 @@ test('settings keep the types that they have in ToolLoopAgent', () => {
     execute: () => 1,
   })
   const shared = { type: 'clerk', model: modelAt('') }
-  const clerk = agent({
+  const clerk = defineAgent({
     ...shared,
     tools: { pay, lookUp },
     toolsContext: { lookUp: { key: 'k' } },
@@ -98,16 +98,17 @@ test('settings keep the types that they have in ToolLoopAgent', () => {
     stopWhen: ({ steps }) => steps[0]!.staticToolResults[0]!.output === 'paid',
   })
   // @ts-expect-error the tool needs its context
-  agent({ ...shared, tools: { lookUp } })
+  defineAgent({ ...shared, tools: { lookUp } })
   // @ts-expect-error there is no such tool
-  agent({ ...shared, tools: { pay }, activeTools: ['steal'] })
-  const generic = <Tools extends ToolSet>(settings: AgentSettings<Tools, OutputInterface>) => agent(settings)
+  defineAgent({ ...shared, tools: { pay }, activeTools: ['steal'] })
+  const generic = <Tools extends ToolSet>(settings: AgentSettings<Tools, OutputInterface>) =>
+    defineAgent(settings)
   assert.equal(generic({ ...shared, tools: { pay } }).type, clerk.type)
 })
 
 test('the prompt that prepareCall returns stays for the answer, and tools get it', async () => {
   await using server = await startModelServer([callsTools(['echo', {}]), says('Done')])
-  const clerk = agent({
+  const clerk = defineAgent({
     type: 'clerk',
     model: modelAt(server.url),
     tools: { echo: tool({ inputSchema: z.object({}), execute: (_, { messages }) => messages[0]!.content }) },

@@ -7,7 +7,7 @@ import { hasToolCall, isStepCount, tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '../../../actors/limits/limits.js'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { agent, chatMessages } from '../../../machines/agent/index.js'
+import { agent, chatMessages, defineAgent } from '../../../machines/agent/index.js'
 import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
@@ -176,7 +176,7 @@ test('a model call that a fork runs again gets the older messages, though their 
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using server = await startModelServer(Array(9).fill(says('x'.repeat(70_000))))
-  const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+  const definition = defineAgent({ type: 'chat', version: '1', model: modelAt(server.url) })
   await using runtime = (await createRuntime({
     actors: [definition],
     path,
@@ -197,7 +197,7 @@ test('a fork of more messages than one step can send is refused, and one of an e
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using server = await startModelServer(Array(9).fill(says('x'.repeat(250_000))))
-  const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+  const definition = defineAgent({ type: 'chat', version: '1', model: modelAt(server.url) })
   await using runtime = await createRuntime({
     actors: [definition],
     path,
@@ -222,8 +222,8 @@ test('a conversation keeps its messages through an upgrade, and a reset rolls it
   t.after(remove)
   await using server = await startModelServer(Array(4).fill(says('x'.repeat(70_000))))
   const model = modelAt(server.url)
-  const v1 = agent({ type: 'chat', version: '1', model })
-  const v2 = agent({ type: 'chat', version: '2', model, instructions: 'New', previous: [v1] })
+  const v1 = defineAgent({ type: 'chat', version: '1', model })
+  const v2 = defineAgent({ type: 'chat', version: '2', model, instructions: 'New', previous: [v1] })
   const idle = { until: 'idle' }
   {
     await using runtime = await createRuntime({ actors: [v1], path })

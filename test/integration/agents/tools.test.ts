@@ -6,8 +6,8 @@ import { isLoopFinished, ToolLoopAgent, tool } from 'ai'
 import { createMachine } from 'xstate'
 import { z } from 'zod'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { agent, eventTools } from '../../../machines/agent/index.js'
-import { type Client, defineActor, workflow } from '../../../runtime/index.js'
+import { defineAgent, eventTools } from '../../../machines/agent/index.js'
+import { type Client, defineMachine, defineWorkflow } from '../../../runtime/index.js'
 import { agentFixture, type TestSettings } from '../../support/agent-fixture.js'
 
 const delegate = tool({ inputSchema: z.object({ prompt: z.string() }) })
@@ -21,8 +21,13 @@ test('a sub-agent below a workflow reports its tokens, and is approved through t
     says('Done'),
   ]
   await using fixture = await agentFixture(script, model => {
-    const cashier = agent({ type: 'cashier', model, tools: { pay }, toolApproval: { pay: 'user-approval' } })
-    const office = workflow({
+    const cashier = defineAgent({
+      type: 'cashier',
+      model,
+      tools: { pay },
+      toolApproval: { pay: 'user-approval' },
+    })
+    const office = defineWorkflow({
       type: 'office',
       actors: { cashier },
       *run({ cashier }, input: { prompt: string }) {
@@ -50,7 +55,9 @@ test('the budget stops a sub-agent that would never end', async () => {
     [callsTools(['delegate', { prompt: 'Go' }]), ...Array(9).fill(callsTools(['pay', {}]))],
     model => ({
       tools: { delegate },
-      actors: { delegate: agent({ type: 'spender', model, tools: { pay }, stopWhen: isLoopFinished() }) },
+      actors: {
+        delegate: defineAgent({ type: 'spender', model, tools: { pay }, stopWhen: isLoopFinished() }),
+      },
       tokenBudget: 45,
     }),
   )
@@ -70,7 +77,7 @@ test('machines as tools run one at a time if toolCallConcurrency says so', async
   const bake = ['delegate', { prompt: '' }] as const
   await using fixture = await agentFixture([callsTools(bake, bake), says('Done')], () => ({
     tools: { delegate },
-    actors: { delegate: defineActor({ machine }) },
+    actors: { delegate: defineMachine({ machine }) },
     toolCallConcurrency: 1,
   }))
   await fixture.say('Bake', 'tool')
@@ -84,7 +91,7 @@ test('machines as tools run one at a time if toolCallConcurrency says so', async
 })
 
 test('the model is offered the events that a machine can take now', async () => {
-  const order = defineActor({
+  const order = defineMachine({
     machine: createMachine({
       id: 'order',
       types: { events: {} as { type: 'PAY'; cents: number } | { type: 'order.ship' } },
@@ -245,7 +252,7 @@ for (const [ending, stopAt] of [
   })
 
 test('a workflow that returns nothing gives the result null, and its record replays', async () => {
-  const pause = workflow({
+  const pause = defineWorkflow({
     type: 'pause',
     schemas: { input: z.object({ prompt: z.string() }) },
     *run({ sleep }, input: { prompt: string }) {

@@ -10,16 +10,17 @@ import { z } from 'zod'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { defineActor, type Runtime, workflow } from '../../../runtime/index.js'
+import { defineStore, defineWorkflow, type Runtime } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { account, all, BackupFixture, OPENING, report, textsIn, vault } from '../../support/bank.js'
 import { connectionFor } from '../../support/cluster-log.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const list = defineActor({
+const list = defineStore({
   type: 'list',
   version: '1',
   create: () => undefined,
@@ -36,7 +37,7 @@ const list = defineActor({
   },
 })
 
-const notice = workflow({
+const notice = defineWorkflow({
   type: 'notice',
   version: '1',
   retainMs: 1,
@@ -71,6 +72,7 @@ test('an embedded runtime moves to a cluster and back with its timers, schedules
     'closed',
   )
   await assert.rejects(first.actor(list, 'l').send({ type: 'add', item: -1 }), { code: 'StepFailed' })
+  await makeDeadLetter(first, 'list/l', { type: 'add', item: -1 })
   await first.actor(vault, 'v').send({ type: 'put', file: new Blob(['title deed']) })
   await first.consumerGroup('board', notice)
   await first.actor(notice, 'read').start('read')

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { shardOf } from '../../../cluster/connection/names.js'
 import { BATCH_TYPE } from '../../../runtime/features/batches/batch-workflow.js'
-import { activity, connect, defineActor, workflow } from '../../../runtime/index.js'
+import { activity, connect, defineMachine, defineStore, defineWorkflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { gate } from '../../support/engine-fixture.js'
 import { runningMember } from '../../support/running-member.js'
@@ -13,7 +13,7 @@ import { until } from '../../support/until.js'
 
 const SHARDS = 4
 const ACTORS = 250
-const counter = defineActor({
+const counter = defineStore({
   type: 'counter',
   version: '1',
   store: { context: { count: 0 }, on: { ADD: ({ count }: { count: number }) => ({ count: count + 1 }) } },
@@ -26,7 +26,7 @@ const work = activity(
   },
   { retry: { initialMs: 3_600_000, maxMs: 3_600_000 } },
 )
-const job = defineActor({
+const job = defineMachine({
   version: '1',
   machine: setup({ actors: { work } }).createMachine({
     id: 'job',
@@ -84,7 +84,7 @@ test('a batch skips actors on all shards that leave its query after they were fo
     }
     return { value }
   }
-  const ticket = workflow({
+  const ticket = defineWorkflow({
     type: 'ticket',
     version: '1',
     schemas: { events: { EXPIRE: { '~standard': { version: 1, vendor: 'test', validate } } } } as never,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { Wakeup } from '../../../actors/util/listeners.js'
-import { activity, connect, createWorker, workflow } from '../../../runtime/index.js'
+import { activity, connect, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
 import { bytesOf, gone, report, sha256, shelf } from '../../support/blob-actors.js'
@@ -95,7 +95,7 @@ test('a blob is not deleted with its last holder while a command that names it w
     if (++checks === 2) await admission.wait()
     return { value }
   }
-  const slow = workflow({
+  const slow = defineWorkflow({
     type: 'slow',
     version: '1',
     schemas: { input: { '~standard': { version: 1, vendor: 'test', validate } } } as never,
@@ -123,7 +123,7 @@ test('a blob is not deleted with its last holder while a command that names it w
 
 test('a worker reads and returns blobs', async t => {
   const double = activity(async ({ input }: { input: Blob }) => new Blob([input, input]), { queue: 'files' })
-  const doubling = workflow({
+  const doubling = defineWorkflow({
     type: 'doubling',
     version: '1',
     actors: {

@@ -8,6 +8,7 @@ import { attempts, doorEndingIn, paymentWith } from '../../support/changing-code
 import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
 import { orderWith } from '../../support/edited-code.js'
+import { DEPRECATED_NAMES } from '../../support/names.js'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 
@@ -30,9 +31,12 @@ test('a member with an empty disk replays each entry by the policy of its time',
   }
 })
 
-test('a member with another structure is refused until no actor and no member uses the version', async t => {
+test('under the deprecated names a member with another structure is refused until no actor and no member uses the version', async t => {
   const deploy = await deployments(t)
-  const [shut, locked] = [doorEndingIn('shut'), doorEndingIn('locked')]
+  const [shut, locked] = [
+    doorEndingIn('shut', '1', DEPRECATED_NAMES),
+    doorEndingIn('locked', '1', DEPRECATED_NAMES),
+  ]
   let old = await deploy('old', [shut])
   await Promise.all(KEYS.map(key => old.actor(shut, key).start(undefined)))
   await assert.rejects(deploy('new', [locked]), {

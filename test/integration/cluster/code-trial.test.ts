@@ -1,7 +1,7 @@
 /** A member tries its code on the runs that wait at the owners of the shards, before it joins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../runtime/index.js'
 import { deployments, owningAll } from '../../support/deployments.js'
 import { parcelWith, shipped, startParcels } from '../../support/parcels.js'
 import { until } from '../../support/until.js'
@@ -38,7 +38,7 @@ test('the first member of a stopped cluster starts, and names the runs that its 
   await startParcels(old, parcel, KEYS)
   await old.stop()
 
-  const edited = workflow({
+  const edited = defineWorkflow({
     type: 'parcel',
     version: '1',
     actors: { charge: activity(async () => {}), mail: activity(async () => {}) },

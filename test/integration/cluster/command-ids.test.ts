@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { type Client, connect, defineActor } from '../../../runtime/index.js'
+import { type Client, connect, defineStore } from '../../../runtime/index.js'
 import { BackupFixture, report } from '../../support/bank.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
@@ -10,7 +10,7 @@ import { inspectionLimits, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 let centsMax = 100
-const purse = defineActor({
+const purse = defineStore({
   type: 'purse',
   version: '1',
   create: () => undefined,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setup } from 'xstate'
 import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
-import { connect, defineActor } from '../../../runtime/index.js'
+import { connect, defineMachine } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { parcel, strict } from '../../support/http-fixture.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
@@ -62,7 +62,7 @@ test('a client is refused for a type that no member has, and when no server answ
   const servers = server.url
   await runningMember(t, [strict], { servers, name: 'types', shards: 4 })
   const code = (error: unknown) => (error instanceof PerdureError ? error.code : String(error))
-  const stranger = defineActor({ machine: setup({}).createMachine({ id: 'stranger' }), version: '1' })
+  const stranger = defineMachine({ machine: setup({}).createMachine({ id: 'stranger' }), version: '1' })
   await assert.rejects(connect({ actors: [stranger], servers, name: 'types' }), error => {
     assert.equal(code(error), 'NotFound')
     return true

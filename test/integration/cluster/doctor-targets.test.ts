@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { createRuntime } from '../../../runtime/index.js'
 import { ofClusterOrDirectory } from '../../../runtime/tools/cli/commands/doctor.js'
 import { Running } from '../../scenarios/cli/terminal.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { strict } from '../../support/http-fixture.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
@@ -46,6 +47,7 @@ test('the check of a cluster warns of dead letters that are dropped within a wee
   await add(member, 's-1', 1)
   assert.deepEqual(await warnings(), [])
   await assert.rejects(member.actor(strict, 's-1').ask({ type: 'ADD', n: -1 }), { code: 'StepFailed' })
+  await makeDeadLetter(member, 'strict/s-1', { type: 'ADD', n: -1 }, fixture.server.url)
   const [finding] = await warnings()
   assert.equal(finding?.verdict, 'poor')
   assert.match(finding!.found, /will be dropped for their age/)

@@ -9,6 +9,7 @@ import { namesOf, shardOf } from '../../../cluster/connection/names.js'
 import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import { connect } from '../../../runtime/index.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { assertOnlyBobIsLeft, giveUpEvents, SECRET_KEY } from '../../support/given-up-events.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { noteTakerWith, person } from '../../support/note-taker.js'
@@ -47,6 +48,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
   await balanced([a, b])
   for (let round = 1; round < 5; round++) await note(a)
   await assert.rejects(b.actor(person, 'secret-key').send({ type: 'FAIL', text: 'secret-failure' }))
+  await makeDeadLetter(b, 'person/secret-key', { type: 'FAIL', text: 'secret-letter' }, fixture.server.url)
   const { checkpointsStream, eventsStream } = namesOf()
   const imaged = await until(async () => (await streams.info(checkpointsStream)).state.last_seq || undefined)
   const places = [fixture.path('a'), fixture.path('b'), fixture.server.storeDir]

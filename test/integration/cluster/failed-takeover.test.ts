@@ -19,7 +19,7 @@ const good = defineActor({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {} } }),
   version: '1',
 })
-/** A different structure under the same version, which is not allowed. */
+/** A different structure under the same version, which only the deprecated name refuses. That makes the takeover fail. */
 const bad = defineActor({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'on', states: { on: {} } }),
   version: '1',

@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { assign, emit, setup } from 'xstate'
-import { activity, defineActor } from '../../../runtime/index.js'
+import { activity, defineMachine } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { type RawMessage, RawNats } from '../../support/raw-nats.js'
 import { runningMember } from '../../support/running-member.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const order = defineActor({
+const order = defineMachine({
   machine: setup({
     types: {
       input: {} as { customer: string; total: number },
@@ -170,7 +170,7 @@ test('an order is started, sent events, asked, read and followed in the text pro
 test('an activity is completed elsewhere, by a client that has only its token', async t => {
   const tokens: string[] = []
   const lasts: unknown[] = []
-  const errand = defineActor({
+  const errand = defineMachine({
     machine: setup({
       types: { context: {} as { done?: unknown } },
       actors: {

@@ -17,8 +17,8 @@ import {
   type Client,
   type ConsumerGroup,
   connect,
+  defineWorkflow,
   type Runtime,
-  workflow,
 } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report } from '../../support/bank.js'
@@ -31,7 +31,7 @@ import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const billing = (type: string) =>
-  workflow({
+  defineWorkflow({
     type,
     version: '1',
     retainMs: 1,

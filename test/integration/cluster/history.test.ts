@@ -14,7 +14,7 @@ import { assign } from '../../../cluster/members/assignment.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineStore } from '../../../runtime/index.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { strict } from '../../support/http-fixture.js'
 import { newsroom, publish } from '../../support/newsroom.js'
@@ -22,7 +22,7 @@ import { add, RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const ticker = defineActor({
+const ticker = defineStore({
   type: 'ticker',
   version: '1',
   create: () => undefined,

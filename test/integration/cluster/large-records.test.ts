@@ -1,7 +1,7 @@
 /** Workflows with long lists or long recorded steps in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, each, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, each } from '../../../runtime/index.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
@@ -19,7 +19,7 @@ const date = activity(async ({ input }: { input: number }) => {
 })
 const text = activity(async ({ input }: { input: number }) => 'x'.repeat(input))
 
-const job = workflow({
+const job = defineWorkflow({
   type: 'job',
   version: '1',
   types: { events: {} as { type: 'GO' } },

@@ -5,7 +5,7 @@ import { limitsWith } from '../../../actors/limits/limits.js'
 import { connectCluster } from '../../../cluster/connection/connection.js'
 import { prepareStreams } from '../../../cluster/index.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { activity, createRuntime, workflow } from '../../../runtime/index.js'
+import { activity, createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS, testLimits } from '../../support/timeouts.js'
@@ -14,7 +14,7 @@ import { until } from '../../support/until.js'
 const IN_FLIGHT = 128
 const WORKFLOWS = 8 * IN_FLIGHT
 
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   actors: { add: activity(async ({ input }: { input: number }) => input + 1) },

@@ -11,7 +11,7 @@ import { Kvm } from '@nats-io/kv'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
-import { connect, defineActor } from '../../../runtime/index.js'
+import { connect, defineMachine } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
@@ -27,7 +27,7 @@ const BUCKET = `${NAME}_shards`
 /** No lease expires and no hand-over is cut short because the machine is busy. */
 const NO_EXPIRY = { leaseMs: TIMEOUT_MS, leaveMsMax: TIMEOUT_MS }
 
-const counter = defineActor({ machine: counterMachine, version: '1' })
+const counter = defineMachine({ machine: counterMachine, version: '1' })
 
 /** The assigned owner of each shard, given these members. */
 function ownersAmong(ids: readonly string[]): readonly (string | undefined)[] {

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
 import { clusterApi } from '../../../runtime/api/nats/cluster-api.js'
 import { mintCommandId } from '../../../runtime/core/util/command-id.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { person } from '../../support/note-taker.js'
 import { OperatedCluster } from '../../support/operated-cluster.js'
 import { testLimits } from '../../support/timeouts.js'
@@ -16,7 +17,7 @@ test("a page has no gaps although the members' pageRowsMax is lower than the cli
   for (const key of KEYS) {
     const actor = member.actor(person, key)
     await actor.send({ type: 'NOTE', text: key })
-    await assert.rejects(actor.send({ type: 'FAIL', text: 'broken' }))
+    await makeDeadLetter(member, `person/${key}`, { type: 'FAIL', text: 'broken' }, cluster.server.url)
   }
   const { client } = await cluster.accessTo(cluster.server.url, testLimits)
   const api = clusterApi(client, { limits: limitsWith(testLimits), mintId: mintCommandId })

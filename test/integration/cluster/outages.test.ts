@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { ClusterClient } from '../../../cluster/index.js'
-import { connect, workflow } from '../../../runtime/index.js'
+import { connect, defineWorkflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { memberFor } from '../../support/cluster-log.js'
 import { between } from '../../support/faults/link.js'
@@ -10,7 +10,7 @@ import { runningMember } from '../../support/running-member.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   types: { events: {} as { type: 'GO' }, emitted: {} as { type: 'went' } },

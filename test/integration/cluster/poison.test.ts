@@ -8,9 +8,11 @@ import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
+import { SUSPENDING_CRASHES } from '../../../runtime/core/engine/step/lost-attempts.js'
 import { isSoak } from '../../support/effort.js'
 import { counter, unborn, worker } from '../../support/faulty-actors.js'
 import { FaultyMembers } from '../../support/faulty-members.js'
+import { DEPRECATED_NAMES } from '../../support/names.js'
 import { until } from '../../support/until.js'
 
 const MEMBERS = ['m0', 'm1', 'm2']
@@ -73,9 +75,33 @@ test('a command that kills its process becomes the only dead letter; a redrive w
   assert.equal(members.deaths.length, deaths)
 })
 
-test('an activity that kills one member after another is given up, and no other activity is', async t => {
-  const members = await FaultyMembers.on(t, { name: 'deadly', shards: SHARDS })
+test('an activity that kills one member after another suspends only its actor, which a retry resumes once fixed', async t => {
+  const members = await FaultyMembers.on(t, { name: 'suspending', shards: SHARDS })
   for (const member of MEMBERS) await members.start(member)
+  const client = await members.client()
+  const { api } = await members.reach()
+  const innocent = Array.from({ length: INNOCENT }, (_, n) => `w-${n}`)
+  await Promise.all(['deadly', ...innocent].map(arg => client.actor(worker, arg).start({ arg }, { id: arg })))
+  const resultOf = async (arg: string) =>
+    (await until(() => client.actor(worker, arg).waitFor('done', { timeoutMs: 10_000 }))).context.result
+  const suspended = async () => (await api.list({ quarantined: true })).map(({ id }) => id)
+  await until(async () => (await suspended()).length > 0 || undefined)
+  assert.deepEqual(await Promise.all(innocent.map(resultOf)), innocent)
+  const deaths = members.deaths.length
+  // A shard that moves while the activity runs may cost more deaths.
+  assert.ok(deaths <= SUSPENDING_CRASHES + 2, members.deaths.join())
+
+  await members.stop()
+  for (const member of MEMBERS) await members.start(member, { FAULT_FIXED: 'yes' })
+  assert.deepEqual(await until(suspended), ['worker/deadly'], 'a new owner does not try it by itself')
+  await client.actor(worker, 'deadly').retry()
+  assert.equal(await resultOf('deadly'), 'deadly')
+  assert.equal(members.deaths.length, deaths)
+})
+
+test('under the deprecated names an activity that kills one member after another is given up, and no other activity is', async t => {
+  const members = await FaultyMembers.on(t, { name: 'deadly', shards: SHARDS })
+  for (const member of MEMBERS) await members.start(member, { FAULT_NAMES: DEPRECATED_NAMES.label })
   const client = await members.client()
   const inputs = ['deadly', ...Array.from({ length: INNOCENT }, (_, n) => `w-${n}`)]
   await Promise.all(inputs.map(arg => client.actor(worker, arg).start({ arg }, { id: arg })))

@@ -7,6 +7,7 @@ import { memberPositionOf } from '../../../actors/model/problem.js'
 import { connect } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { delivery, order, shop, shopActors } from '../../support/failing-shop.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { runningMember } from '../../support/running-member.js'
@@ -32,7 +33,7 @@ test('the problems of all shards are grouped, restored and retried', async t => 
     const handle = client.actor(order, key)
     await handle.start({ key, customer: 'ann' })
     await handle.send({ type: 'PAY' })
-    await assert.rejects(handle.send({ type: 'NOTE', text: key }))
+    await makeDeadLetter(client, `order/${key}`, { type: 'NOTE', text: key }, server.url)
     await client.actor(delivery, key).start(undefined)
   }
   const problems = await until(async () => {

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { deployments, owningAll } from '../../support/deployments.js'
 import { until } from '../../support/until.js'
 
 test('an attribute is unknown only if no shard has it', async t => {
-  const gate = defineActor({
+  const gate = defineMachine({
     machine: createMachine({
       id: 'gate',
       initial: 'shut',

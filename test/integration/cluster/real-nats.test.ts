@@ -10,7 +10,7 @@ import { decode, encode } from '../../../actors/codec/codec.js'
 import { permissionsOf } from '../../../cluster/index.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import type { ClusterSettings } from '../../../runtime/hosts/member/compose-cluster.js'
-import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
+import { activity, connect, createRuntime, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { freePort } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { Running } from '../../scenarios/cli/terminal.js'
 import { owningAll } from '../../support/deployments.js'
@@ -22,7 +22,7 @@ import { until } from '../../support/until.js'
 const charge = activity(async ({ input }: { input: Blob }) => new Blob([`${await input.text()} paid`]), {
   queue: 'payments',
 })
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '1',
   types: { events: {} as { type: 'PAY'; invoice: Blob }, emitted: {} as { type: 'paid' } },
@@ -34,7 +34,7 @@ const order = workflow({
     return paid
   },
 })
-const account = workflow({
+const account = defineWorkflow({
   type: 'account',
   version: '1',
   *run({ sleep }) {

@@ -6,9 +6,10 @@ import { setup } from 'xstate'
 import { openJournal } from '../../../journal/index.js'
 import { readMemberFile } from '../../../runtime/core/shard/directory-mode.js'
 import { findStoreId } from '../../../runtime/core/shard/store-id.js'
-import { asks, defineActor, type Runtime } from '../../../runtime/index.js'
+import { asks, defineMachine, type Runtime } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { all, BackupFixture, report, textsIn, vault } from '../../support/bank.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { person } from '../../support/note-taker.js'
 import { OperatedCluster } from '../../support/operated-cluster.js'
@@ -31,7 +32,12 @@ for (const source of ['an embedded runtime', 'a cluster'])
     await first.actor(person, 'again').erase()
     await first.consumerGroup('readers', person)
     for (const key of ['secret-ann', 'secret-listed', 'again', 'bob']) await note(key, `${key} says`)
-    await assert.rejects(first.actor(person, 'secret-ann').send({ type: 'FAIL', text: 'secret-letter' }))
+    await makeDeadLetter(
+      first,
+      'person/secret-ann',
+      { type: 'FAIL', text: 'secret-letter' },
+      cluster?.servers,
+    )
     for (const [key, text] of [
       ['v', 'secret-deed'],
       ['v', 'shared'],
@@ -167,7 +173,7 @@ test('and before a member has stored them again; so too the identity in idempote
   assert.match(warnings.join(), /may lack the option 'redact' and the identity/)
 })
 
-const desk = defineActor({
+const desk = defineMachine({
   type: 'desk',
   version: '1',
   selectors: { isOpen: () => true },
@@ -175,7 +181,7 @@ const desk = defineActor({
 })
 
 /** Asks until it gets an error, so at any moment its ask or the reply is in transit. */
-const visitor = defineActor({
+const visitor = defineMachine({
   type: 'visitor',
   version: '1',
   machine: setup({ actors: { knock: asks(desk, 'isOpen', { timeoutMs: NEVER_MS }) } }).createMachine({

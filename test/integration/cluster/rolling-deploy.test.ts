@@ -7,17 +7,18 @@ import { z } from 'zod'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { activity, connect, defineActor, starts, workflow } from '../../../runtime/index.js'
+import { activity, connect, defineStore, defineWorkflow, starts } from '../../../runtime/index.js'
 import { attempts, paymentWith } from '../../support/changing-code.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
+import { BOTH_NAMES } from '../../support/names.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const pack = activity(async () => 'packed')
 const types = { events: {} as { type: 'CONFIRM' } }
 
-const orderV1 = workflow({
+const orderV1 = defineWorkflow({
   type: 'order',
   version: '1',
   types,
@@ -27,7 +28,7 @@ const orderV1 = workflow({
     return yield* pack(null)
   },
 })
-const shipment = workflow({
+const shipment = defineWorkflow({
   type: 'shipment',
   version: '1',
   *run({ sleep }) {
@@ -35,7 +36,7 @@ const shipment = workflow({
     return 'shipped'
   },
 })
-const order = workflow({
+const order = defineWorkflow({
   type: 'order',
   version: '2',
   previous: [orderV1],
@@ -47,7 +48,7 @@ const order = workflow({
     return yield* ship({ key })
   },
 })
-const list = defineActor({
+const list = defineStore({
   type: 'list',
   version: '1',
   create: () => undefined,
@@ -224,26 +225,32 @@ test('commands wait only within the limits, and only for code that a member has'
   assert.equal((await late.waitFor('receive')).version, '1')
 })
 
-test('an actor that has called a new activity waits while an older member owns its shard', async t => {
-  const deploy = await deployments(t)
-  const [before, after] = [paymentWith(attempts(1)), paymentWith(attempts(1), { hasAudit: true })]
-  const old = await deploy('a', [before])
-  let updated = await deploy('c', [after])
-  await owningAll(old, updated)
-  const [audited, plain] = [keyOn(updated, 'payment', 'audited'), keyOn(updated, 'payment', 'plain')]
-  const hasResult = ({ context }: { context: { results: string[] } }) => context.results.length > 0
-  await updated.actor(after, audited).ask({ type: 'AUDIT' }, { start: undefined, until: hasResult })
-  await updated.actor(after, plain).start()
-  await updated.stop()
-  const ends = await Promise.all([audited, plain].map(key => old.actor(before, key).send({ type: 'END' })))
-  assert.deepEqual(
-    ends.map(({ held }) => held),
-    [true, undefined],
-  )
-  const output = old.actor(before, audited).output()
-  updated = await deploy('c', [after])
-  assert.deepEqual(await output, ['audited'])
-})
+for (const names of BOTH_NAMES)
+  test(`an actor that has called a new activity waits while an older member owns its shard: ${names.label}`, async t => {
+    const deploy = await deployments(t)
+    const [before, after] = [
+      paymentWith(attempts(1), {}, names),
+      paymentWith(attempts(1), { hasAudit: true }, names),
+    ]
+    const old = await deploy('a', [before])
+    let updated = await deploy('c', [after])
+    await owningAll(old, updated)
+    const [audited, plain] = [keyOn(updated, 'payment', 'audited'), keyOn(updated, 'payment', 'plain')]
+    const hasResult = ({ context }: { context: { results: string[] } }) => context.results.length > 0
+    await updated.actor(after, audited).ask({ type: 'AUDIT' }, { start: undefined, until: hasResult })
+    await updated.actor(after, plain).start()
+    await updated.stop()
+    const ends = await Promise.all([audited, plain].map(key => old.actor(before, key).send({ type: 'END' })))
+    assert.deepEqual(
+      ends.map(({ held }) => held),
+      [names.isDeprecated || undefined, undefined],
+    )
+    // Under the new names the actor is suspended, and holds the event itself.
+    assert.equal((await old.api.list({ quarantined: true })).length, names.isDeprecated ? 0 : 1)
+    const output = old.actor(before, audited).output()
+    updated = await deploy('c', [after])
+    assert.deepEqual(await output, ['audited'])
+  })
 
 test('a member without a name keeps its id across restarts', async t => {
   const deploy = await deployments(t)

@@ -9,7 +9,7 @@ import { thisProcess } from '../../../runtime/compose.js'
 import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { backupCluster } from '../../../runtime/hosts/backup/cluster-backup.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { type Client, defineActor, ref, workflow } from '../../../runtime/index.js'
+import { type Client, defineStore, defineWorkflow, ref } from '../../../runtime/index.js'
 import { Listener } from '../../runtime/addons/inspector/orders.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
 import { nkeyUser, operatorUser } from '../../support/nats/credentials.js'
@@ -17,7 +17,7 @@ import { OperatedCluster, probed } from '../../support/operated-cluster.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const page = defineActor({
+const page = defineStore({
   type: 'page',
   version: '1',
   create: () => undefined,
@@ -29,7 +29,7 @@ const noise = (seed: number) =>
   createHash('shake256', { outputLength: 300_000 }).update(`${seed}`).digest('base64')
 
 /** Its first step commits 400 KB for each page. */
-const book = workflow({
+const book = defineWorkflow({
   type: 'book',
   version: '1',
   types: { events: {} as { type: 'GO' } },

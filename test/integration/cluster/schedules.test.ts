@@ -5,14 +5,14 @@ import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { shardOf } from '../../../cluster/connection/names.js'
 import { SCHEDULE_TYPE } from '../../../runtime/features/schedules/schedule-actor.js'
-import { connect, defineActor, workflow } from '../../../runtime/index.js'
+import { connect, defineStore, defineWorkflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { runningMember } from '../../support/running-member.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
-const report = defineActor({
+const report = defineStore({
   type: 'report',
   version: '1',
   store: { context: (input: { at: number }) => ({ at: input.at }), on: {} },
@@ -60,7 +60,7 @@ test("each tick starts one actor, across a change of the schedule's owner", asyn
 })
 
 test('a backfill waits for actors of other shards across a change of owner, and HTTP refuses an unknown type', async t => {
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     version: '1',
     types: { events: {} as { type: 'DONE' } },

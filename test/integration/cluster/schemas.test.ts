@@ -13,8 +13,8 @@ import {
   createRuntime,
   createWorker,
   defineClass,
+  defineWorkflow,
   type Runtime,
-  workflow,
 } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
@@ -34,7 +34,7 @@ defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: s
 /** Parsing its result again would fail. */
 const price = z.string().transform(text => new Decimal(text))
 const tax = activity(async ({ input }: { input: Decimal }) => input.times(2), { queue: 'tax' })
-const bill = workflow({
+const bill = defineWorkflow({
   type: 'bill',
   version: '1',
   actors: { tax },
@@ -49,7 +49,7 @@ const bill = workflow({
   },
 })
 
-const notes = workflow({
+const notes = defineWorkflow({
   type: 'notes',
   version: '1',
   reopen: 'failed',

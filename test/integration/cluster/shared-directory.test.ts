@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { activity, createRuntime, workflow } from '../../../runtime/index.js'
+import { activity, createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { jobOf } from '../../support/detaching-owner.js'
 import { gate } from '../../support/engine-fixture.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
@@ -12,7 +12,7 @@ import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const greeterOf = (code: string) =>
-  workflow({
+  defineWorkflow({
     type: 'greeter',
     version: '1',
     types: { events: {} as { type: 'GREET' } },

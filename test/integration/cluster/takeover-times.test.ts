@@ -13,7 +13,7 @@ import type { NatsConnection } from '@nats-io/transport-node'
 import { limits } from '../../../actors/limits/limits.js'
 import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
-import { connect, defineActor } from '../../../runtime/index.js'
+import { connect, defineMachine } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { isSoak } from '../../support/effort.js'
 import { counterMachine } from '../../support/engine-counter.js'
@@ -32,7 +32,7 @@ const CALM_MS = 2_000
 const NAME = 'takers'
 const MEMBERS = ['a', 'b', 'c']
 
-const counter = defineActor({ machine: counterMachine, version: '1' })
+const counter = defineMachine({ machine: counterMachine, version: '1' })
 
 async function serversFor(t: TestContext): Promise<string[]> {
   if (SERVERS === 1) return [(await serverFor(t)).url]

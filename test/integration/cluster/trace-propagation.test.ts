@@ -7,7 +7,7 @@ import { after, type TestContext, test } from 'node:test'
 import { context, propagation, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
-import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
+import { activity, connect, createRuntime, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
@@ -28,7 +28,7 @@ async function look({ attempt }: { attempt: number }) {
 }
 const retry = { initialMs: 1 }
 const actors = { onWorker: activity(look, { queue: 'q', retry }), here: activity(look, { retry }) }
-const job = workflow({
+const job = defineWorkflow({
   type: 'job',
   version: '1',
   actors,

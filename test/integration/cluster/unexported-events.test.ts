@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decode, encode } from '../../../actors/codec/codec.js'
-import { type Client, connect, defineActor, type Runtime, workflow } from '../../../runtime/index.js'
+import { type Client, connect, defineMachine, defineWorkflow, type Runtime } from '../../../runtime/index.js'
 import { BackupFixture, report } from '../../support/bank.js'
 import { Link } from '../../support/faults/link.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
@@ -16,7 +16,7 @@ const LACKS = /lacks events of 'newsroom', which has or had 'exportEvents: false
 const numberOf = (event: News) => (event.type === 'story' ? event.n : -1)
 const has = (list: readonly unknown[], count: number) => until(() => list.length >= count || undefined)
 
-const part = workflow({
+const part = defineWorkflow({
   type: 'part',
   types: { emitted: {} as News },
   *run({ emit, sleep }) {
@@ -24,7 +24,7 @@ const part = workflow({
     emit({ type: 'story', n: 1 })
   },
 })
-const whole = workflow({
+const whole = defineWorkflow({
   type: 'whole',
   version: '1',
   exportEvents: false,
@@ -40,7 +40,7 @@ async function open(t: TestContext) {
   const nc = await connectionTo(t, url)
   const deploy = async (exportEvents: boolean, name = 'perdure', limits = {}, options = {}) => {
     await fixture.stopAll()
-    const type = defineActor({
+    const type = defineMachine({
       machine: newsroom.machine,
       version: '1',
       create: () => undefined,
@@ -291,7 +291,7 @@ test('a group that reads the stream drains it, and gets the rest from the journa
 
 test('the option must be true or false', () => {
   assert.throws(
-    () => defineActor({ machine: newsroom.machine, exportEvents: 'no' as never }),
+    () => defineMachine({ machine: newsroom.machine, exportEvents: 'no' as never }),
     /exportEvents.*expected true or false/,
   )
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime, workflow } from '../../../runtime/index.js'
+import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { workflowContract } from '../../contracts/workflow.contract.js'
 import { clusterFixture } from '../../support/cluster-fixture.js'
@@ -22,7 +22,7 @@ workflowContract(
 )
 
 test('a client of the wire protocol calls and cancels a workflow', async t => {
-  const adder = workflow({
+  const adder = defineWorkflow({
     type: 'adder',
     version: '1',
     types: { events: {} as { type: 'ADD'; n: number } },

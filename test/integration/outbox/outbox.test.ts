@@ -17,7 +17,7 @@ import {
 } from '../../../runtime/addons/outbox/postgres/index.js'
 import { outboxStore } from '../../../runtime/addons/outbox/store.js'
 import { SystemClock } from '../../../runtime/core/util/system-clock.js'
-import { activity, createRuntime, type RuntimeOptions, workflow } from '../../../runtime/index.js'
+import { activity, createRuntime, defineWorkflow, type RuntimeOptions } from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { blocksOf, readPage } from '../../support/manual.js'
@@ -44,7 +44,7 @@ after(async () => {
 const perdure = (...args: string[]) => promisify(execFile)(process.execPath, [COMMAND_LINE, ...args])
 
 /** Its schema is asynchronous. */
-const note = workflow({
+const note = defineWorkflow({
   type: 'note',
   version: '1',
   input: z.string().refine(async text => text !== ''),
@@ -54,7 +54,7 @@ const note = workflow({
   },
 })
 
-const visit = workflow({
+const visit = defineWorkflow({
   type: 'visit',
   version: '1',
   reopen: 'ended',
@@ -260,7 +260,7 @@ suite('writing', () => {
 suite('operating', () => {
   test('rows of newer code wait for the deploy, and delay only their own actors', async t => {
     const { start, write, delivered, logged } = await fixture(t)
-    const next = workflow({
+    const next = defineWorkflow({
       type: 'list',
       version: '2',
       previous: [list],
@@ -355,9 +355,9 @@ suite('operating', () => {
     writeFileSync(
       `${path}.mjs`,
       `import pg from ${from('pg')}
-      import { workflow } from ${from('../../../bundle/index.js')}
+      import { defineWorkflow } from ${from('../../../bundle/index.js')}
       import { postgresOutbox } from ${from('../../../bundle/postgres.js')}
-      export const list = workflow({ type: 'list', version: '1', *run() {} })
+      export const list = defineWorkflow({ type: 'list', version: '1', *run() {} })
       export const outbox = await postgresOutbox(new pg.Pool(), { table: '${table}' })`,
     )
     await write(tx => tx.actor(list, 'a').start(OWNER))
@@ -375,7 +375,7 @@ suite('operating', () => {
   test('a start that comes again begins no second run, whether its actor has expired or may reopen', async t => {
     const { start, write, delivered, pool, table } = await fixture(t)
     const runs: string[] = []
-    const job = workflow({
+    const job = defineWorkflow({
       type: 'job',
       version: '1',
       retainMs: 1,

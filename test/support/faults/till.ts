@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { assign, emit, sendTo, setup } from 'xstate'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import { taskNameOf } from '../../../runtime/core/engine/step/attempt-commands.js'
-import { activity, defineActor, ref } from '../../../runtime/index.js'
+import { activity, defineMachine, ref } from '../../../runtime/index.js'
 
 /** The duration of each activity. */
 const WORK_MS = 250
@@ -73,7 +73,7 @@ export function runsIn(directory: string): Run[] {
   }
 }
 
-export const tally = defineActor({
+export const tally = defineMachine({
   machine: setup({
     types: { context: {} as { heard: number }, events: {} as { type: 'HEARD' } },
   }).createMachine({
@@ -124,5 +124,5 @@ export function tillOf(directory?: string, member?: string) {
       },
     },
   })
-  return defineActor({ machine, version: '1', create: () => undefined })
+  return defineMachine({ machine, version: '1', create: () => undefined })
 }
