@@ -5,11 +5,13 @@ import { after, type TestContext, test } from 'node:test'
 import { limits } from '../../actors/limits/limits.js'
 import type { Commit } from '../../actors/model/commit.js'
 import { commitForm, restoreJournal } from '../../journal/index.js'
+import { HASH_CHARS } from '../../runtime/core/engine/step/key-hashes.js'
 import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { activity, createRuntime, each, workflow } from '../../runtime/index.js'
+import { activity, createRuntime, each } from '../../runtime/index.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { MemoryJournal } from '../support/memory-journal.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '../support/names.js'
 import { filesWith } from '../support/stored-text.js'
 import { until } from '../support/until.js'
 
@@ -31,23 +33,36 @@ const queued = activity(run, { queue: 'q' })
 const KINDS = ['each', 'queued', 'all'] as const
 type Kind = (typeof KINDS)[number]
 
-const job = workflow({
-  type: 'job',
-  version: '1',
-  actors: {
-    work,
-    eachWork: each(work, { concurrency: 4 }),
-    eachQueued: each(queued, { concurrency: COUNT }),
-  },
-  *run({ work, eachWork, eachQueued, all }, kind: Kind) {
-    if (kind === 'all') return yield* all(items.map(work))
-    const settled = yield* (kind === 'each' ? eachWork : eachQueued)(items)
-    return settled.map(one => (one.status === 'fulfilled' ? one.value : one.reason))
-  },
-})
+const jobUnder = perNames(names =>
+  names.defineWorkflow({
+    type: 'job',
+    version: '1',
+    actors: {
+      work,
+      eachWork: each(work, { concurrency: 4 }),
+      eachQueued: each(queued, { concurrency: COUNT }),
+    },
+    *run({ work, eachWork, eachQueued, all }, kind: Kind) {
+      if (kind === 'all') return yield* all(items.map(work))
+      const settled = yield* (kind === 'each' ? eachWork : eachQueued)(items)
+      return settled.map(one => (one.status === 'fulfilled' ? one.value : one.reason))
+    },
+  }),
+)
+const job = jobUnder(NEW_NAMES)
 
-async function runtimeIn(t: TestContext, path: string, commitCommandsMax = 8): Promise<EmbeddedRuntime> {
-  const runtime = await createRuntime({ actors: [job], path, limits: { commitCommandsMax }, logger: SILENT })
+async function runtimeIn(
+  t: TestContext,
+  path: string,
+  commitCommandsMax = 8,
+  names = NEW_NAMES,
+): Promise<EmbeddedRuntime> {
+  const runtime = await createRuntime({
+    actors: [jobUnder(names)],
+    path,
+    limits: { commitCommandsMax },
+    logger: SILENT,
+  })
   t.after(() => runtime.stop())
   return runtime as EmbeddedRuntime
 }
@@ -63,19 +78,23 @@ async function logBytes(commits: readonly Commit[]): Promise<number[]> {
   return bytes
 }
 
-for (const kind of KINDS)
-  test(`${kind}: a commit of one result writes and dispatches only what has changed`, async t => {
-    const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}`), 1)
-    const append = t.mock.method(runtime.shard.journal, 'append')
-    const source = t.mock.method(runtime.bindings.current('job').logic, 'source')
-    stuckFrom = COUNT
-    await runtime.actor(job, 'j').start(kind)
-    assert.deepEqual(await runtime.actor(job, 'j').output(), results)
-    const bytes = await logBytes(append.mock.calls.map(call => call.arguments[0]))
-    const median = bytes.sort((one, other) => one - other)[bytes.length >> 1]!
-    assert.ok(median < 1_000, `${median} bytes for a commit`)
-    assert.ok(source.mock.callCount() < 25 * COUNT, `${source.mock.callCount()} invocations were looked at`)
-  })
+for (const names of BOTH_NAMES)
+  for (const kind of KINDS)
+    test(`${kind}: a commit of one result writes and dispatches only what has changed: ${names.label}`, async t => {
+      const job = jobUnder(names)
+      const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}-${names.label}`), 1, names)
+      const append = t.mock.method(runtime.shard.journal, 'append')
+      const source = t.mock.method(runtime.bindings.current('job').logic, 'source')
+      stuckFrom = COUNT
+      await runtime.actor(job, 'j').start(kind)
+      assert.deepEqual(await runtime.actor(job, 'j').output(), results)
+      const bytes = await logBytes(append.mock.calls.map(call => call.arguments[0]))
+      const median = bytes.sort((one, other) => one - other)[bytes.length >> 1]!
+      // For its idempotency keys, a record under the new names has a hash of each of the last calls, up to 256 of them.
+      const hashBytes = kind === 'all' && !names.isDeprecated ? COUNT * HASH_CHARS : 0
+      assert.ok(median < 1_000 + hashBytes, `${median} bytes for a commit`)
+      assert.ok(source.mock.callCount() < 25 * COUNT, `${source.mock.callCount()} invocations were looked at`)
+    })
 
 /** Starts a job, and waits until it has the results of the first half of its items. */
 async function halfDone(runtime: EmbeddedRuntime, kind: Kind): Promise<void> {

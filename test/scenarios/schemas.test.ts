@@ -6,8 +6,19 @@ import { test } from 'node:test'
 import { createStore } from '@xstate/store'
 import { assign, sendTo, setup } from 'xstate'
 import { z } from 'zod'
-import { asks, createRuntime, defineActor, each, ref, starts, workflow } from '../../runtime/index.js'
+import {
+  asks,
+  createRuntime,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  each,
+  ref,
+  starts,
+} from '../../runtime/index.js'
 import { createTestRuntime } from '../../runtime/tools/testing/index.js'
+import { engineFixture, sendUnawaited } from '../support/engine-fixture.js'
+import { BOTH_NAMES } from '../support/names.js'
 
 /** Compiles only if the two types are the same. */
 function same<One, Other>(
@@ -21,7 +32,7 @@ const cents = z.string().transform(euros => Math.round(Number(euros) * 100))
 
 let items = 0
 
-const cart = workflow({
+const cart = defineWorkflow({
   type: 'cart',
   input: z.object({ limit: cents, plan: z.string().default('free') }),
   events: {
@@ -42,7 +53,7 @@ const cart = workflow({
   },
 })
 
-const till = defineActor({
+const till = defineStore({
   type: 'till',
   input: z.object({ float: cents }),
   events: { PAY: z.object({ price: cents }) },
@@ -57,7 +68,7 @@ const till = defineActor({
   },
 })
 
-const meter = defineActor({
+const meter = defineMachine({
   type: 'meter',
   input: z.object({ start: cents }),
   events: { ADD: z.object({ type: z.literal('ADD'), price: cents }) },
@@ -100,7 +111,7 @@ test('a workflow gets what its schemas return, also after a crash', async () => 
 })
 
 test('a store and a machine get what their schemas return', async () => {
-  const counter = defineActor({
+  const counter = defineStore({
     type: 'counter',
     create: () => undefined,
     events: { add: z.object({ by: cents }) },
@@ -145,10 +156,10 @@ test('a definition with wrong schemas is refused', () => {
     on: { CANCEL: { actions: () => {} } },
   })
   // @ts-expect-error the machine expects a number
-  defineActor({ machine, events: { CANCEL: z.object({ fee: z.string() }) } })
+  defineMachine({ machine, events: { CANCEL: z.object({ fee: z.string() }) } })
   // @ts-expect-error not an event of the machine
-  assert.throws(() => defineActor({ machine, events: { CANCLE: z.object({}) } }), /did you mean 'CANCEL'/)
-  const define = (options: object) => () => workflow({ type: 'w', ...options, *run() {} })
+  assert.throws(() => defineMachine({ machine, events: { CANCLE: z.object({}) } }), /did you mean 'CANCEL'/)
+  const define = (options: object) => () => defineWorkflow({ type: 'w', ...options, *run() {} })
   assert.throws(
     define({ events: z.object({}) }),
     /events: expected an object with a schema for each event type/,
@@ -159,7 +170,7 @@ test('a definition with wrong schemas is refused', () => {
 test('a repeated command is recognized by what was sent, whatever the schema returns each time', async () => {
   let calls = 0
   const stamped = z.object({ note: z.string() }).transform(fields => ({ ...fields, stamp: ++calls }))
-  const log = workflow({
+  const log = defineWorkflow({
     type: 'log',
     input: stamped,
     events: { NOTE: stamped },
@@ -179,7 +190,7 @@ test('a repeated command is recognized by what was sent, whatever the schema ret
 })
 
 test('values from other actors and for children are parsed once', async () => {
-  const price = workflow({
+  const price = defineWorkflow({
     type: 'price',
     input: cents,
     *run({ sleep }, input) {
@@ -187,7 +198,7 @@ test('values from other actors and for children are parsed once', async () => {
       return input
     },
   })
-  const boss = workflow({
+  const boss = defineWorkflow({
     type: 'boss',
     actors: { price, prices: each(price), run: starts(price), pay: asks(till, 'total'), meters: each(meter) },
     *run({ price, prices, run, pay, meters, sendTo, allSettled }) {
@@ -215,7 +226,7 @@ test('values from other actors and for children are parsed once', async () => {
 })
 
 test('values from a schedule and a batch are parsed once, at the time of the step', async () => {
-  const job = workflow({
+  const job = defineWorkflow({
     type: 'job',
     input: z.object({ fee: cents, at: z.number(), parsedAt: z.date().default(() => new Date()) }),
     *run({ sleep }, { fee, parsedAt }) {
@@ -234,7 +245,7 @@ test('values from a schedule and a batch are parsed once, at the time of the ste
 })
 
 test('an asynchronous or throwing schema parses what a client sends', async () => {
-  const link = workflow({
+  const link = defineWorkflow({
     type: 'link',
     input: z.string().transform(async text => text.toUpperCase()),
     events: { OPEN: z.object({ url: z.string().transform(url => new URL(url).host) }) },
@@ -255,7 +266,7 @@ test('an asynchronous or throwing schema parses what a client sends', async () =
 
 test("'schemas' only checks, and warns once that it drops a changed value", async () => {
   const warnings: string[] = []
-  const sum = defineActor({
+  const sum = defineStore({
     type: 'sum',
     create: () => undefined,
     schemas: { events: { add: z.object({ by: z.coerce.number() }) } },
@@ -276,7 +287,7 @@ test("'schemas' only checks, and warns once that it drops a changed value", asyn
 })
 
 test('each version parses with its own schemas, and migrate gets the parsed input', async () => {
-  const older = workflow({
+  const older = defineWorkflow({
     type: 'sum',
     version: '1',
     input: cents,
@@ -286,7 +297,7 @@ test('each version parses with its own schemas, and migrate gets the parsed inpu
       for (;;) context.total += (yield* receive('ADD')).euros
     },
   })
-  const newer = workflow({
+  const newer = defineWorkflow({
     type: 'sum',
     version: '2',
     previous: [older],
@@ -315,26 +326,29 @@ test('each version parses with its own schemas, and migrate gets the parsed inpu
   rmSync(path, { recursive: true })
 })
 
-test('a dead letter holds the event as it was sent, and its retry parses it once', async () => {
-  let isBroken = true
-  const box = defineActor({
-    type: 'box',
-    create: () => undefined,
-    events: { PUT: z.object({ price: cents.refine(async () => true) }) },
-    store: {
-      context: { price: 0 },
-      on: { PUT: (_, { price }) => (isBroken ? assert.fail('broken') : { price }) },
-    },
+for (const names of BOTH_NAMES)
+  test(`a dead letter holds the event as it was sent, and its retry parses it once: ${names.label}`, async () => {
+    let isBroken = true
+    const box = names.defineStore({
+      type: 'box',
+      create: () => undefined,
+      events: { PUT: z.object({ price: cents.refine(async () => true) }) },
+      store: {
+        context: { price: 0 },
+        on: { PUT: (_, { price }) => (isBroken ? assert.fail('broken') : { price }) },
+      },
+    })
+    await using runtime = await engineFixture([box])
+    await assert.rejects(runtime.actor(box, 'a').send({ type: 'PUT', price: '1' }), { code: 'StepFailed' })
+    assert.equal((await runtime.stats()).deadLetters, names.isDeprecated ? 1 : 0)
+    if (!names.isDeprecated) await sendUnawaited(runtime.engine, 'box/a', { type: 'PUT', price: '1' }, 'put')
+    isBroken = false
+    for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
+    assert.equal((await runtime.actor(box, 'a').getSnapshot())!.context.price, 100)
   })
-  await using runtime = await createTestRuntime({ actors: [box], logger: quiet })
-  await assert.rejects(runtime.actor(box, 'a').send({ type: 'PUT', price: '1' }), { code: 'StepFailed' })
-  isBroken = false
-  for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
-  assert.equal((await runtime.actor(box, 'a').getSnapshot())!.context.price, 100)
-})
 
 test('schemas get the blobs that are sent, and may read them', async () => {
-  const upload = workflow({
+  const upload = defineWorkflow({
     type: 'upload',
     input: z.object({ file: z.instanceof(Blob) }),
     events: { NOTE: z.object({ note: z.instanceof(Blob).transform(blob => blob.text()) }) },
@@ -349,41 +363,42 @@ test('schemas get the blobs that are sent, and may read them', async () => {
   assert.deepEqual(await handle.output(), [3, 'read me'])
 })
 
-test('replies types and parses the result of call, which skips time', async () => {
-  const quotes = workflow({
-    type: 'quotes',
-    events: {
-      QUOTE: z.object({ euros: z.unknown(), id: z.number().default(() => ++items) }),
-      PING: z.object({}),
-    },
-    replies: { QUOTE: cents },
-    *run({ receive, reply, sleep }) {
-      for (;;) {
-        const event = yield* receive(['QUOTE', 'PING'])
-        if (event.type === 'PING') reply(event)
-        else if (typeof event.euros === 'string') {
-          yield* sleep('2d')
-          reply(event, event.euros)
-          // @ts-expect-error the code passes the schema's input type
-        } else reply(event, 1)
-      }
-    },
+for (const names of BOTH_NAMES)
+  test(`replies types and parses the result of call, which skips time: ${names.label}`, async () => {
+    const quotes = names.defineWorkflow({
+      type: 'quotes',
+      events: {
+        QUOTE: z.object({ euros: z.unknown(), id: z.number().default(() => ++items) }),
+        PING: z.object({}),
+      },
+      replies: { QUOTE: cents },
+      *run({ receive, reply, sleep }) {
+        for (;;) {
+          const event = yield* receive(['QUOTE', 'PING'])
+          if (event.type === 'PING') reply(event)
+          else if (typeof event.euros === 'string') {
+            yield* sleep('2d')
+            reply(event, event.euros)
+            // @ts-expect-error the code passes the schema's input type
+          } else reply(event, 1)
+        }
+      },
+    })
+    await using runtime = await createTestRuntime({ actors: [quotes], skipTime: true, logger: quiet })
+    const handle = runtime.actor(quotes, 'a')
+    await handle.start()
+    const quote = await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' })
+    const pong = await handle.call({ type: 'PING' })
+    same<[typeof quote, typeof pong], [number, unknown]>(true)
+    assert.deepEqual([quote, pong], [200, undefined])
+    await runtime.crash()
+    assert.equal(await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' }), 200)
+    await assert.rejects(handle.call({ type: 'QUOTE', euros: 2 }), {
+      code: names.isDeprecated ? 'StepFailed' : 'Unavailable',
+      message: /reply to 'QUOTE' to match its schema/,
+    })
+    assert.throws(
+      () => defineWorkflow({ type: 'w', events: { QUOTE: cents }, replies: { QOUTE: cents }, *run() {} }),
+      /did you mean 'QUOTE'/,
+    )
   })
-  await using runtime = await createTestRuntime({ actors: [quotes], skipTime: true, logger: quiet })
-  const handle = runtime.actor(quotes, 'a')
-  await handle.start()
-  const quote = await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' })
-  const pong = await handle.call({ type: 'PING' })
-  same<[typeof quote, typeof pong], [number, unknown]>(true)
-  assert.deepEqual([quote, pong], [200, undefined])
-  await runtime.crash()
-  assert.equal(await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' }), 200)
-  await assert.rejects(handle.call({ type: 'QUOTE', euros: 2 }), {
-    code: 'StepFailed',
-    message: /reply to 'QUOTE' to match its schema/,
-  })
-  assert.throws(
-    () => workflow({ type: 'w', events: { QUOTE: cents }, replies: { QOUTE: cents }, *run() {} }),
-    /did you mean 'QUOTE'/,
-  )
-})

@@ -16,7 +16,7 @@ import {
   type Client,
   connect,
   createRuntime,
-  defineActor,
+  defineMachine,
   type Runtime,
 } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
@@ -77,7 +77,7 @@ for (const mode of ['embedded', 'cluster'])
     assert.deepEqual(keys, ['o4', 'c3', 'o3', 'c2', 'o2', 'c1', 'o1'])
     await client.actor(order, 'o-1').terminate('cannot be migrated')
 
-    const alone = defineActor({ machine: machineV2, version: '2', reopen: 'ended' })
+    const alone = defineMachine({ machine: machineV2, version: '2', reopen: 'ended' })
     const third = await deploy(alone)
     await third.actor(alone, 'o4').ask({ type: 'APPROVE' }, { until: 'paid' })
     assert.equal(

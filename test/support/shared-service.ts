@@ -11,18 +11,18 @@ import {
   type AnyDefinition,
   activity,
   createRuntime,
-  defineActor,
-  workflow,
+  defineMachine,
+  defineWorkflow,
 } from '../../runtime/index.js'
 import { counterMachine } from './engine-counter.js'
 import { testLimits } from './timeouts.js'
 
 const [path, ifHeld, version, workers] = process.argv.slice(2) as [string, 'take' | 'share', string, string?]
 
-const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const charge = activity(async ({ input }: ActivityArguments<number>) => input)
 const orderOf = (version: string, previous: AnyDefinition[] = []) =>
-  workflow({
+  defineWorkflow({
     type: 'order',
     version,
     previous,

@@ -1,12 +1,12 @@
 /** Workflows in two versions: a plan that `migrate` would charge again, and a trial without `migrate`. */
-import { type ActivityArguments, activity, type Runtime, workflow } from '../../runtime/index.js'
+import { type ActivityArguments, activity, defineWorkflow, type Runtime } from '../../runtime/index.js'
 
 export const charged: string[] = []
 
 const charge = activity(async ({ input }: ActivityArguments<string>) => void charged.push(input))
 const shared = { actors: { charge }, types: { events: {} as { type: 'MONTH_ENDS' } } }
 
-const planV1 = workflow({
+const planV1 = defineWorkflow({
   ...shared,
   type: 'plan',
   version: '1',
@@ -17,7 +17,7 @@ const planV1 = workflow({
   },
 })
 
-export const plan = workflow({
+export const plan = defineWorkflow({
   ...shared,
   type: 'plan',
   version: '2',
@@ -31,7 +31,7 @@ export const plan = workflow({
   },
 })
 
-const trialV1 = workflow({
+const trialV1 = defineWorkflow({
   ...shared,
   type: 'trial',
   version: '1',
@@ -41,7 +41,7 @@ const trialV1 = workflow({
   },
 })
 
-export const trial = workflow({
+export const trial = defineWorkflow({
   ...shared,
   type: 'trial',
   version: '2',

@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineActor } from '../../../runtime/index.js'
+import { createRuntime, defineStore } from '../../../runtime/index.js'
 import { perdure } from './terminal.js'
 
-const counter = defineActor({
+const counter = defineStore({
   type: 'counter',
   version: '1',
   store: {

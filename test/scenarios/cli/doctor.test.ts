@@ -5,8 +5,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
 import { openDatabase } from '../../../journal/files/database.js'
-import { type AnyDefinition, activity, createRuntime, defineActor } from '../../../runtime/index.js'
+import { type AnyDefinition, activity, createRuntime, defineMachine } from '../../../runtime/index.js'
 import { spaceFinding } from '../../../runtime/tools/cli/doctor/directory-findings.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { until } from '../../support/until.js'
@@ -41,7 +42,7 @@ test('dead letters, quarantined actors and retrying activities are reported, run
     retry: { attempts: 5, initialMs: 600_000, maxMs: 600_000 },
   })
   const machine = createMachine({ invoke: { src: 'call' } }, { actors: { call } })
-  const caller = defineActor({ type: 'caller', version: '1', machine, create: () => undefined })
+  const caller = defineMachine({ type: 'caller', version: '1', machine, create: () => undefined })
   await using runtime = await start(order, cart, caller)
   await runtime.actor(cart, 'c-1').send({ type: 'add', item: 'tea' })
   const well = await perdure(undefined, 'doctor', '--path', path)
@@ -50,7 +51,7 @@ test('dead letters, quarantined actors and retrying activities are reported, run
   assert.doesNotMatch(well.stdout, /^(poor|bad|note)/m)
 
   await runtime.actor(order, 'o-1').start({ customer: 'ann', amount: 1 })
-  await assert.rejects(runtime.actor(order, 'o-1').send({ type: 'BREAK' }))
+  await makeDeadLetter(runtime, 'order/o-1', { type: 'BREAK' })
   await perdure(path, 'quarantine', 'cart/c-1', 'a test')
   await runtime.actor(caller, 'a').start(undefined)
   await until(async () => (await runtime.count(caller, { retrying: true })) || undefined)
@@ -71,7 +72,7 @@ test('dead letters, quarantined actors and retrying activities are reported, run
 
 test('a missing version is bad, by the running runtime or by --actors', async t => {
   const { start, doctor } = directory(t)
-  const first = defineActor({
+  const first = defineMachine({
     type: 'cart',
     version: '0',
     machine: createMachine({}),

@@ -46,7 +46,7 @@ function userPackage(name: string, manifest: object, file = 'counter.ts'): strin
   writeFileSync(
     join(path, file),
     `import { assign, setup } from 'xstate'
-    import { defineActor, PerdureError } from 'perdure'
+    import { defineMachine, PerdureError } from 'perdure'
     import { step } from './step.js'
     const machine = setup({
       types: { context: {} as { n: number }, events: {} as { type: 'INC' } },
@@ -55,7 +55,7 @@ function userPackage(name: string, manifest: object, file = 'counter.ts'): strin
       context: { n: 0 },
       on: { INC: { actions: assign({ n: ({ context }) => context.n + step }) } },
     })
-    export const counter = defineActor({ machine, version: '1', create: () => undefined })
+    export const counter = defineMachine({ machine, version: '1', create: () => undefined })
     export const wrongKind: unknown = PerdureError`,
   )
   writeStep(path, 1)
@@ -114,7 +114,7 @@ describe('perdure run', () => {
     writeFileSync(
       module,
       `import { once } from 'node:events'
-      import { activity, workflow } from 'perdure'
+      import { activity, defineWorkflow } from 'perdure'
       export const services = async () => ({ bank: 'paid' })
       const pay = activity(async ({ services, signal }) => {
         const signaled = once(process, 'SIGTERM')
@@ -123,7 +123,7 @@ describe('perdure run', () => {
         await new Promise(setImmediate)
         console.log(signal.aborted ? 'aborted' : services.bank)
       })
-      export const payout = workflow({ type: 'payout', version: '1', actors: { pay }, *run({ pay }) { yield* pay() } })`,
+      export const payout = defineWorkflow({ type: 'payout', version: '1', actors: { pay }, *run({ pay }) { yield* pay() } })`,
     )
     const data = join(directory, 'data-grace')
     const one = new Running(data, ['run', module, '--grace', '1h'])
@@ -201,8 +201,26 @@ describe('perdure dev', () => {
     await dev.stop('SIGINT')
   })
 
-  it('restarts after a kill, gives a changed machine a new version, and leaves no child behind', async () => {
+  it('continues the actors of an edited machine under their version', async () => {
+    const module = userPackage('dev-edited', { type: 'module' })
+    const data = join(directory, 'data-dev-edited')
+    const dev = new Running(data, ['dev', module])
+    runs.push(dev)
+    await dev.printed(/pid \d+/)
+    assert.equal(await countedBy(data), 1)
+    writeFileSync(
+      module,
+      readFileSync(module, 'utf8').replace('on: {', 'on: { JUMP: { actions: assign({ n: 50 }) },'),
+    )
+    await dev.printed(/runs counter@1 on [\s\S]*runs counter@1 on /)
+    await perdure(data, 'send', 'counter/c', 'JUMP')
+    assert.equal(await countedBy(data), 51)
+    await dev.stop('SIGINT')
+  })
+
+  it('restarts after a kill, gives a changed defineActor a new version, and leaves no child behind', async () => {
     const module = userPackage('dev-killed', { type: 'module' })
+    writeFileSync(module, readFileSync(module, 'utf8').replaceAll('defineMachine', 'defineActor'))
     const data = join(directory, 'data-dev-killed')
     const dev = new Running(data, ['dev', module])
     runs.push(dev)

@@ -13,9 +13,10 @@ import {
   type AnyDefinition,
   activity,
   createRuntime,
-  defineActor,
+  defineMachine,
   defineWorkflow,
 } from '../../../runtime/index.js'
+import { makeDeadLetter } from '../../support/dead-letter.js'
 import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { until } from '../../support/until.js'
 import { perdure } from './terminal.js'
@@ -44,11 +45,11 @@ test('dead letters are counted, retried and dropped by type, error and time', as
     return { seen: [...context.seen, event.n] }
   })
   const machine = createMachine({ context: { seen: [] as number[] }, on: { ADD: { actions: add as never } } })
-  const list = defineActor({ type: 'list', machine, create: () => undefined })
+  const list = defineMachine({ type: 'list', machine, create: () => undefined })
   const { path, start, json } = directory(t, list)
   await using runtime = await start()
   const actor = runtime.actor(list, 'a')
-  for (const n of [1, -1, 2, 3]) await assert.rejects(actor.send({ type: 'ADD', n }))
+  for (const n of [1, -1, 2, 3]) await makeDeadLetter(runtime, 'list/a', { type: 'ADD', n })
   assert.deepEqual(await json('dead', 'count'), [
     { count: 3, type: 'list', event: 'ADD', error: 'TypeError' },
     { count: 1, type: 'list', event: 'ADD', error: 'RangeError' },
@@ -104,7 +105,7 @@ test('an actor is quarantined and released while no runtime runs', async t => {
       done: { type: 'final' },
     },
   })
-  const job = defineActor({ type: 'job', machine, attributes: () => ({ owner: 'ann' }) })
+  const job = defineMachine({ type: 'job', machine, attributes: () => ({ owner: 'ann' }) })
   const { path, start, json } = directory(t, job)
   {
     await using runtime = await start()

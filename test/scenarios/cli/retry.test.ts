@@ -1,14 +1,14 @@
 /** Retries and their previews on the command line, against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, createRuntime, workflow } from '../../../runtime/index.js'
+import { connect, createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { Outside } from '../../support/retry-fixture.js'
 import { perdure } from './terminal.js'
 
 test('a preview says how many actors resume and why the others are left, and the retry does that', async t => {
   const outside = new Outside()
-  const order = workflow({
+  const order = defineWorkflow({
     type: 'order',
     version: '1',
     types: { events: {} as { type: 'NOTE'; text: string }, emitted: {} as { type: 'BEGUN' | 'FAILED' } },

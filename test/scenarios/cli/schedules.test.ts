@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineActor } from '../../../runtime/index.js'
+import { createRuntime, defineStore } from '../../../runtime/index.js'
 import { perdure } from './terminal.js'
 
-const report = defineActor({
+const report = defineStore({
   type: 'report',
   version: '1',
   store: { context: (input: { at: number; for: string }) => input, on: {} },

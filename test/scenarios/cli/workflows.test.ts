@@ -1,11 +1,11 @@
 /** `perdure call` and `perdure cancel` against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, workflow } from '../../../runtime/index.js'
+import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { perdure } from './terminal.js'
 
-const doubler = workflow({
+const doubler = defineWorkflow({
   type: 'doubler',
   version: '1',
   types: { events: {} as { type: 'DOUBLE'; n: number } },

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { z } from 'zod'
-import { createRuntime, workflow } from '../../../runtime/index.js'
+import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
@@ -97,7 +97,7 @@ async function stopBatch(t: TestContext, { browser }: Fixture): Promise<void> {
   const checked = new Promise<boolean>(resolve => {
     finish = () => resolve(true)
   })
-  const door = workflow({
+  const door = defineWorkflow({
     type: 'door',
     version: '1',
     events: { OPEN: z.object({}).refine(() => checked) },

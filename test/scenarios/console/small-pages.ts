@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createMachine } from 'xstate'
-import { createRuntime, defineActor } from '../../../runtime/index.js'
+import { createRuntime, defineMachine } from '../../../runtime/index.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { person } from '../../support/note-taker.js'
 import { testLimits } from '../../support/timeouts.js'
 
-const wide = defineActor({
+const wide = defineMachine({
   machine: createMachine({ id: 'wide' }),
   version: '1',
   attributes: () => ({ a: 1, b: 1, c: 1, d: 1, total: 1 }),

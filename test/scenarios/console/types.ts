@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createMachine } from 'xstate'
 import { order as demoOrder } from '../../../examples/orders/actors/definitions.js'
-import { defineActor } from '../../../runtime/index.js'
+import { defineMachine } from '../../../runtime/index.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 /** Has every kind of state, and the transitions that elkjs cannot draw: from the root, to itself, to an ancestor or a descendant. */
-const tangled = defineActor({
+const tangled = defineMachine({
   machine: createMachine({
     id: 'tangled',
     initial: 'on',
@@ -40,7 +40,7 @@ const tangled = defineActor({
   }),
 })
 
-const huge = defineActor({
+const huge = defineMachine({
   machine: createMachine({
     id: 'huge',
     initial: 's0',

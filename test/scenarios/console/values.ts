@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { activity, createRuntime, defineActor } from '../../../runtime/index.js'
+import { activity, createRuntime, defineMachine } from '../../../runtime/index.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
@@ -20,7 +20,7 @@ const Invoice = z.object({
 })
 type Invoice = z.output<typeof Invoice>
 
-const invoice = defineActor({
+const invoice = defineMachine({
   version: '1',
   input: Invoice,
   machine: setup({

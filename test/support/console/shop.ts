@@ -3,8 +3,8 @@ import { tool } from 'ai'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { callsTools, modelAt, type Script, says } from '../../../examples/agents/model-server.js'
-import { agent } from '../../../machines/agent/index.js'
-import { activity, defineActor, workflow } from '../../../runtime/index.js'
+import { defineAgent } from '../../../machines/agent/index.js'
+import { activity, defineMachine, defineWorkflow } from '../../../runtime/index.js'
 import { NEVER_MS } from '../timeouts.js'
 
 const Purchase = z.object({ customer: z.string().min(1), total: z.number().positive() })
@@ -19,7 +19,7 @@ export const refundScript: Script = ({ messages }) =>
     ? says('I have refunded 80 for order o-1.')
     : callsTools(['refund', { id: messages.at(-1)?.content === 'Secret' ? '[redacted]' : 'o-1', amount: 80 }])
 
-const newsletter = workflow({
+const newsletter = defineWorkflow({
   type: 'newsletter',
   version: '1',
   actors: { mail: activity(async () => 'sent', { queue: 'mail' }) },
@@ -31,7 +31,7 @@ const newsletter = workflow({
 })
 
 const refundsOf = (modelUrl: string) =>
-  agent({
+  defineAgent({
     type: 'refunds',
     version: '1',
     model: modelAt(modelUrl),
@@ -54,7 +54,7 @@ function shipmentOf(check: (address: string) => void) {
     },
     { retry: { attempts: 1 } },
   )
-  return workflow({
+  return defineWorkflow({
     type: 'shipment',
     version: '1',
     actors: { book },
@@ -127,7 +127,7 @@ export function shopOf(modelUrl: string) {
       canceled: { type: 'final' },
     },
   })
-  const order = defineActor({
+  const order = defineMachine({
     machine,
     version: '1',
     input: Purchase,
