@@ -130,7 +130,7 @@ suite('an attempt that is completed externally', () => {
       for (let n = 0; n < 2; n++)
         if (names.isDeprecated)
           await assert.rejects(api.complete(second!), { code: 'StepFailed', message: /not like this/ })
-        else await api.complete(second!)
+        else assert.equal((await api.complete(second!)).duplicate, n > 0)
       assert.equal(suspendedBy(rt, 'failing/k'), names.isDeprecated ? undefined : 'not like this')
       assert.equal((await api.deadLetters({})).length, names.isDeprecated ? 1 : 0)
       assertRefolds(rt)
