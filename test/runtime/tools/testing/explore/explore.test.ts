@@ -381,6 +381,7 @@ for (const names of BOTH_NAMES)
         ? /^`step` of job\/j ran twice: the scenario threw: .*the row exists/
         : /^`step` of job\/j ran twice: .*not reached within/,
     )
+    assert.match(error.message, /the row exists/)
   })
 
 test('a wait that a failure has made vain ends, also while timers go on', async () => {
