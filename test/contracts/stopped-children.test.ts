@@ -10,7 +10,7 @@ import {
   each,
   starts,
 } from '../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../support/engine-fixture.js'
+import { assertNoFailedSteps, assertRefolds, engineFixture, entriesAt } from '../support/engine-fixture.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(
@@ -146,7 +146,7 @@ suite('a child workflow', () => {
     await runtime.crash()
     await runtime.advance(MINUTE)
     assert.deepEqual(calls(), ['HELLO at 0', 'release at 0', 'HELLO at 2000'])
-    assert.deepEqual(deadLetters(runtime), [])
+    assertNoFailedSteps(runtime)
     assertRefolds(runtime)
   })
 

@@ -60,6 +60,15 @@ export function suspendedBy(rt: VirtualTimeRuntime, address: string): string | u
   return rt.engine.shard.journal.read(address)?.record.quarantine?.suspension?.error.message
 }
 
+/** A step that fails without a waiting sender leaves a dead letter or a suspended actor. */
+export function assertNoFailedSteps(rt: VirtualTimeRuntime): void {
+  const quarantined = rt.engine.shard.journal.list({ quarantined: true, limit: 1_000 })
+  assert.deepEqual(
+    [...deadLetters(rt), ...quarantined.flatMap(({ address }) => suspendedBy(rt, address) ?? [])],
+    [],
+  )
+}
+
 /** The stack of the last error in an actor's history: that of a failed step, or of a suspension. */
 export function lastStack(rt: VirtualTimeRuntime, address: string): string {
   const errors = entriesAt(rt, address).map(({ command, error }) =>

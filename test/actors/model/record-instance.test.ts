@@ -9,7 +9,7 @@ import type { ActorInstance } from '../../../runtime/core/engine/step/actor-inst
 import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
 import { defineMachine } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
+import { assertNoFailedSteps, assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 const kid = setup({
   types: {
@@ -127,7 +127,7 @@ for (const executor of ['compiled', 'reference'] as const)
     await send({ type: 'LATER', what: 'gone' }, { type: 'LEAVE' }, { type: 'INTRODUCED', what: 'gone' })
     await runtime.advance(60_000)
     assert.equal((await heard()).length, 5)
-    assert.deepEqual(deadLetters(runtime), [])
+    assertNoFailedSteps(runtime)
     assertRefolds(runtime)
   })
 

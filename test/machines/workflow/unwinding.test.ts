@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { activity, defineWorkflow, type Step, type WorkflowSteps } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
+import { assertNoFailedSteps, assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 
 const DAY = 86_400_000
 const act = activity(
@@ -29,7 +29,7 @@ async function started(t: TestContext, run: (steps: Steps) => Step<unknown>) {
   const ended = async () => {
     await runtime.advance(10 * DAY)
     assertRefolds(runtime)
-    assert.deepEqual(deadLetters(runtime), [])
+    assertNoFailedSteps(runtime)
     const { status, output, error } = (await actor.getSnapshot())!
     const calls = runtime.calls('act').map(({ input }) => input)
     return { calls, result: status === 'error' ? (error as Error).message : (output ?? status) }

@@ -4,7 +4,12 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { activity, defineMachine } from '../../../../../machines/index.js'
-import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
+import {
+  assertNoFailedSteps,
+  assertRefolds,
+  engineFixture,
+  historyOf,
+} from '../../../../support/engine-fixture.js'
 
 const HOUR = 3_600_000
 const charge = activity(() => Promise.reject(new Error('the service is down')), {
@@ -104,7 +109,7 @@ for (const operation of operations)
         assert.deepEqual(await batch.output(), { matched: 2, applied: 1, skipped: 1, failed: 0 })
         assert.equal(await seqOf('a'), before[0])
         assert.notEqual(await seqOf('b'), before[1])
-        assert.deepEqual(deadLetters(rt), [])
+        assertNoFailedSteps(rt)
         assertRefolds(rt)
       })
 
@@ -151,5 +156,5 @@ test('an operation that was stored before its step is still checked by the next 
   await rt.crash()
   await rt.advance(0)
   assert.equal((await rt.actor(order, 'a').getSnapshot())?.status, 'active')
-  assert.deepEqual(deadLetters(rt), [])
+  assertNoFailedSteps(rt)
 })

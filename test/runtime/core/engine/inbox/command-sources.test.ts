@@ -4,7 +4,12 @@ import { enqueueActions, setup } from 'xstate'
 import { OverloadedError, StepFailedError } from '../../../../../actors/errors/errors.js'
 import { defineMachine, ref } from '../../../../../runtime/index.js'
 import { counterMachine } from '../../../../support/engine-counter.js'
-import { assertRefolds, deadLetters, engineFixture } from '../../../../support/engine-fixture.js'
+import {
+  assertNoFailedSteps,
+  assertRefolds,
+  deadLetters,
+  engineFixture,
+} from '../../../../support/engine-fixture.js'
 import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
 
 const counterUnder = perNames(names =>
@@ -69,7 +74,7 @@ test('external commands wait while many actor messages are pending, so no step o
   const s = rt.actor(definition, 's')
   await Promise.all(Array.from({ length: 40 }, () => s.send({ type: 'SHOUT', times: 20 })))
   await rt.advance(0)
-  assert.deepEqual(deadLetters(rt), [])
+  assertNoFailedSteps(rt)
   for (let n = 0; n < 20; n++)
     assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 40, `c-${n}`)
 })
@@ -130,7 +135,7 @@ test('external commands wait while many bytes are pending, and a full inbox refu
   for (const error of refused) assert.ok(error instanceof OverloadedError)
   await rt.advance(0)
   // No accepted command failed for lack of room, and every message arrived.
-  assert.deepEqual(deadLetters(rt), [])
+  assertNoFailedSteps(rt)
   for (let n = 0; n < 5; n++)
     assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 20, `c-${n}`)
 })

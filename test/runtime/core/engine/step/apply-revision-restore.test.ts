@@ -4,8 +4,8 @@ import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, sendTo, setup } from 'xstate'
 import { activity, defineMachine, defineWorkflow, each } from '../../../../../runtime/index.js'
 import {
+  assertNoFailedSteps,
   assertRefolds,
-  deadLetters,
   engineFixture,
   gate,
   historyOf,
@@ -38,7 +38,7 @@ suite('reset', () => {
     await assert.rejects(o.reset({ toSeq: 99, reason }), { code: 'NotFound' })
     await assert.rejects(o.reset({ toSeq: 0.5, reason }), { code: 'InvalidEvent' })
     await assert.rejects(rt.actor(order, 'none').reset({ toSeq: 1, reason }), { code: 'NotFound' })
-    assert.deepEqual(deadLetters(rt), [])
+    assertNoFailedSteps(rt)
     assertRefolds(rt)
   })
 

@@ -16,7 +16,7 @@ import {
   each,
   type PerdureError,
 } from '../../../../../runtime/index.js'
-import { deadLetters } from '../../../../support/engine-fixture.js'
+import { assertNoFailedSteps } from '../../../../support/engine-fixture.js'
 import { Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }
@@ -171,7 +171,7 @@ test('a call that is refused, or comes after the end, fails at once and leaves n
   const late = runtime.actor(order, 'late')
   await late.start({ count: 1 })
   assert.equal((await causeOf(late.output())).details?.cancelled, 'closed')
-  assert.deepEqual(deadLetters(runtime), [])
+  assertNoFailedSteps(runtime)
 })
 
 test('a call stays when its caller ends or times out, and a fork does not reply to it', async t => {
@@ -187,7 +187,7 @@ test('a call stays when its caller ends or times out, and a fork does not reply 
   await runtime.actor(stock, 'copy').terminate('only a copy')
   for (const _ of [1, 2, 3]) await go('reply')
   assert.deepEqual([await last.output(), await taken(), (await o.getSnapshot())?.status], [3, 3, 'stopped'])
-  assert.deepEqual(deadLetters(runtime), [])
+  assertNoFailedSteps(runtime)
 })
 
 test('each calls for every item, and a reply that is too large fails only its call', async t => {

@@ -14,7 +14,12 @@ import {
   type Start,
   starts,
 } from '../../../../../runtime/index.js'
-import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../../support/engine-fixture.js'
+import {
+  assertNoFailedSteps,
+  assertRefolds,
+  crashFor,
+  engineFixture,
+} from '../../../../support/engine-fixture.js'
 
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)
@@ -177,7 +182,7 @@ suite('an actor that another starts', () => {
     await child.terminate('no lorries')
     await runtime.advance(0)
     assert.match((await parent.getSnapshot())?.context.failure ?? '', /Terminated: no lorries/)
-    assert.deepEqual(deadLetters(runtime), [])
+    assertNoFailedSteps(runtime)
     await runtime.stop()
   })
 
