@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, type Client, defineWorkflow, starts } from '../../runtime/index.js'
 import { bytesOf, courier, gone, report, sha256, shelf, shelfWith } from '../support/blob-actors.js'
+import { BOTH_NAMES } from '../support/names.js'
 import { until } from '../support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
-import { BOTH_NAMES } from '../support/names.js'
 
 /** More than one chunk, and more than any other limit allows. */
 const SIZE = 2_500_000
@@ -164,9 +164,9 @@ export function clientBlobsContract(name: string, makeFixture: FixtureMaker): vo
         ] as const) {
           await fixture.client.actor(big, `${isBlob}`).start(isBlob)
           const run = fixture.client.actor(big, `${isBlob}`)
-if (names.isDeprecated) await assert.rejects(run.output(), message)
-// A suspended run refuses an ask, and names its bug.
-else await until(() => assert.rejects(run.ask({ type: 'ANY' } as never), message).then(() => true))
+          if (names.isDeprecated) await assert.rejects(run.output(), message)
+          // A suspended run refuses an ask, and names its bug.
+          else await until(() => assert.rejects(run.ask({ type: 'ANY' } as never), message).then(() => true))
         }
       })
   })

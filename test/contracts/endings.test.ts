@@ -9,6 +9,7 @@ import { type Client, createRuntime, type PerdureError } from '../../runtime/ind
 import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, historyOf } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
+import { DEPRECATED_NAMES, type Names } from '../support/names.js'
 import { faultTestLimits, NEVER_MS, testLimits } from '../support/timeouts.js'
 import { ended, until } from '../support/until.js'
 import { type Shape, Subject } from './endings/subject.js'
@@ -39,6 +40,7 @@ interface Ending {
   /** What the newest version of the definition has. */
   readonly upgrade?: object
   readonly isOnDirectory?: true
+  readonly names?: Names
   end(scene: Scene): Promise<unknown>
 }
 
@@ -85,7 +87,11 @@ const ENDINGS = {
       ({ handle }) => handle.terminate('it waits for a new call'),
     ),
   ),
-  'run: full record': by('loop', go),
+  'run: full record': by('loop', go, { names: DEPRECATED_NAMES }),
+  'run: full record, dropped': by(
+    'loop',
+    inTurn(go, listed, ({ handle }) => handle.release({ drop: true })),
+  ),
   'branch: result': by('branch', returns),
   'branch: error': by('branch', throws),
   'branch: lost race': by('race', go),
@@ -152,6 +158,7 @@ const TABLE = `
   run: upgrade by migrate      | done    | skipped | NotHandled    | reply           | received         | returns                        | ended        | free | none              | none
   run: reset                   | stopped | skipped | NotHandled    | NotHandled      | undone           | is aborted                     | ended        | free | none              | none
   run: full record             | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | failed            | actor
+  run: full record, dropped    | error   | runs    | failed        | failed          | unreceived       | is aborted                     | ended        | free | suspended, then failed | actor, suspended
   branch: result               | done    | runs    | reply         | reply           | received         | returns                        | ended        | free | none              | none
   branch: error                | done    | runs    | reply         | reply           | received         | throws                         | ended        | free | none              | activity
   branch: lost race            | done    | runs    | reply         | reply           | received         | is aborted                     | ended        | free | none              | none
@@ -271,8 +278,8 @@ function errorCell({ code, details = {}, cause }: PerdureError): string {
 const unsupported = () => Promise.reject(new Error('this row needs the other kind of runtime'))
 const limits = { ...testLimits, ...faultTestLimits, activitiesRunningMax: 1, recordBytesMax: 32_768 }
 
-async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade }: Ending) {
-  const first = subject.definition()
+async function inVirtualTime(t: TestContext, subject: Subject, { shape, upgrade, names }: Ending) {
+  const first = subject.definition({}, names)
   const definition = upgrade ? subject.definition({ ...upgrade, version: '2', previous: [first] }) : first
   const client = new VirtualTimeRuntime({
     ...subject.hooks,

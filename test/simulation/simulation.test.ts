@@ -4,12 +4,12 @@ import { spawnSync } from 'node:child_process'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { isFull, isSoak, slow, slowTest } from '../support/effort.js'
+import { namesOfSeed } from '../support/names.js'
 import { EXPECTED } from './checks/coverage.js'
 import { simulations } from './kinds.js'
 import { sabotages } from './sabotage.js'
 import { replayCommand, runSeeds, seedRange } from './seeds.js'
 import type { SimulationResult } from './simulation.js'
-import { namesOfSeed } from '../support/names.js'
 
 /**
  * Seeds run in rounds until every expected event has occurred. The first round has seeds that are known to reach the
@@ -63,12 +63,12 @@ suite('the simulation', () => {
     })
 
   test('a run under the deprecated names violates no guarantee', async () => {
-const seed = 3
-assert.ok(namesOfSeed(seed).isDeprecated)
-assert.equal((await simulations.embedded({ seed })).failure, undefined, replayCommand(seed, 'embedded'))
-})
+    const seed = 3
+    assert.ok(namesOfSeed(seed).isDeprecated)
+    assert.equal((await simulations.embedded({ seed })).failure, undefined, replayCommand(seed, 'embedded'))
+  })
 
-for (const sabotage of sabotages)
+  for (const sabotage of sabotages)
     slowTest(`catches ${sabotage.name}`, async t => {
       const simulate = simulations[sabotage.in ?? 'embedded']
       const found = await firstFailure(async seed => {

@@ -1,9 +1,9 @@
 /** Actors that pass blobs on, and helpers to make and compare blobs. */
 import { createHash } from 'node:crypto'
 import { assign, setup } from 'xstate'
-import { activity, starts, defineWorkflow } from '../../runtime/index.js'
-import { until } from './until.js'
+import { activity, defineWorkflow, starts } from '../../runtime/index.js'
 import { NEW_NAMES } from './names.js'
+import { until } from './until.js'
 
 /** Bytes that repeat a text, by which they can be found in files. */
 export function bytesOf(text: string, size: number): Buffer<ArrayBuffer> {
@@ -33,7 +33,10 @@ export type ShelfEvent =
   | { type: 'NOTE'; text: string }
   | { type: 'CLEAR' | 'MAKE' | 'END' }
 
-export function shelfWith(options: { type: string; retainMs?: number; keep?: { entries: number } }, names = NEW_NAMES) {
+export function shelfWith(
+  options: { type: string; retainMs?: number; keep?: { entries: number } },
+  names = NEW_NAMES,
+) {
   const machine = setup({
     types: {
       input: {} as { item?: Blob; isBroken?: boolean },

@@ -9,6 +9,7 @@ import {
   type RuntimeOptions,
   type Step,
 } from '../../../runtime/index.js'
+import { NEW_NAMES } from '../../support/names.js'
 
 /** Where the attempt runs, and what the code does when it gets `GO`. */
 export type Shape =
@@ -78,8 +79,8 @@ export class Subject {
     },
   })
 
-  definition(options: object = {}) {
-    return defineWorkflow({
+  definition(options: object = {}, names = NEW_NAMES) {
+    return names.defineWorkflow({
       type: 'subject',
       version: '1',
       types: { events: {} as Incoming },

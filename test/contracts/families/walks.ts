@@ -6,9 +6,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { childAddress } from '../../../actors/model/address.js'
 import { snapshotOf } from '../../../runtime/core/engine/step/actor-instance.js'
-import { defineMachine } from '../../../runtime/index.js'
+
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../../simulation/random.js'
+import { namesOfSeed } from '../../support/names.js'
 import { familyOf, outside } from './machines.js'
 
 const STEPS = 14
@@ -134,7 +135,12 @@ async function walkTogether(
       return {
         walk,
         executor,
-        definition: defineMachine({ machine: walk.machine, type, version: '1', executor }),
+        definition: namesOfSeed(walk.seed).defineMachine({
+          machine: walk.machine,
+          type,
+          version: '1',
+          executor,
+        }),
       }
     }),
   )

@@ -16,7 +16,7 @@ import type { Loss } from '../../../../../actors/model/commit.js'
 import { CURRENT_FORMAT } from '../../../../../actors/model/formats.js'
 import type { Journal } from '../../../../../actors/ports/journal.js'
 import { itemsOf } from '../../../../../actors/util/shared-list.js'
-import { activity, defineMachine, each } from '../../../../../machines/index.js'
+import { activity, each } from '../../../../../machines/index.js'
 import { LostAttempts } from '../../../../../runtime/core/engine/recovery/lost-attempts.js'
 import { PendingWorkScan } from '../../../../../runtime/core/engine/recovery/pending-work-scan.js'
 import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
@@ -24,10 +24,11 @@ import { applyCommand } from '../../../../../runtime/core/engine/step/apply-comm
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import type { ActorWork } from '../../../../../runtime/core/engine/step/lost-attempts.js'
 import { runs } from '../../../../support/effort.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '../../../../support/names.js'
 
 const run = () => new Promise<never>(() => {})
 
-function jobOf(id: string, options: Parameters<typeof activity>[1]) {
+function jobOf(id: string, options: Parameters<typeof activity>[1], names = NEW_NAMES) {
   const work = activity<unknown, unknown>(run, options)
   const machine = setup({ actors: { work, many: each(work) } }).createMachine({
     id,
@@ -44,15 +45,25 @@ function jobOf(id: string, options: Parameters<typeof activity>[1]) {
       failed: { on: { POKE: {}, AGAIN: 'working' } },
     },
   })
-  return defineMachine({ machine, version: '1' })
+  return names.defineMachine({ machine, version: '1' })
 }
 
 const bindings = new Bindings([
   jobOf('patient', { retry: { attempts: 9 } }),
+  jobOf('older', { retry: { attempts: 9 } }, DEPRECATED_NAMES),
   jobOf('hasty', { retry: { attempts: 2 } }),
   jobOf('single', { once: true }),
 ])
-const ADDRESSES = ['hasty/1', 'hasty/2', 'patient/1', 'patient/2', 'patient/3', 'single/1', 'single/2']
+const ADDRESSES = [
+  'hasty/1',
+  'hasty/2',
+  'older/1',
+  'patient/1',
+  'patient/2',
+  'patient/3',
+  'single/1',
+  'single/2',
+]
 const limits = limitsWith({ dueActorsPageMax: 3, lossesMax: 3 })
 
 /** A shard and its actors, reduced to what counting lost attempts needs. */

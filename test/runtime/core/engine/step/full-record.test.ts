@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, ref, type Step } from '../../../../../runtime/index.js'
+import { activity, defineWorkflow, ref, type Step, workflow } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
@@ -9,6 +9,7 @@ import {
   listeningLogger,
   retryFailed,
 } from '../../../../support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '../../../../support/names.js'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)
@@ -17,9 +18,10 @@ const PAGE = 'x'.repeat(3_000)
 async function filled(
   t: TestContext,
   how: 'results' | 'timers' | 'events' | 'clean-up' | 'endless clean-up',
+  names = NEW_NAMES,
 ) {
   const unlocked: number[] = []
-  const exporter = defineWorkflow({
+  const exporter = names.defineWorkflow({
     type: 'export',
     types: { events: {} as { type: 'PAGE' | 'OTHER'; page: string } },
     actors: {
@@ -56,8 +58,8 @@ for (const [how, pages] of [
   ['timers', 6],
   ['clean-up', 6],
 ] as const)
-  test(`a workflow that fills its record by ${how} is warned, keeps its last result, cleans up and fails`, async t => {
-    const { rt, unlocked, logged, failure } = await filled(t, how)
+  test(`a workflow that fills its record by ${how} is warned, keeps its last result, cleans up and fails (deprecated names)`, async t => {
+    const { rt, unlocked, logged, failure } = await filled(t, how, DEPRECATED_NAMES)
     await failure()
     assert.deepEqual(unlocked, [pages])
     assert.match(
@@ -69,9 +71,9 @@ for (const [how, pages] of [
     assertRefolds(rt)
   })
 
-test('a task that is in its finally block when the record fills finishes that block', async () => {
+test('a task that is in its finally block when the record fills finishes that block (deprecated names)', async () => {
   let unlocks = 0
-  const exporter = defineWorkflow({
+  const exporter = workflow({
     type: 'export',
     actors: { load: activity(async () => PAGE.repeat(7)), unlock: activity(async () => void unlocks++) },
     *run({ load, unlock, begin, sleep }) {
@@ -95,8 +97,8 @@ test('a task that is in its finally block when the record fills finishes that bl
   assertRefolds(rt)
 })
 
-test('an event that would only wait in a full record is refused, and one that is received stops the workflow', async t => {
-  const { rt, handle, unlocked, failure } = await filled(t, 'events')
+test('an event that would only wait in a full record is refused, and one that is received stops the workflow (deprecated names)', async t => {
+  const { rt, handle, unlocked, failure } = await filled(t, 'events', DEPRECATED_NAMES)
   await assert.rejects(handle.send({ type: 'OTHER', page: PAGE }), /its record has/)
   await rt.crash()
   await handle.send({ type: 'PAGE', page: PAGE })
@@ -141,8 +143,8 @@ test('a workflow whose mailbox has filled its state can be canceled', async () =
   assertRefolds(rt)
 })
 
-test('a clean-up that never ends fails when it has used up the reserve', async t => {
-  const { rt, handle } = await filled(t, 'endless clean-up')
+test('a clean-up that never ends fails when it has used up the reserve (deprecated names)', async t => {
+  const { rt, handle } = await filled(t, 'endless clean-up', DEPRECATED_NAMES)
   await assert.rejects(handle.output(), /its record with the cleanup has \d+ bytes, at most 52768 /)
   assertRefolds(rt)
 })
@@ -152,9 +154,9 @@ for (const [stop, by, status] of [
   ['a cancellation', 'results', 'stopped'],
   ['a cancellation', 'a timer', 'stopped'],
 ] as const)
-  test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it`, async () => {
+  test(`a clean-up after ${stop} that outgrows the reserve by ${by} is reported, and a retry with a higher limit finishes it (deprecated names)`, async () => {
     const done: string[] = []
-    const exporter = defineWorkflow({
+    const exporter = workflow({
       type: 'export',
       actors: {
         load: activity(async (_: { input: string }) => PAGE),
@@ -177,7 +179,7 @@ for (const [stop, by, status] of [
         }
       },
     })
-    const lock = defineWorkflow({
+    const lock = workflow({
       type: 'lock',
       types: { events: {} as { type: 'UNLOCK' } },
       *run({ receive }) {
@@ -220,9 +222,10 @@ async function flooded(
   events: number,
   page: string,
   restartsAfter = Number.POSITIVE_INFINITY,
+  names = NEW_NAMES,
 ) {
   let unlocks = 0
-  const collector = defineWorkflow({
+  const collector = names.defineWorkflow({
     type: 'collector',
     types: { events: {} as { type: 'PAGE'; page: string } },
     actors: { load: activity(async () => PAGE), unlock: activity(async () => void unlocks++) },
@@ -236,7 +239,7 @@ async function flooded(
       }
     },
   })
-  const source = defineWorkflow({
+  const source = names.defineWorkflow({
     type: 'source',
     *run({ sendTo, sleep }) {
       for (let sent = 0; sent < events; sent++) sendTo(ref('collector', 'c'), { type: 'PAGE', page })
@@ -253,12 +256,12 @@ async function flooded(
   return [(await handle.getSnapshot())?.status, unlocks]
 }
 
-test('events that are queued when the record fills leave the clean-up its reserve', async t => {
-  assert.deepEqual(await flooded(t, 200, 'x'.repeat(120)), ['error', 1])
+test('events that are queued when the record fills leave the clean-up its reserve (deprecated names)', async t => {
+  assert.deepEqual(await flooded(t, 200, 'x'.repeat(120), undefined, DEPRECATED_NAMES), ['error', 1])
 })
 
-test('a workflow that has continued as new since its record filled is not stopped', async t => {
-  assert.deepEqual(await flooded(t, 8, PAGE, 8), ['active', 0])
+test('a workflow that has continued as new since its record filled is not stopped (deprecated names)', async t => {
+  assert.deepEqual(await flooded(t, 8, PAGE, 8, DEPRECATED_NAMES), ['active', 0])
 })
 
 for (const [room, length, expected] of [
