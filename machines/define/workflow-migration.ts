@@ -51,7 +51,7 @@ function assertReplays(logic: WorkflowActorLogic, old: OldActor, bytes: Uint8Arr
   try {
     const state = logic.decode(bytes)
     const problem = logic.replayProblem(state, address)
-    if (problem !== undefined) throw problem
+    if (problem !== undefined && problem.missed === undefined) throw problem
     assertSameTimeOuts(
       strictlyReplayedBody(logic.definition, state, address, inferredInputs(old)),
       old.record.timers,

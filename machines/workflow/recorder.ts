@@ -10,7 +10,7 @@ import { type InputRun, type RecordedInputs, withInput } from './recorded-inputs
 import { type Outcome, RULES, type Rules } from './recorded-steps.js'
 
 /** Whether to adopt a code change that the body asks for the first time. */
-export type Adopter = Pick<FormatGate, 'adoptsChange'>
+export type Adopter = Pick<FormatGate, 'adoptsChange' | 'isLatePatch'>
 
 const NONE: readonly never[] = []
 
@@ -40,6 +40,8 @@ export class Recorder {
   outcomes: readonly Outcome[] = NONE
   /** The code changes that the body has asked for, and runs with. */
   patches: readonly string[] = NONE
+  /** Those that it runs with, although no entry has recorded them yet (late-patches.ts). */
+  latePatches: readonly string[] = NONE
   inputs: InputRun[] | undefined
   /** All code changes that the body has asked for, also in earlier entries. */
   #decided: Map<string, boolean> | undefined
@@ -86,9 +88,11 @@ export class Recorder {
     const known = this.#decided?.get(change)
     if (known !== undefined) return known
     const isAdopted = this.adopter?.adoptsChange(change) ?? true
-    this.#decided = (this.#decided ?? new Map<string, boolean>()).set(change, isAdopted)
+    const isLate = !isAdopted && this.adopter?.isLatePatch?.(change) === true
+    this.#decided = (this.#decided ?? new Map<string, boolean>()).set(change, isAdopted || isLate)
     if (isAdopted) this.patches = [...this.patches, change]
-    return isAdopted
+    if (isLate) this.latePatches = [...this.latePatches, change]
+    return isAdopted || isLate
   }
 
   /** Whether the `receive` with that id waits although its `until` has passed. */

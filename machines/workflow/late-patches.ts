@@ -1,0 +1,73 @@
+/**
+ * A change may be deployed without `patched`, which is added only later. Runs that have passed the change meanwhile have its steps, but
+ * no record of the patch. For them it is a **late patch**: a replay finds that they fit only if it is true, and their next step records that.
+ *
+ * Invariant: a run that fits without late patches gets none.
+ */
+import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
+import type { StepContext } from '../../actors/model/logic.js'
+import type { Body } from './body.js'
+import type { Recorded } from './recorded-steps.js'
+import type { Recorder } from './recorder.js'
+import { WorkflowMistake } from './steps.js'
+
+/** Precedes the name of a late patch in the row and the entry that record it. */
+const LATE = '\0late '
+/** Enough for all combinations of five patches. */
+const REPLAYS_MAX = 32
+const FITTED = "a run has passed a change before it had 'patched', so that patch counts as true for it"
+
+/** The code asks for other steps or inputs than those recorded. */
+export class Mismatch extends WorkflowMistake {}
+
+/** Is asked for each patch that the run has not recorded. */
+export type IsLate = (change: string) => boolean
+
+/**
+ * Replays with more and more late patches, until the body is exactly as recorded. If none is, the first replay that has not thrown counts.
+ * @throws the error of the first replay
+ */
+export function withLatePatches(replay: (isLate: IsLate) => Body, isExact: (body: Body) => boolean): Body {
+  const choices: (readonly string[])[] = [[]]
+  let inexact: Body | undefined
+  let mismatch: unknown
+  for (const late of choices) {
+    const refused: string[] = []
+    try {
+      const body = replay(change => {
+        if (!late.includes(change)) refused.push(change)
+        return late.includes(change)
+      })
+      if (late.length + refused.length === 0 || isExact(body)) return body
+      inexact ??= body
+    } catch (error) {
+      // A bug in the old branch is no reason to take the new one.
+      if (late.length === 0 && !(error instanceof Mismatch)) throw error
+      mismatch ??= error
+    }
+    // The patch that is nearest to the difference comes first.
+    for (const change of refused.reverse()) {
+      const more = [...late, change]
+      const isSame = (other: readonly string[]): boolean =>
+        other.length === more.length && more.every(one => other.includes(one))
+      if (choices.length < REPLAYS_MAX && !choices.some(isSame)) choices.push(more)
+    }
+  }
+  if (inexact === undefined) throw mismatch
+  return inexact
+}
+
+/** Adds the body's late patches to the present entry. In a replay they wait for the entry that has recorded them, so that it gives the same rows. */
+export function recordLatePatches(recorder: Recorder, context: StepContext): void {
+  const patches = recorder.latePatches
+  recorder.log({ level: 'warn', fields: { patches }, message: FITTED, isOnce: true })
+  if (!mayUse(context, FORMAT_OF.latePatches)) return
+  const due = patches.filter(change => context.formats?.adoptsChange(LATE + change) ?? true)
+  recorder.patches = [...recorder.patches, ...due.flatMap(change => [change, LATE + change])]
+  recorder.latePatches = patches.filter(change => !due.includes(change))
+}
+
+export function recordedLatePatches(rows: readonly Recorded[]): string[] {
+  const marked = rows.flatMap(({ patches }) => patches.filter(change => change.startsWith(LATE)))
+  return marked.map(change => change.slice(LATE.length))
+}
