@@ -51,6 +51,8 @@ export class Outside {
   /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */
   readonly deadMails = new Set<string>()
   isMailDown = false
+  /** The keys of the errands whose code still has its mistake. */
+  readonly uncorrected = new Set<string>()
   /** The attempts that wait for a late response. */
   readonly waiting = new Set<{ readonly step: string }>()
   openInterceptors = 0

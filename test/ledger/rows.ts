@@ -10,6 +10,7 @@ import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { catchUp } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
+import { correctionRows } from './corrections.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
@@ -600,6 +601,7 @@ const table = {
   ...deploys,
   ...combined,
   ...sagaRows,
+  ...correctionRows(machine.crash.run),
   ...machine,
   redaction,
   movesIn,

@@ -9,7 +9,7 @@ import type { Outside } from '../outside.js'
 type Generate = MockLanguageModelV4['doGenerate']
 type Generated = Awaited<ReturnType<Generate>>
 
-function generated(part: Generated['content'][number]): Generated {
+export function generated(part: Generated['content'][number]): Generated {
   return {
     content: [part],
     finishReason: { unified: part.type === 'text' ? 'stop' : 'tool-calls', raw: undefined },

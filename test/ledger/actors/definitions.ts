@@ -1,4 +1,5 @@
 /** The definitions of all actor types, in the version that a deploy brings. */
+
 import {
   type AnyDefinition,
   activity,
@@ -11,6 +12,7 @@ import {
 } from 'perdure'
 import type { Outside } from '../outside.js'
 import { payingAgent } from './agent.js'
+import { errandWorkflow } from './errand.js'
 import { invoiceParts } from './invoice.js'
 import {
   accountMachine,
@@ -34,7 +36,7 @@ import { tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
 export type Definitions = Record<
-  RootType | 'job' | 'teller' | 'charge' | 'tally' | 'voucher' | 'invoice' | 'parcel',
+  RootType | 'job' | 'errand' | 'teller' | 'charge' | 'tally' | 'voucher' | 'invoice' | 'parcel',
   AnyDefinition
 >
 
@@ -85,6 +87,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         events: { NOTE: schemaAdding(old ? { currency: 'EUR' } : {}) },
         run: (steps: unknown, input: Input) => serve(steps as Steps, input, code, old !== undefined),
       }),
+      errand: old?.errand ?? errandWorkflow(outside),
       teller: asWorkflow({
         ...shared,
         ...after('teller'),
