@@ -79,6 +79,17 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureActorsSuspended"}', value: 1 }],
         }
+  - name: PerdureCallsStuck
+    interval: 1m
+    input_series:
+      - { series: 'perdure_stuck_calls{type="order",kind="paused"}', values: 0x10 1x20 }
+      - { series: 'perdure_stuck_calls{type="order",kind="retrying"}', values: 0x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureCallsStuck"}', value: 1 }],
+        }
   - name: PerdureCommandsHeld
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, type Client, type DeadLetter, defineWorkflow } from '../../runtime/index.js'
 import { BOTH_NAMES } from '../support/names.js'
+import { pausedPayout, payout } from '../support/paused-payouts.js'
 import { callsOf, payments } from '../support/payments.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 import { ended, until } from '../support/until.js'
@@ -47,6 +48,24 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
         await actor.release()
         assert.equal((await actor.ask(add(1))).snapshot.context.n, 2)
       })
+
+    test('settles a paused call once, by its handle or over HTTP', async () => {
+      await using w = await fixture([payout])
+      const [first, second] = [await pausedPayout(w.client, 'a'), await pausedPayout(w.client, 'b')]
+      await assert.rejects(first.settle('transfer', { as: 'done', reason: 'paid' }), { code: 'NotHandled' })
+      const done = { as: 'done', reason: 'paid', result: { receipt: 'r-1' } } as const
+      for (const isRepeat of [false, true])
+        assert.equal((await first.settle('transfer', { ...done, id: 'once' })).duplicate, isRepeat)
+      await assert.rejects(first.settle('transfer', done), /has ended/)
+      const body = JSON.stringify({ ...done, call: 'transfer' })
+      const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+      const response = await w.client.fetch(new Request('http://localhost/actors/payout/b/settle', post))
+      assert.ok(response.ok, await response.text())
+      assert.deepEqual([await first.output(), await second.output()], ['r-1', 'r-1'])
+      const third = await pausedPayout(w.client, 'c')
+      await third.settle('transfer', { ...done, result: { receipt: new Blob(['a scan']) } })
+      assert.equal(await Object(await third.output()).text(), 'a scan')
+    })
 
     test('pauses the runtime, also across a restart, and resumes it', async () => {
       const { payment, calls, respond } = payments()

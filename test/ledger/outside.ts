@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { ActivityArguments, ActivityInterceptor, Client } from 'perdure'
 import { isPartOf } from './actors/programs.js'
+import { Bank } from './bank.js'
 
 export type Fault =
   /** Fails before it acts, until it is repaired. */
@@ -47,6 +48,7 @@ export class Outside {
   /** Attempts that ran at once, although they share one slot. */
   readonly overlaps: string[] = []
   readonly calls: Call[] = []
+  readonly bank = new Bank()
   readonly mails: Mail[] = []
   /** The names of events that are or may be dead letters of a group. A retry delivers them out of order. */
   readonly deadMails = new Set<string>()

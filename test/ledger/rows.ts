@@ -19,6 +19,7 @@ import { overflow, QUEUE_FATES } from './queued-events.js'
 import { chargeCard } from './redaction.js'
 import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
+import { playPayroll } from './settlements.js'
 import { beginWork } from './unbegun-work.js'
 
 /** What is drawn for a row, which uses the parts that it needs. */
@@ -594,6 +595,14 @@ const queuedEvents: Row = {
   },
 }
 
+const PAYROLL_SEEDS = Array.from({ length: 1_000 }, (_, seed) => seed)
+
+const payroll: Row = {
+  weight: 2,
+  needsNewNames: true,
+  run: (scene, { pick }) => playPayroll(scene, pick(PAYROLL_SEEDS)!),
+}
+
 const table = {
   ...clients,
   ...outsideWorld,
@@ -608,6 +617,7 @@ const table = {
   queuedEvents,
   catchesUp,
   beginsWork,
+  payroll,
   pause,
 }
 

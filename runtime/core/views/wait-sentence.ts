@@ -58,7 +58,7 @@ function predicateOf(wait: Wait): string {
         ? 'has a result that is a dead letter'
         : `could not apply ${names[0]}, which is a dead letter`
     case 'pausedCall':
-      return `is paused until an operator settles it,${withError(failure)}`
+      return `is paused until it is settled, after failing${withError(failure)}`
     case 'pause':
       return 'waits until the paused runtime is resumed'
     case 'noWorker':

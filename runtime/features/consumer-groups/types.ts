@@ -36,7 +36,7 @@ export interface ConsumerGroup<Event> {
 export interface ConsumerOptions {
   /** How many events this consumer handles at once, each from a different actor. Default: 16. */
   readonly concurrency?: number
-  /** As for an activity. If you limit the attempts, an event that fails in all of them becomes a dead letter. */
+  /** As for an activity, without `pauseAfterMs`. If you limit the attempts, an event that fails in all of them becomes a dead letter. */
   readonly retry?: RetryOptions
   /** How long one attempt may take; `limits.attemptMs` when absent. */
   readonly attemptMs?: Duration

@@ -31,12 +31,13 @@ import {
   schemaAdding,
   types,
 } from './parts.js'
+import { payroll } from './payroll.js'
 import type { RootType } from './programs.js'
 import { tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
 export type Definitions = Record<
-  RootType | 'job' | 'errand' | 'teller' | 'charge' | 'tally' | 'voucher' | 'invoice' | 'parcel',
+  RootType | 'job' | 'errand' | 'teller' | 'charge' | 'tally' | 'voucher' | 'invoice' | 'parcel' | 'payroll',
   AnyDefinition
 >
 
@@ -113,6 +114,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       tally: tallyOf(asWorkflow, after('tally')),
+      payroll: payroll(outside.bank, settings, after('payroll')),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),

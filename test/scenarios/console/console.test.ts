@@ -15,6 +15,7 @@ import { problemTasks } from './problems.js'
 import { repairTasks } from './repairs.js'
 import { selectionTasks } from './selection.js'
 import { servingTasks } from './serving.js'
+import { settleTasks } from './settle.js'
 import { smallPageTasks } from './small-pages.js'
 import { systemTasks } from './system.js'
 import { typeTasks } from './types.js'
@@ -29,6 +30,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
 
   actor: actorTasks,
   repairs: repairTasks,
+  settle: settleTasks,
   upgrade: upgradeTasks,
 
   types: typeTasks,

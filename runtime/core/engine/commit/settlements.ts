@@ -165,7 +165,7 @@ function faultOf({ record, binding }: ActorInstance, command: Command, deps: Ste
   const error = tried?.kind === 'applied' ? (tried.thrown ?? asBug(tried.endedIn)) : undefined
   // The bug that has suspended the actor says nothing about this outcome.
   if (error === undefined || error.message === quarantine?.suspension?.error.message) return undefined
-  return `the actor's code throws on that outcome: ${error.name}: ${error.message}`
+  return `the actor's code throws on that outcome: ${error.message}`
 }
 
 /** Under the deprecated names, a bug ends a workflow instead of failing its step. */

@@ -1,0 +1,59 @@
+/** A workflow whose transfers go to a bank that forgets keys. Each is named after its actor and the id of its call. */
+import {
+  type ActivityArguments,
+  type AnyDefinition,
+  activity,
+  defineWorkflow,
+  each,
+  type Step,
+  saga,
+  step,
+  undo,
+} from 'perdure'
+import type { Bank } from '../bank.js'
+import { fulfilled, type Settings } from './parts.js'
+
+export const TRANSFERS = ['wage', 'tax', 'bonus.0', 'bonus.1']
+/** In units of `Settings.sleepMs`. */
+export const KEY_LIFE = 10
+
+export interface Payroll {
+  /** Whether it refunds, in nested sagas. If not, a retry resumes its failures. */
+  readonly refunds: boolean
+  readonly isParallel: boolean
+}
+
+export function payroll(
+  bank: Bank,
+  { sleepMs, attemptMs }: Settings,
+  versioned: { version: string },
+): AnyDefinition {
+  const options = {
+    retry: { initialMs: sleepMs, maxMs: sleepMs, pauseAfterMs: KEY_LIFE * sleepMs },
+    attemptMs,
+  }
+  const transfer = ({ actor, input, idempotencyKey }: ActivityArguments<string>) =>
+    bank.transfer(`${actor.key} ${input}`, idempotencyKey, 4 * sleepMs)
+  const inline = (input: string) => step(input, transfer, { ...options, input })
+  return defineWorkflow({
+    ...versioned,
+    type: 'payroll',
+    actors: {
+      tax: activity(transfer, { ...options, concurrency: 1 }),
+      bonus: each(activity(transfer, options), { concurrency: 1 }),
+    },
+    *run({ tax, bonus, all }, { refunds, isParallel }: Payroll) {
+      function* pay(name: string, call: () => Step<{ name: string }>): Step<string> {
+        return yield* saga(function* () {
+          if (refunds) yield* undo(() => inline(`${name}-refund`))
+          return (yield* call()).name
+        })
+      }
+      return yield* saga(function* () {
+        const both = [pay('wage', () => inline('wage')), pay('tax', () => tax('tax'))] as const
+        const names = isParallel ? yield* all(both) : [yield* both[0], yield* both[1]]
+        return [...names, ...(yield* bonus(TRANSFERS.slice(2))).map(item => fulfilled(item).name)]
+      })
+    },
+  })
+}

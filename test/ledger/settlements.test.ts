@@ -1,0 +1,29 @@
+/** Plans of payrolls alone (settlements.ts), since few of the usual seeds draw one. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { isFull } from '../support/effort.js'
+import type { HostKind } from './hosts.js'
+import { drawPlan, type Move } from './plan.js'
+import { play } from './play.js'
+
+const SEEDS_MAX = 300
+
+/** Plays that many seeds, and then more until all that is expected has happened. */
+async function playSeeds(host: HostKind, seeds: number, expected: readonly RegExp[]): Promise<void> {
+  let missing = expected
+  for (let seed = 1; seed <= seeds || missing.length > 0; seed++) {
+    assert.ok(seed <= SEEDS_MAX, `no line matches ${missing}`)
+    const moves = [0, 1, 2].map((index): Move => ({ row: 'payroll', key: 'a', step: 'a', choice: 3 * seed + index }))
+    const plan = { ...drawPlan(seed, host), hasNewNames: true, groups: [], moves, verifies: isFull }
+    const { lines, findings } = await play(plan)
+    assert.deepEqual(findings, [], [`seed ${seed}`, ...lines, ...findings].join('\n'))
+    missing = missing.filter(pattern => !lines.some(line => pattern.test(line)))
+  }
+}
+
+test('no transfer takes effect twice, however its call is paused and settled', () => {
+  const expected = ['done', 'failed', 'sameKey', 'newKey'].map(as => new RegExp(`paused [^;]* as ${as}, done`))
+  return playSeeds('virtual', isFull ? 50 : 5, expected)
+})
+
+test('nor on a data directory, with restarts and restores', () => playSeeds('directory', isFull ? 3 : 1, [/restore: done/]))

@@ -1,0 +1,58 @@
+/** An operator settles paused calls with the commands that Perdure prints, embedded and in a cluster. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { test } from 'node:test'
+import { createRuntime } from '../../../runtime/index.js'
+import { listeningLogger } from '../../support/engine-fixture.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { pausedPayout, payout } from '../../support/paused-payouts.js'
+import { memberLimits } from '../../support/timeouts.js'
+import { perdure } from './terminal.js'
+
+/** The arguments that a shell makes of the printed command. */
+function argumentsIn(text: string, outcome: string): string[] {
+  const line = /perdure ((?:problems )?settle .*)/.exec(text)?.[1] ?? assert.fail(text)
+  const words = line.replace('OUTCOME', outcome).replace('REASON', 'checked')
+  return execFileSync('sh', ['-c', `printf '%s\\n' ${words}`], { encoding: 'utf8' })
+    .trimEnd()
+    .split('\n')
+}
+
+for (const isCluster of [false, true])
+  test(`paused calls are settled one by one and as a problem${isCluster ? ', in a cluster' : ''}`, async t => {
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    const cluster = isCluster ? { servers: (await serverFor(t)).url, shards: 3 } : undefined
+    const logger = listeningLogger()
+    const limits = { ...memberLimits, leaveMsMax: 100 }
+    await using runtime = await createRuntime({
+      actors: [payout],
+      path,
+      cluster,
+      logger,
+      limits,
+      metrics: true,
+    })
+    const name = "-pay Ann's $5"
+    const [first, ...others] = await Promise.all([...'abcde'].map(key => pausedPayout(runtime, key, name)))
+    assert.match(await runtime.metrics(), /perdure_stuck_calls{type="payout",kind="paused"} 5/)
+    assert.equal(logger.logged.filter(line => line.startsWith('a call is paused')).length, 1)
+
+    const printed = []
+    for (const verb of ['why', 'get', 'retry'])
+      printed.push(argumentsIn((await perdure(path, verb, 'payout/a')).stdout, 'done'))
+    assert.deepEqual(printed.slice(1), [printed[0], printed[0]])
+    const settled = await perdure(path, ...printed[0]!.toSpliced(1, 0, '--result', '{"receipt":"r-1"}'))
+    assert.equal(settled.code, 0, settled.stderr)
+    assert.equal(await first!.output(), 'r-1')
+
+    const { id } = JSON.parse((await perdure(path, 'problems', '--json')).stdout)
+    assert.match((await perdure(path, 'problems', 'retry', id)).stderr, /perdure problems settle paused-/)
+    const { stdout } = await perdure(path, 'problems', 'show', id)
+    const refused = await perdure(path, ...argumentsIn(stdout, 'done'))
+    assert.deepEqual([refused.code, refused.stdout], [1, '0 settled, 4 left\n'])
+    assert.match(refused.stderr, /throws on that outcome/)
+    assert.equal((await perdure(path, ...argumentsIn(stdout, 'failed'))).stdout, '4 settled, 0 left\n')
+    for (const actor of others) await assert.rejects(actor.output(), /checked/)
+  })
