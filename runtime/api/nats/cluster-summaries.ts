@@ -44,10 +44,10 @@ export function summariesOfAllShards(
         ...(consumerGroups.length > 0 && { consumerGroups }),
       }
     },
-    problemMembers: async ({ id, type, after, limit: wanted = pageRowsMax }) => {
+    problemMembers: async ({ id, type, after, withCalls, limit: wanted = pageRowsMax }) => {
       const limit = Math.min(wanted, pageRowsMax)
       // All dead letters of an address are in one shard.
-      const request = { id, after: after?.replace(/,\d+\./, ',') }
+      const request = { id, after: after?.replace(/,\d+\./, ','), ...(withCalls && { withCalls }) }
       const pages = await requests.pagesOfAll<ProblemMember>(
         'problemMembers',
         request,

@@ -132,6 +132,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   constructor(deps: ClusterMemberDeps) {
     super(deps.service)
+    this.groups.hooks = deps.hooks
     this.#deps = deps
     this.#shardEndpoints = new ShardEndpoints(deps)
     this.actors = this.#shardEndpoints.actors
