@@ -22,11 +22,12 @@ export function mortalCounter(isFixed: () => boolean) {
   })
 }
 
-/** Creating this machine's context kills the process, unless `isFixed` returns true. */
+/** Its first step kills the process, unless `isFixed` returns true. A `context` function would also be called when the runtime starts. */
 export function doomed(isFixed: () => boolean) {
   return setup({ types: { context: {} as { n: number }, events: {} as { type: 'ADD' } } }).createMachine({
     id: 'doomed',
-    context: () => (isFixed() ? { n: 0 } : die()),
+    context: { n: 0 },
+    entry: assign(() => (isFixed() ? {} : die())),
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
   })
 }
