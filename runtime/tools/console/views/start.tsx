@@ -95,7 +95,9 @@ function StartForm({ type, initial, onClose }: { type: string; initial?: unknown
   const definition = useQuery('definition', { type }, { everyMs: false, enabled: type !== '' })
   const start = async (input: unknown) => {
     const address = addressOf(type, key)
-    const { created } = await commands.call('start', { address, input })
+    const { created } = await commands
+      .call('start', { address, input })
+      .catch(error => (error.code === 'AlreadyExists' ? { created: false } : Promise.reject(error)))
     if (!created) throw new Error(`An actor with the key '${key}' exists already. Choose another key.`)
     navigate(href.actor(address))
   }
