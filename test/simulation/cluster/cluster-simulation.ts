@@ -80,7 +80,7 @@ class ClusterSimulation {
     this.#streams = new SharedStreams(plan.shards, (shard, commit) => {
       this.#truths[shard]!.add(commit)
       for (const { heldFor } of commit.deadLetters)
-        if (heldFor !== undefined) count(`held for ${heldFor.type}`)
+        if (heldFor !== undefined && 'type' in heldFor) count(`held for ${heldFor.type}`)
     })
     this.#members = new Members({
       scheduler,
