@@ -55,6 +55,8 @@ after(async () => {
 })
 
 before(async () => {
+  // Under these names a refused event leaves a dead letter. The last suite has what differs under the new ones.
+  process.env.SHOP_NAMES = 'deprecated'
   runtime = new Running(data, ['run', shop, '--http', '0', '--metrics', '--stately', '0'])
   await runtime.printed(/\n/)
 })
@@ -403,6 +405,26 @@ describe('against a runtime whose code was fixed', () => {
       ['dead', 'list'],
       ['dead', 'list', '--json'],
       ['history', 'order/o-4', '--after', '4'],
+    )
+    assert.equal((await runtime.stop('SIGINT')).code, 0)
+  })
+})
+
+describe('against a runtime that has changed to the new names', () => {
+  it('a second start, an event for an ended actor and a failing event are refused, without a dead letter', async () => {
+    delete process.env.SHOP_NAMES
+    delete process.env.SHOP_IS_FIXED
+    runtime = new Running(data, ['run', shop])
+    await runtime.printed(/\n/)
+    await goldenInTurn(
+      'live/refusals',
+      ['start', 'order/o-1', '{"customer":"eve","amount":99}'],
+      ['start', 'order/n-1', '{"customer":"ann","amount":12}'],
+      ['start', 'order/n-1', '{"customer":"ann","amount":12}'],
+      ['start', 'order/n-1', '{"customer":"eve","amount":99}'],
+      ['send', 'order/n-1', 'BREAK', '--id', 'break-n'],
+      ['send', 'order/w-1', 'APPROVE', '--id', 'late-w'],
+      ['dead', 'list'],
     )
     assert.equal((await runtime.stop('SIGINT')).code, 0)
   })
