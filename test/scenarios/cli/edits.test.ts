@@ -1,0 +1,68 @@
+/** The commands around the deploy of an edit: `verify --waiting` before it, and `upgrade --begin` after it. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { createRuntime } from '../../../runtime/index.js'
+import { until } from '../../support/until.js'
+import { perdure } from './terminal.js'
+
+/** An order whose child waits in `open`. */
+const moduleWith = (limit: number, states: string) => `
+  import { defineMachine } from '${new URL('../../../runtime/index.js', import.meta.url)}'
+  import { assign, createMachine, fromPromise } from '${import.meta.resolve('xstate')}'
+  const LIMIT = ${limit}
+  export const calls = { count: 0 }
+  const check = fromPromise(async () => void calls.count++)
+  const states = ${states}
+  const approval = createMachine({ initial: Object.keys(states)[0], states }, { actors: { check } })
+  export const order = defineMachine({ version: '1', machine: createMachine({
+    id: 'order',
+    entry: assign({ limit: () => LIMIT }),
+    invoke: { id: 'approval', src: approval },
+  }) })`
+
+test('verify --waiting fails only for actors that cannot continue, and names the work that --begin begins', async t => {
+  const root = mkdtempSync(join(tmpdir(), 'perdure-cli-edits-'))
+  t.after(() => rmSync(root, { recursive: true, maxRetries: 20 }))
+  const path = join(root, 'data')
+  const build = (name: string, limit: number, states: string) => {
+    writeFileSync(join(root, `${name}.mjs`), moduleWith(limit, states))
+    return join(root, `${name}.mjs`)
+  }
+  const verify = (module: string, ...flags: string[]) =>
+    perdure(undefined, 'verify', path, '--actors', module, ...flags)
+  const warnings: string[] = []
+  const logger = { warn: (_: object, message: string) => void warnings.push(message), error() {} }
+  {
+    const { order } = await import(pathToFileURL(build('first', 500, '{ open: {} }')).href)
+    await using runtime = await createRuntime({ actors: [order], path, logger })
+    for (const key of ['a', 'b']) await runtime.actor(order, key).start(undefined)
+  }
+
+  const raised = build('raised', 900, '{ open: {} }')
+  assert.equal((await verify(raised)).code, 1)
+  assert.equal((await verify(raised, '--waiting')).stdout, '4 active actors: 0 cannot continue\n')
+  const unfit = await verify(build('renamed', 500, '{ pending: {} }'), '--waiting')
+  assert.equal(unfit.code, 1)
+  assert.match(unfit.stdout, /^order\/a\/approval cannot continue: it does not fit/)
+  const automated = build('automated', 500, "{ open: { invoke: { src: 'check' } } }")
+  for (const flags of [[], ['--waiting']]) {
+    const { code, stdout } = await verify(automated, ...flags)
+    assert.equal(code, 0)
+    assert.match(stdout, /^note: order\/a\/approval: an 'invoke' .*\nnote: order\/b\/approval: /)
+  }
+
+  const { order, calls } = await import(pathToFileURL(automated).href)
+  await using _ = await createRuntime({ actors: [order], path, logger })
+  await until(() => warnings.find(line => line.includes('has not begun')))
+  assert.match(
+    (await perdure(path, 'upgrade', 'order/a/approval', '--begin')).stdout,
+    /has nothing left to begin/,
+  )
+  await until(() => calls.count === 1 || undefined)
+  assert.equal((await perdure(path, 'batch', 'upgrade', 'order', '--begin')).code, 0)
+  await until(() => calls.count === 2 || undefined)
+})
