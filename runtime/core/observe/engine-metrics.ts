@@ -39,7 +39,7 @@ const STEP_NAMES_MAX = 100
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 const LONG_SECONDS = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600]
 
-const STUCK_KINDS = ['retrying', 'paused', 'consumer'] as const
+const STUCK_KINDS = ['retrying', 'paused', 'consumer', 'compensation'] as const
 
 export interface StuckCount {
   readonly type: string
@@ -71,7 +71,7 @@ export class EngineMetrics {
   })
   readonly #stuck = new Gauge({
     name: 'perdure_stuck_calls',
-    help: 'Actors with a call that is paused, or still retrying after 15 minutes (up to 1,000 for a problem and shard), and such events of a consumer',
+    help: 'Actors with a call that is paused, or still retrying after 15 minutes (up to 1,000 for a problem and shard), such events of a consumer, and running workflows with a failed compensation',
     labelNames: ['type', 'kind'],
     registers: [this.#registry],
   })

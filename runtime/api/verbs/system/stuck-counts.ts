@@ -1,7 +1,12 @@
 /** Counts the stuck and paused calls of a shard, for metrics. It reads the journal, so the counts are right after a restart or a move. */
 
 import { UnavailableError } from '../../../../actors/errors/errors.js'
-import { isInProblem, type Occurrence, readMemberPosition } from '../../../../actors/model/problem.js'
+import {
+  isInProblem,
+  type Occurrence,
+  readMemberPosition,
+  SAGA_COMPENSATION,
+} from '../../../../actors/model/problem.js'
 import { STUCK_MS } from '../../../../actors/model/settlement.js'
 import type { TimeSliced } from '../../../../actors/ports/journal.js'
 import { retriedTasks } from '../../../../journal/index.js'
@@ -30,9 +35,10 @@ function* counted(service: ShardService): TimeSliced<StuckCount[]> {
   const counts: StuckCount[] = []
   for (const { type, stuck = [] } of yield* stuckGroups(journal, undefined))
     counts.push({ type, kind: 'consumer', count: stuck.length })
-  if (journal.pendingWork().next(1).length === 0) return counts
-  for (const { id, kind, type, count, firstAt } of (yield* journal.problems(undefined)).problems)
+  for (const { id, kind, type, activity, count, firstAt } of (yield* journal.problems(undefined)).problems)
     if (kind === 'paused') counts.push({ type, kind, count })
+    else if (kind === 'failed' && activity === SAGA_COMPENSATION)
+      counts.push({ type, kind: 'compensation', count })
     else if (kind === 'retrying' && clock.now() - firstAt >= STUCK_MS)
       counts.push({ type, kind, count: yield* stuckIn(id, service) })
   return counts

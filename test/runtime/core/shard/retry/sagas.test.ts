@@ -87,11 +87,17 @@ test('a compensation is retried after a deploy that has edited the definition of
         return outcome
       },
     })
-    await using runtime = await createRuntime({ actors: [order], path, logger: { warn() {}, error() {} } })
+    await using runtime = await createRuntime({
+      actors: [order],
+      path,
+      metrics: true,
+      logger: { warn() {}, error() {} },
+    })
     const run = runtime.actor(order, 'o')
     if (!isFixed) await run.start()
     await run.waitFor('#END')
     if (!isFixed) continue
+    assert.match(await runtime.metrics(), /^perdure_stuck_calls\{type="order",kind="compensation"\} 1$/m)
     assert.equal(await run.retry(), 1)
     await refunded.opened
     await run.send({ type: 'END' })
