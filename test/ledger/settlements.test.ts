@@ -13,7 +13,9 @@ async function playSeeds(host: HostKind, seeds: number, expected: readonly RegEx
   let missing = expected
   for (let seed = 1; seed <= seeds || missing.length > 0; seed++) {
     assert.ok(seed <= SEEDS_MAX, `no line matches ${missing}`)
-    const moves = [0, 1, 2].map((index): Move => ({ row: 'payroll', key: 'a', step: 'a', choice: 3 * seed + index }))
+    const moves = [0, 1, 2].map(
+      (index): Move => ({ row: 'payroll', key: 'a', step: 'a', choice: 3 * seed + index }),
+    )
     const plan = { ...drawPlan(seed, host), hasNewNames: true, groups: [], moves, verifies: isFull }
     const { lines, findings } = await play(plan)
     assert.deepEqual(findings, [], [`seed ${seed}`, ...lines, ...findings].join('\n'))
@@ -22,8 +24,11 @@ async function playSeeds(host: HostKind, seeds: number, expected: readonly RegEx
 }
 
 test('no transfer takes effect twice, however its call is paused and settled', () => {
-  const expected = ['done', 'failed', 'sameKey', 'newKey'].map(as => new RegExp(`paused [^;]* as ${as}, done`))
+  const expected = ['done', 'failed', 'sameKey', 'newKey'].map(
+    as => new RegExp(`paused [^;]* as ${as}, done`),
+  )
   return playSeeds('virtual', isFull ? 50 : 5, expected)
 })
 
-test('nor on a data directory, with restarts and restores', () => playSeeds('directory', isFull ? 3 : 1, [/restore: done/]))
+test('nor on a data directory, with restarts and restores', () =>
+  playSeeds('directory', isFull ? 3 : 1, [/restore: done/]))

@@ -16,7 +16,7 @@ import type { ActorRecord, Invocation, Task } from '../../../actors/model/record
 import { defined } from '../../../actors/util/defined.js'
 import { itemsOf } from '../../../actors/util/shared-list.js'
 import { invokingStates, readerOf } from '../../../machines/index.js'
-import { linkedAddress, rulesOf, sourceOf, taskSource, type Writable } from '../engine/index.js'
+import { isSettlement, linkedAddress, rulesOf, sourceOf, taskSource, type Writable } from '../engine/index.js'
 import { stateLeaves } from './views.js'
 
 /** An actor after an entry. */
@@ -34,6 +34,7 @@ type Attempt = Writable<TimelineAttempt>
 type Row = Writable<Omit<TimelineRow, 'attempts'>> & { attempts?: Attempt[] }
 
 const IN_PROGRESS: ReadonlySet<Task['state']> = new Set(['ready', 'started', 'elsewhere', 'asked', 'linked'])
+const PAUSED_WITHIN_MS = 60_000
 const STOP_CODES: ReadonlySet<string | undefined> = new Set(['Stopped', 'Terminated'])
 const TASK_KINDS = { activity: 'activity', ask: 'ask', start: 'actor' } as const
 const END_STATUSES = { done: 'done', error: 'failed', stopped: 'stopped' } as const
@@ -151,7 +152,15 @@ export class TimelineRows {
     this.#end(row, outcome === 'applied' ? 'done' : outcome)
   }
 
+  /** The pause has come in place of an attempt. One that has been ready for long may have run before a stop, so it stays. */
+  #paused(row: Row): void {
+    const { status, startedAt = 0 } = row.attempts?.at(-1) ?? {}
+    if (status === 'running' && this.#entry!.at - startedAt < PAUSED_WITHIN_MS) row.attempts!.pop()
+    row.status = 'paused'
+  }
+
   #operation(operation: Operation, isReplayed: boolean): void {
+    if (operation.type === 'pauseCall') this.#paused(this.#rowOf(operation.token))
     if (operation.type === 'claim' || (operation.type === 'attempt' && !isReplayed)) {
       const row = this.#rowOf(operation.token)
       const attempt = this.#begin(row, operation.token.attempt)
@@ -164,7 +173,8 @@ export class TimelineRows {
     if (operation.type === 'terminate') this.#endActor('stopped', {}, operation.reason)
   }
 
-  #result({ token, outcome, sender }: ResultCommand, isReplayed: boolean): void {
+  #result(command: ResultCommand, isReplayed: boolean): void {
+    const { token, outcome, sender } = command
     if (outcome.status === 'snapshot') return
     const row = this.#rowOf(token)
     if (sender !== undefined && sender !== this.#address && row.actor === undefined) {
@@ -180,7 +190,7 @@ export class TimelineRows {
     const last = row.attempts?.at(-1)
     // The error that follows a failed step or a lost attempt is not another attempt.
     const isOver = last?.attempt === token.attempt && last.status !== 'running' && last.status !== 'stopped'
-    if (row.kind === 'activity' && !isOver) {
+    if (row.kind === 'activity' && !isOver && !isSettlement(command)) {
       Object.assign(this.#begin(row, token.attempt, {}), defined({ error, worker: failure?.worker }))
       this.#endAttempt(row, row.status)
     }
@@ -292,7 +302,7 @@ export class TimelineRows {
     const begun: Attempt = { attempt, status: 'running', ...start }
     row.attempts ??= []
     row.attempts.push(begun)
-    if (row.status === 'waiting') row.status = 'running'
+    if (row.status === 'waiting' || row.status === 'paused') row.status = 'running'
     return begun
   }
 

@@ -88,13 +88,15 @@ function firstLines<Item>(
   return more > 0 ? [...lines, ['', `and ${more.toLocaleString('en')} more: --json shows all`]] : lines
 }
 
-function pendingText({ id, src, task, state, attempt, attempts, dueAt, error }: PendingView): string {
+function pendingText(view: PendingView): string {
+  const { id, src, task, state, attempt, attempts, dueAt, error, idempotencyKey } = view
   const name = src === id ? src : `${src} (${id})`
   const which = task === undefined ? name : `${name}[${task}]`
   const of = attempts === undefined ? '' : ` of ${attempts}`
   const due = dueAt === undefined ? '' : ` ${state === 'elsewhere' ? 'until' : 'at'} ${formatTime(dueAt)}`
   const after = error === undefined ? '' : `, after ${error.name}: ${explained(error)}`
-  return `${which}, attempt ${attempt}${of} ${stateTexts[state]}${due}${after}`
+  const key = idempotencyKey === undefined ? '' : ` under the key ${idempotencyKey}`
+  return `${which}, attempt ${attempt}${of} ${stateTexts[state]}${key}${due}${after}`
 }
 
 function timerText({ id, event, dueAt, to }: TimerView): string {

@@ -203,6 +203,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       <div class="small muted">
         Began <Ago at={since} />
         {attempt > 1 && ` · ${number}`}
+        {step.idempotencyKey !== undefined && <Text>{` · key ${step.idempotencyKey}`}</Text>}
         {dueAt !== undefined && (
           <>
             {' '}

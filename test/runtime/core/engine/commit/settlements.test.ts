@@ -5,6 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { setup } from 'xstate'
 import type { LimitOptions } from '../../../../../actors/limits/limits.js'
 import { behavior } from '../../../../../actors/model/definition.js'
+import { stuckCounts } from '../../../../../runtime/api/verbs/system/stuck-counts.js'
 import {
   type ActivityOptions,
   type ActorErrorReport,
@@ -23,7 +24,6 @@ import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-ru
 import { assertRefolds, crashFor, deadLetters, listeningLogger } from '../../../../support/engine-fixture.js'
 import { temporaryDirectory } from '../../../../support/journal-files.js'
 import { until } from '../../../../support/until.js'
-import { stuckCounts } from '../../../../../runtime/api/verbs/system/stuck-counts.js'
 
 const HOUR_MS = 3_600_000
 const KEYED = { retry: { pauseAfterMs: '1h' } } as const
@@ -201,6 +201,16 @@ suite('pauseAfterMs', () => {
       assert.deepEqual([bank.keys.length, new Set(bank.keys).size, await states()], [13, 2, 'paused'])
     })
 
+  test('shows the key of the call, and only the attempts that were made', async t => {
+    const bank = new Bank()
+    const { rt, api, actor } = await started(t, payout(bank, KEYED))
+    await rt.advance('2h')
+    assert.equal((await actor.pending())[0]?.idempotencyKey, bank.keys[0])
+    await actor.settle('pay', DONE)
+    const row = (await api.timeline({ address: actor.id }))?.rows.find(({ kind }) => kind === 'activity')
+    assert.deepEqual([row?.status, row?.attempts?.length], ['done', bank.keys.length])
+  })
+
   test('is off by default, and a deploy that sets it reaches a call that is stuck', async t => {
     const bank = new Bank()
     let options = {}
@@ -342,7 +352,10 @@ suite('settle', () => {
   for (const define of [defineWorkflow, workflow])
     test(`refuses a result on which the code throws, and audits the right one (${define.name})`, async t => {
       const { api, actor, states } = await started(t, payout(new Bank(), {}, define))
-      await assert.rejects(actor.settle('pay', { as: 'done', reason }), /throws on that outcome: .*reading 'id'/)
+      await assert.rejects(
+        actor.settle('pay', { as: 'done', reason }),
+        /throws on that outcome: .*reading 'id'/,
+      )
       assert.equal(await states(), 'waiting')
       await actor.settle('pay', DONE)
       assert.equal(await actor.output(), 'by hand')
