@@ -21,7 +21,7 @@ export function correctionRows(restart: Row['run']): Record<Mistake, Row> {
       // Late responses may hold all slots.
       await host.awaited(outside.repair(host.client))
       outside.uncorrected.add(key)
-      await host.awaited(handle().start(mistake, { until: waitsIn }))
+      await host.awaited(handle().start(mistake, { until: waitsIn as never }))
       const waiting = mistake === 'laxToolSchema' && (await host.awaited(agent().waitFor('#waiting')))
       await host.settle()
       expectCalls('pay')
@@ -34,7 +34,7 @@ export function correctionRows(restart: Row['run']): Record<Mistake, Row> {
       scene.hasRunChanges ||= mistake === 'missingInput'
       const restarted = await restart(scene, draw)
       if (waitsIn === 'receive') await host.awaited(handle().send({ type: 'GO' }))
-      for (const { toolCallId } of waiting ? waiting.context.waiting : [])
+      for (const { toolCallId } of waiting ? Object(waiting).context.waiting : [])
         await host.awaited(agent().send({ type: 'TOOL_APPROVAL', toolCallId, approved: true }))
       await host.awaited(handle().output())
       expectCalls('pay', 'ship')

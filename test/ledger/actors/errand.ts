@@ -44,6 +44,7 @@ export function errandWorkflow(outside: Outside): AnyDefinition {
   return defineWorkflow({
     type: 'errand',
     version: '1',
+    types: { events: {} as { type: 'GO' } },
     actors: { approver: approvingAgent(outside) },
     *run({ approver, key, patched, receive }, mistake: Mistake) {
       const isCorrected = !outside.uncorrected.has(key)

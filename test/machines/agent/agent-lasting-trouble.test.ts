@@ -115,6 +115,7 @@ test('lists find a workflow by the tag of its waiting agents, once and in order'
   const claim = defineWorkflow({
     type: 'claim',
     version: '1',
+    types: { events: {} as { type: 'CLOSE' } },
     actors: { support },
     *run({ support, all, receive }, agents: number) {
       yield* all(Array.from({ length: agents }, () => support({ prompt: 'Settle it' })))

@@ -155,6 +155,7 @@ for (const [what, price, stored] of [
       defineWorkflow({
         type: 'order',
         version: '1',
+        types: { events: {} as { type: 'GO' } },
         input: z.object({ price, note: z.string().optional(), items: z.array(z.object(fields)), ...fields }),
         *run({ receive }, order) {
           yield* receive('GO')
@@ -162,7 +163,10 @@ for (const [what, price, stored] of [
         },
       })
     const deploys = new Deploys(t)
-    for (const [key, fields] of Object.entries({ old: {}, new: { fee: z.number().default(0) } })) {
+    for (const [key, fields] of Object.entries<z.ZodRawShape>({
+      old: {},
+      new: { fee: z.number().default(0) },
+    })) {
       await deploys.deploy(withFields(fields))
       await deploys.actor(key).start({ price: 9, items: [{}, {}] }, { id: key })
     }

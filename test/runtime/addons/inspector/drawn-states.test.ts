@@ -13,6 +13,7 @@ test('each state of a workflow that the inspector is sent exists in its chart', 
   const order = defineWorkflow({
     type: 'order',
     version: '1',
+    types: { events: {} as { type: 'SHIPPED' } },
     actors: { pack: activity(async () => {}) },
     *run({ pack, all, receive }) {
       yield* all([step('charge', () => {}), step('toString', () => {})])

@@ -66,6 +66,7 @@ for (const once of [false, true])
     const order = defineWorkflow({
       type: 'order',
       version: '1',
+      types: { events: {} as { type: 'PING' } },
       *run() {
         yield* undo(() => act('release'))
         try {

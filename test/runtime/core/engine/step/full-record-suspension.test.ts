@@ -14,6 +14,7 @@ async function fullImport(shape: (typeof SHAPES)[number]) {
   const job = defineWorkflow({
     type: 'import',
     version: '1',
+    types: { events: {} as { type: 'CONFIRM' } },
     actors: { read, readEach: each(read, { concurrency: 2 }) },
     *run({ read, readEach, all, receive }) {
       yield* undo(() => step('rollBack', () => void done.push('rollBack')))
@@ -38,6 +39,8 @@ for (const shape of SHAPES) {
       .send({ type: 'CONFIRM' })
       .catch(error => assert.deepEqual([shape, error.code], ['all', 'Unavailable']))
     await rt.crash()
+    const why = await rt.engine.service.api.why({ address: actor.id })
+    assert.match(why!.sentence, /until limits.recordBytesMax is raised/)
     await assert.rejects(actor.retry(), /RecordFull.*raise limits.recordBytesMax/)
     Object.assign(rt.engine.service.limits, { recordBytesMax: 2 * BYTES_MAX })
     await rt.crash()
