@@ -7,6 +7,7 @@ test('the six promises hold through each correction, beside a run whose record i
   const program = (['saga', 'fill', 'pay'] as const).map(kind => ({ kind, name: `a.${kind}`, body: [] }))
   const rows = [
     'start',
+    'send',
     'latePatch',
     'missingInput',
     'returnedGenerator',
