@@ -44,12 +44,13 @@ export async function overflow(
   await until(async () => (await queued()) === count || undefined)
 
   if (fate === 'retried') refusedTallies.add(key)
-  if (fate === 'erased') await despiteMoves(() => handle().erase())
+  // Requests are repeated, since shards move back after a member's failure.
+  if (fate === 'erased') await until(() => handle().erase())
   else await (fate === 'canceled' ? handle().cancel('a test') : handle().send({ type: 'OPEN' }))
   if (fate === 'retried') {
     await until(async () => Object(await handle().getSnapshot()).status === 'error' || undefined)
     refusedTallies.delete(key)
-    await despiteMoves(() => handle().retry({ resume: true }))
+    await until(() => handle().retry({ resume: true }))
   }
   await until(async () => (await queued()) === 0 || undefined)
   const kept = { opened: 6 + count, retried: 6 + count, canceled: 6, erased: NAMES.length }[fate]
@@ -63,14 +64,4 @@ export async function overflow(
   expect(fate === 'erased' ? 6 : 1, 'the dead letters', dead.sort(), NAMES.slice(kept).sort())
   await stream.streams.purge('ORDERS', { filter: `orders.${key}` })
   return `${address} has ${count} queued notes, and is ${fate}`
-}
-
-/** After a member's failure, shards move back to its successor. */
-function despiteMoves(request: () => Promise<unknown>): Promise<boolean> {
-  return until(() =>
-    request().then(
-      () => true,
-      error => (error.retryable ? undefined : Promise.reject(error)),
-    ),
-  )
 }
