@@ -20,6 +20,7 @@ type LimiterDeps = Pick<ShardOptions, 'journal' | 'clock' | 'limits' | 'logger' 
 
 /** Stored letters read in one turn. Each may have the size of a payload. */
 const READ_LETTERS = 32
+const SKIPPED_LETTERS = 256
 /** Letters are counted for this long before they are logged together. */
 const LOG_EVERY_MS = 10_000
 /** Shortest interval between two checks whether an actor still waits for a letter. */
@@ -185,22 +186,28 @@ export class DeadLetterLimiter implements Extension {
     for (let read = 0; read < READ_LETTERS; read++) {
       const [letter] = journal.deadLetters(this.#lastExpired, 1)
       if (letter === undefined) return Number.POSITIVE_INFINITY
-      // A command that waits for its actor's code has limits of its own.
-      if (letter.heldFor === undefined) {
-        const expiresAt = this.#ages.expiresAt(letter)
-        if (expiresAt > now) return expiresAt
-        if (this.#host.waiting.internal >= BUSY_COMMANDS) return now + BUSY_MS
-        this.#untrack(letter.id)
-        if (!this.#ages.isAwaited(letter.command)) this.#drop(letter, 'deadLetterAgeMsMax')
-        else
-          this.#recheckAt = Math.min(
-            this.#recheckAt,
-            now + Math.max(limits.deadLetterAgeMsMax, RECHECK_MS_MIN),
-          )
+      if (letter.heldFor !== undefined) {
+        this.#skipHeld()
+        break
       }
+      const expiresAt = this.#ages.expiresAt(letter)
+      if (expiresAt > now) return expiresAt
+      if (this.#host.waiting.internal >= BUSY_COMMANDS) return now + BUSY_MS
+      this.#untrack(letter.id)
+      if (!this.#ages.isAwaited(letter.command)) this.#drop(letter, 'deadLetterAgeMsMax')
+      else
+        this.#recheckAt = Math.min(this.#recheckAt, now + Math.max(limits.deadLetterAgeMsMax, RECHECK_MS_MIN))
       this.#lastExpired = letter.id
     }
     return now
+  }
+
+  /** Commands that wait for code or for room have limits of their own. They come in thousands, so they are read in pages. */
+  #skipHeld(): void {
+    for (const { id, heldFor } of this.#deps.journal.deadLetters(this.#lastExpired, SKIPPED_LETTERS)) {
+      if (heldFor === undefined) return
+      this.#lastExpired = id
+    }
   }
 
   #untrack(id: string): void {

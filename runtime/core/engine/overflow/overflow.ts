@@ -136,7 +136,7 @@ export class Overflow implements Extension {
     if (!this.letters.has(original)) {
       if (this.#limitError(command.target))
         return queue !== undefined && this.#spill(original, delivery, queue, open)
-      const rank = delivery ? 0 : (queue?.frontRank ?? (queue?.events[0]!.rank ?? 0) - 1)
+      const rank = delivery ? 0 : (queue?.frontRank ?? (queue?.events[0]?.rank ?? 0) - 1)
       const storedAt = (delivery ? undefined : open.storedAt) ?? storedTimeOf(command, delivery, open)
       const heldFor = { storedAt, rank }
       const added = this.letters.add(original, heldFor)
