@@ -729,7 +729,7 @@ test('a snapshot or a daemon that hangs is restarted, each time after twice as l
   const limits = { ...LIMITS, replicaOpenMsMax: 1_000, replicaUploadMsMax: 2_000 }
   const runtime = await fixture.start('data', { ...options, limits, logger: { warn: log, error: log } })
   await uploadOf(runtime)
-  process.kill(pid(), 'SIGSTOP')
+  await until(() => process.kill(pid(), 'SIGSTOP'))
   await note(runtime, 'written-while-it-hangs', 'text')
   await until(async () => {
     const file = await download().catch(() => undefined)
