@@ -54,7 +54,7 @@ const EXAMPLE_SCOPE = `${SCOPE}
 import assert from 'node:assert/strict'
 import { createUIMessageStreamResponse, tool } from 'ai'
 import { Decimal } from 'decimal.js'
-import { calls, defineClass, NonRetryableError, queryJournal, sleep, step, undo } from 'perdure'
+import { calls, defineClass, NonRetryableError, queryJournal, saga, sleep, step, undo } from 'perdure'
 import { chatMessages, chatResponse, chatStream, defineAgent, eventTools, toolScope } from 'perdure/agents'
 import { createClient } from 'perdure/client'
 import { streamSource } from 'perdure/nats'

@@ -126,6 +126,15 @@ export function* follow(
     }
   }
 
+  function inSaga(node: Node, mayReceive: boolean): Step<Receipts> {
+    return followSaga(node, () => inTurn(node.body, mayReceive), steps, outside, settings)
+  }
+
+  function* inChildren(nodes: readonly Node[]): Step<Receipts> {
+    const results = yield* steps.children(nodes.map(node => ({ program: [node] })))
+    return Object.assign({}, ...results.map(fulfilled))
+  }
+
   /** Returns the receipts that are not in the context yet, if there are any. */
   function* one(node: Node, mayReceive: boolean): Step<unknown> {
     const { kind, name, body } = node
@@ -141,13 +150,7 @@ export function* follow(
       case 'saga':
       case 'givenUp':
       case 'tooLate':
-        return yield* followSaga(
-          node,
-          () => inTurn(body, mayReceive && kind !== 'tooLate'),
-          steps,
-          outside,
-          settings,
-        )
+        return yield* inSaga(node, mayReceive && kind !== 'tooLate')
       case 'file':
         return { [name]: yield* steps.file({ step: name, file: file! }) }
       case 'each':
@@ -198,10 +201,7 @@ export function* follow(
       case 'machine':
         return yield* steps[kind]({ program: body })
       case 'children':
-        return Object.assign(
-          {},
-          ...(yield* steps.children(body.map(one => ({ program: [one] })))).map(fulfilled),
-        )
+        return yield* inChildren(body)
       case 'linked':
         return yield* steps.linked({ key: name, input: { program: body } })
     }

@@ -1,4 +1,4 @@
-/** What a saga undoes, and when. The workflow model has the combinations, and shard/retry/sagas.test.ts the retries. */
+/** What a saga undoes, and when. The workflow model has the combinations, and compensations-sagas.test.ts the retries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { saga, sleep, step, undo } from 'perdure'
