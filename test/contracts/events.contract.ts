@@ -14,6 +14,7 @@ import type { DeadLetterView } from '../../actors/contract/views.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import { type Client, type ConsumerGroup, connect, createRuntime, type Runtime } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
+import { DEPRECATED_NAMES } from '../support/names.js'
 import { type News, newsroom, publish } from '../support/newsroom.js'
 import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
@@ -163,7 +164,12 @@ function delivery(w: Fixture): void {
   })
 
   test('a group name is bound to one event filter until the group is removed', async () => {
-    await assert.rejects(w.client.consumerGroup('readers', newsroom), { code: 'IdConflict' })
+    const conflict = { code: 'IdConflict' }
+    await assert.rejects(w.client.consumerGroup('readers', newsroom, { events: ['rumour'] }), conflict)
+    // Only the deprecated names also refuse a wider filter.
+    const older = DEPRECATED_NAMES.defineMachine({ machine: newsroom.machine, version: '1' })
+    await using client = await connect({ ...common, ...w.place, actors: [older] })
+    await assert.rejects(client.consumerGroup('readers', older), conflict)
     const consumer = (await w.readers(w.runtime)).consume(() => {})
     await w.group.remove()
     const next = await w.client.consumerGroup('readers', newsroom)
