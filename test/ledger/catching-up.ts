@@ -22,7 +22,7 @@ export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): 
   await handle(erased).erase()
   await until(async () => Object(await handle(retried).getSnapshot()).status === 'error' || undefined)
   unbookable.delete(retried)
-  await handle(retried).retry()
+  await handle(retried).retry({ resume: true })
   for (const key of [paid, retried]) {
     const payments = await host.awaited(handle(key).output())
     if (payments !== 2)

@@ -38,3 +38,13 @@ for (const [name, setup] of Object.entries({
     if (result.findings.length > 0) assert.fail(report(plan, result))
     assert.equal(result.lines.filter(line => line.includes('queued notes')).length, QUEUE_FATES.length)
   })
+
+test('catching up keeps the promises under the deprecated names, with small limits', async t => {
+  const { url: servers } = await serverFor(t)
+  const drawn = drawPlan(1, 'directory')
+  const moves = [0, 1].map((choice): Move => ({ ...drawn.moves[0]!, row: 'catchesUp', choice }))
+  const plan = { ...drawn, hasNewNames: false, limits: { activeActorsMax: 1 }, moves }
+  const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
+  if (result.findings.length > 0) assert.fail(report(plan, result))
+  assert.match(result.lines.join(), /deadlines pass/)
+})
