@@ -100,13 +100,13 @@ test('messages inherit the time of their cause, also in the journal', async t =>
 test('new short timers and schedules are on time, and the others fire at the bound', async t => {
   const job = defineWorkflow({
     type: 'job',
-    *run({ sleep }) {
-      yield* sleep(1)
+    *run({ sleep }, { ms }: { ms: number }) {
+      yield* sleep(ms)
     },
   })
   const { rt, bidsOf, logged } = await fixture(t, [job])
   await rt.actor(auction, 'old').start(1_000)
-  await rt.schedule('tick', { cron: '* * * * *', start: job })
+  await rt.schedule('tick', { cron: '* * * * *', start: job, input: { ms: 1 } })
   await rt.crash()
   await rt.actor(auction, 'short').start(59_999)
   await rt.actor(auction, 'long').start(60_000)
