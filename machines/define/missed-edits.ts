@@ -2,10 +2,9 @@
 
 import type { PlainRecord } from '../../actors/model/record.js'
 import { isReservedType } from '../common/schemas.js'
+import { alwaysNote, pathOf, stateName } from '../statechart/interpreter/state-work.js'
 import { readStored, storedNodes } from '../statechart/interpreter/stored-state.js'
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../statechart/interpreter/types.js'
-import { pathOf } from '../statechart/migration/pairing.js'
-import { alwaysNote, stateName } from '../statechart/migration/work-marks.js'
 import type { OutlinedCode } from './outlined-code.js'
 
 type Nodes = readonly AnyStateNode[]

@@ -1,7 +1,7 @@
 /** Finds the `after` or `invoke` of a changed machine that takes the place of one in the old machine. */
 
 import type { Timer } from '../../../actors/model/record.js'
-import type { WorkMark } from '../../../actors/model/work-mark.js'
+import { pathOf, type StateWork } from '../interpreter/state-work.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 
 export interface Pairs<Item> {
@@ -25,25 +25,6 @@ export function pair<Item>(
   return { successors, added }
 }
 
-export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>
-
-export interface Invoke extends StateWork {
-  /** Otherwise its id is its position in the state. */
-  readonly hasOwnId: boolean
-}
-
-/** Inline logic is named by its index in the state, which another invoke may take. So its id, or else the number of invokes, must stay too. */
-export function invokesOf(nodes: readonly AnyStateNode[]): Invoke[] {
-  return nodes.flatMap(node =>
-    node.invoke.map(({ id, src }, index) => {
-      const hasOwnId = id !== `${index}.${node.id}`
-      const isInline = String(src).startsWith('xstate.invoke.')
-      const name = isInline ? `${src} ${hasOwnId ? id : node.invoke.length}` : String(src)
-      return { id, state: pathOf(node), name, hasOwnId }
-    }),
-  )
-}
-
 export interface Delay extends StateWork {
   /** The id of its timer, and the type of its event. */
   readonly id: string
@@ -56,11 +37,6 @@ export interface Delay extends StateWork {
   readonly targets: string
   /** The names of its actions. */
   readonly actions: string
-}
-
-/** Identifies a state across edits. Its id does not, since that changes with the `id` of the state or the machine. */
-export function pathOf({ path }: AnyStateNode): string {
-  return JSON.stringify(path)
 }
 
 /** The delays of these states. A delay with several guarded transitions is one timer. */

@@ -11,21 +11,13 @@ import type { ActorLogic, Effect, Step, StepContext } from '../../../actors/mode
 import { childInstance, type PlainRecord } from '../../../actors/model/record.js'
 import type { WorkMark } from '../../../actors/model/work-mark.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
+import { markOf, type StateWork, stateName } from '../interpreter/state-work.js'
 import { readStored, storedNodes } from '../interpreter/stored-state.js'
-import type { AnyStateNode, OpenSnapshot } from '../interpreter/types.js'
 import { machineOf } from '../machine-of.js'
-import { delaysOf, invokesOf, type Pairs, pathOf, type StateWork } from './pairing.js'
+import { delaysOf, type Pairs } from './pairing.js'
 
 /** XState takes only eventless transitions for this event, and no wildcard. */
 export const INIT = { type: 'xstate.init' }
-
-export function stateName(path: string): string {
-  return path === '[]' ? 'the machine' : `the state '${JSON.parse(path).join('.')}'`
-}
-
-function markOf(kind: WorkMark['kind'], { id, state, name }: StateWork): WorkMark {
-  return { kind, id, state, name, status: 'unbegun' }
-}
 
 /** The marks of one kind of work after an edit. @param isAmbiguous whether the added work may be the true successor of the old one */
 export function editedMarks<Work extends StateWork>(
@@ -58,25 +50,6 @@ export function editedMarks<Work extends StateWork>(
       (work): WorkMark => ({ ...markOf(kind, work), status: mayHaveRun(work) ? 'unclear' : 'unbegun' }),
     ),
   ]
-}
-
-/** An `invoke` that has ended is among the children of a snapshot. */
-export function missedAtImport({
-  status,
-  _nodes,
-  children,
-}: OpenSnapshot): Pick<Step<unknown>, 'marks' | 'logs'> {
-  const nodes = status === 'active' ? _nodes : []
-  const unbegun = invokesOf(nodes).filter(({ id }) => !Object.hasOwn(children, id))
-  const transient = nodes.filter(node => node.always?.some(({ guard, target }) => !guard && target))
-  return {
-    marks: unbegun.map(invoke => markOf('invoke', invoke)),
-    logs: transient.map(node => ({ level: 'warn', fields: {}, message: alwaysNote(node), isOnce: 'type' })),
-  }
-}
-
-export function alwaysNote(node: AnyStateNode): string {
-  return `an 'always' of ${stateName(pathOf(node))} is taken only after the next event, or at 'upgrade' with 'begin'`
 }
 
 /** Whether two paths are the same state, or one is within the other. */

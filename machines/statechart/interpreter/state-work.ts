@@ -1,0 +1,56 @@
+/** Names states and their invokes so that they can be recognized after an edit, and finds those that an import leaves waiting. */
+
+import type { Step } from '../../../actors/model/logic.js'
+import type { WorkMark } from '../../../actors/model/work-mark.js'
+import type { AnyStateNode, OpenSnapshot } from './types.js'
+
+export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>
+
+export interface Invoke extends StateWork {
+  /** Otherwise its id is its position in the state. */
+  readonly hasOwnId: boolean
+}
+
+/** Inline logic is named by its index in the state, which another invoke may take. So its id, or else the number of invokes, must stay too. */
+export function invokesOf(nodes: readonly AnyStateNode[]): Invoke[] {
+  return nodes.flatMap(node =>
+    node.invoke.map(({ id, src }, index) => {
+      const hasOwnId = id !== `${index}.${node.id}`
+      const isInline = String(src).startsWith('xstate.invoke.')
+      const name = isInline ? `${src} ${hasOwnId ? id : node.invoke.length}` : String(src)
+      return { id, state: pathOf(node), name, hasOwnId }
+    }),
+  )
+}
+
+/** Identifies a state across edits. Its id does not, since that changes with the `id` of the state or the machine. */
+export function pathOf({ path }: AnyStateNode): string {
+  return JSON.stringify(path)
+}
+
+export function stateName(path: string): string {
+  return path === '[]' ? 'the machine' : `the state '${JSON.parse(path).join('.')}'`
+}
+
+export function markOf(kind: WorkMark['kind'], { id, state, name }: StateWork): WorkMark {
+  return { kind, id, state, name, status: 'unbegun' }
+}
+
+/** An `invoke` that has ended is among the children of a snapshot. */
+export function missedAtImport({
+  status,
+  _nodes,
+  children,
+}: OpenSnapshot): Pick<Step<unknown>, 'marks' | 'logs'> {
+  const nodes = status === 'active' ? _nodes : []
+  const unbegun = invokesOf(nodes).filter(({ id }) => !Object.hasOwn(children, id))
+  const transient = nodes.filter(node => node.always?.some(({ guard, target }) => !guard && target))
+  return {
+    marks: unbegun.map(invoke => markOf('invoke', invoke)),
+    logs: transient.map(node => ({ level: 'warn', fields: {}, message: alwaysNote(node), isOnce: 'type' })),
+  }
+}
+
+export function alwaysNote(node: AnyStateNode): string {
+  return `an 'always' of ${stateName(pathOf(node))} is taken only after the next event, or at 'upgrade' with 'begin'`
+}
