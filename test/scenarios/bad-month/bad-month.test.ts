@@ -1,13 +1,13 @@
 /** A month of outages, faulty deploys, cancellations, repeated webhooks and killed processes, which no operator attends. */
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect } from 'perdure'
 import { startNatsServer } from 'perdure/testing'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { memberLimits, testLimits } from '../../support/timeouts.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 import { type Build, visitor } from './checkout.js'
+import { processesOf } from './fleet.js'
 import { CANCEL_POINTS, type Order, readOrders } from './orders.js'
 import { checkout, Shop } from './shop.js'
 
@@ -116,14 +116,7 @@ async function assertSettled({ client }: Shop, order: Order): Promise<boolean> {
 async function badMonth(t: TestContext, servers?: string): Promise<void> {
   const { title, orders } = await readOrders()
   const { path, remove } = temporaryDirectory()
-  // The date of the server does not move.
-  const limits = { ...memberLimits, clockSkewMsMax: 10_000 * DAY }
-  const shop = new Shop(
-    orders,
-    servers === undefined
-      ? [{ path }]
-      : ['a', 'b'].map(name => ({ path: join(path, name), limits, cluster: { servers, shards: 4 } })),
-  )
+  const shop = new Shop(orders, processesOf(path, servers))
   try {
     await shop.fleet.deploy('good')
     const place = servers === undefined ? { path } : { servers }

@@ -1,9 +1,9 @@
 /** The checkout as a new user writes it, with no option of retries or timeouts, and two faulty builds of it. */
-import { defineMachine, defineWorkflow, NonRetryableError, step, undo } from 'perdure'
+import { defineMachine, defineWorkflow, NonRetryableError, saga, step, undo } from 'perdure'
 import { createMachine } from 'xstate'
 import { z } from 'zod'
 
-export type Build = 'good' | 'typeError' | 'changedStep'
+export type Build = 'good' | 'typeError' | 'changedStep' | 'saga'
 
 export interface Call {
   readonly name: 'reserve' | 'screen' | 'charge' | 'refund' | 'release'
@@ -40,6 +40,35 @@ export function checkoutOf(build: Build, provider: Provider) {
       if (!shipped) throw new Error('it was never shipped')
       const parcel: { tracking: string } = build === 'typeError' ? Object(shipped).parcel : shipped
       return { receipt, tracking: parcel.tracking.trim() }
+    },
+  })
+}
+
+/** The build `saga`: it knows that the gateway forgets keys, but not that it throws a decline as an ordinary error. */
+export function sagaCheckoutOf(provider: Provider) {
+  const keyed = { retry: { pauseAfterMs: '23h' } } as const
+  return defineWorkflow({
+    type: 'checkout',
+    version: '1',
+    input: z.object({ cents: z.number() }),
+    events: { SHIPPED: z.object({ tracking: z.string() }) },
+    *run({ key: order, receive }, { cents }) {
+      const request = (name: Call['name'], options = {}) =>
+        step(name, ({ idempotencyKey: key }) => provider({ name, order, key, cents }), options)
+      try {
+        return yield* saga(function* () {
+          yield* undo(() => request('release'))
+          yield* request('reserve')
+          yield* undo(() => request('refund', keyed))
+          const receipt = yield* request('charge', keyed)
+          if (!(yield* receive('SHIPPED', { timeoutMs: '14d' })))
+            throw new NonRetryableError('it was never shipped')
+          return receipt
+        })
+      } catch (error) {
+        if (error instanceof NonRetryableError) return 'given up'
+        throw error
+      }
     },
   })
 }

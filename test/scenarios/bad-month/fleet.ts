@@ -1,6 +1,8 @@
 /** The processes of the shop: one embedded runtime, or the members of a cluster. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { ChildProgram } from '../../support/child-program.js'
+import { memberLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 import type { Build, Call } from './checkout.js'
 import type { Response, Setting, ToChild } from './shop-child.js'
@@ -15,11 +17,19 @@ export interface Caller {
 
 type Serve = (call: Call, caller: Caller) => Promise<Response>
 
+/** The options of an embedded runtime, or with `servers` of two members. */
+export function processesOf(path: string, servers: string | undefined): Setting['options'][] {
+  if (servers === undefined) return [{ path }]
+  // The date of the server does not move.
+  const limits = { ...memberLimits, clockSkewMsMax: 10_000 * 86_400_000 }
+  return ['a', 'b'].map(name => ({ path: join(path, name), limits, cluster: { servers, shards: 4 } }))
+}
+
 export class Fleet {
   /** The time that has passed since the month began. */
   aheadMs = 0
   #build: Build = 'good'
-  readonly #processes: { child: ChildProgram; aheadMs?: number }[] = []
+  readonly #processes: { child: ChildProgram; aheadMs?: number; metrics?: string }[] = []
   readonly #options: readonly Setting['options'][]
   readonly #serve: Serve
 
@@ -41,6 +51,16 @@ export class Fleet {
     for (const index of this.#options.keys()) await this.#hasDate(index)
   }
 
+  /** The metrics of all processes, as Prometheus reads them. */
+  async metrics(): Promise<string> {
+    const pages = this.#processes.map(running => {
+      running.metrics = undefined
+      tell(running.child, { scrape: true })
+      return until(() => running.metrics)
+    })
+    return (await Promise.all(pages)).join('\n')
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.#processes.map(({ child }) => child.end()))
   }
@@ -57,8 +77,9 @@ export class Fleet {
     // A response may be written to a process that has been killed.
     child.process.stdin!.on('error', () => {})
     child.output.on('line', async line => {
-      const { id, call, aheadMs } = JSON.parse(line)
-      if (call === undefined) started.aheadMs = aheadMs
+      const { id, call, aheadMs, metrics } = JSON.parse(line)
+      if (metrics !== undefined) started.metrics = metrics
+      else if (call === undefined) started.aheadMs = aheadMs
       else tell(child, { id, ...(await this.#serve(call, caller)) })
     })
     await this.#hasDate(index)

@@ -7,7 +7,7 @@
 import { createInterface } from 'node:readline'
 import { createRuntime, type RuntimeOptions } from 'perdure'
 import { engineClock, SystemClock } from '../../../runtime/core/util/system-clock.js'
-import { type Build, checkoutOf, visitor } from './checkout.js'
+import { type Build, checkoutOf, type Provider, sagaCheckoutOf, visitor } from './checkout.js'
 
 export interface Setting {
   readonly build: Build
@@ -16,7 +16,7 @@ export interface Setting {
 }
 
 export type Response = { receipt?: string | undefined; error?: string }
-export type ToChild = { aheadMs: number } | ({ id: number } & Response)
+export type ToChild = { aheadMs: number } | { scrape: true } | ({ id: number } & Response)
 
 const setting: Setting = JSON.parse(process.argv[2]!)
 let { aheadMs } = setting
@@ -33,18 +33,20 @@ const callers: ((response: Response) => void)[] = []
 createInterface({ input: process.stdin }).on('line', line => {
   const message: ToChild = JSON.parse(line)
   if ('id' in message) return callers[message.id]!(message)
+  if ('scrape' in message) return void runtime.metrics().then(metrics => print({ metrics }))
   aheadMs = message.aheadMs
   print({ aheadMs })
 })
 
-const checkout = checkoutOf(setting.build, async call => {
+const provider: Provider = async call => {
   const { receipt, error } = await new Promise<Response>(resolve =>
     print({ id: callers.push(resolve) - 1, call }),
   )
   // The class that `fetch` throws in an outage, which must not be taken for a bug.
   if (error !== undefined) throw new TypeError(error)
   return receipt
-})
+}
+const checkout = setting.build === 'saga' ? sagaCheckoutOf(provider) : checkoutOf(setting.build, provider)
 
 const logger = { warn() {}, error() {} }
 const options = { ...setting.options, [engineClock]: new ShiftedClock() }

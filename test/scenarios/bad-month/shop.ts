@@ -31,7 +31,7 @@ export class Shop {
    */
   async pass(ms: number, orderCount: number, killsAt?: Call['name']): Promise<void> {
     await this.fleet.advance(ms)
-    await Promise.all(VISITORS.map(key => delivered(() => this.client.actor(visitor, key).start(undefined))))
+    await wakeShards(this.client)
     this.#killsAt = killsAt
     const earlier = [...this.#placed.values()]
     const added = this.#future.splice(0, orderCount)
@@ -99,6 +99,10 @@ export class Shop {
       ? { error: 'fetch failed' }
       : { receipt: order.isDeclined ? undefined : `receipt-${order.id}` }
   }
+}
+
+export async function wakeShards(client: Client): Promise<void> {
+  await Promise.all(VISITORS.map(key => delivered(() => client.actor(visitor, key).start(undefined))))
 }
 
 /** The only error that a sender may get is that the order has ended. */
