@@ -34,6 +34,7 @@ test('the operations of those seeds took effect', async () => {
     [/pauses; .*crashes.* resumes/, 'pause'],
     [/cancels .*: done/, 'cancel'],
     [/moves in from XState/, 'movesIn'],
+    [/records a late event/, 'lateEvent'],
     [/erases .*: done/, 'erase'],
     [/a batch sends .* [1-9] applied/, 'sendToAll'],
     [/a deploy of a changed .*: accepted/, 'changedList'],

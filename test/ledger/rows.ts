@@ -12,6 +12,7 @@ import { catchUp } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
+import { sendLate } from './late-events.js'
 import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
@@ -566,6 +567,13 @@ const movesIn: Row = {
     moveIn(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const lateEvent: Row = {
+  weight: 1,
+  needsNewNames: true,
+  run: (scene, draw) =>
+    sendLate(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
+}
+
 const beginsWork: Row = {
   weight: 1.5,
   needsNewNames: true,
@@ -614,6 +622,7 @@ const table = {
   ...machine,
   redaction,
   movesIn,
+  lateEvent,
   queuedEvents,
   catchesUp,
   beginsWork,

@@ -115,7 +115,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       tally: tallyOf(asWorkflow, after('tally')),
       payroll: payroll(outside.bank, settings, after('payroll')),
-      voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine }),
+      voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),
       account: asMachine({

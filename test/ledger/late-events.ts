@@ -1,0 +1,20 @@
+/** With `unhandled: 'record'`, an event for an actor that is done is stored once, whatever happens before its repetition. */
+import type { Scene } from './scene.js'
+
+export async function sendLate(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
+  const { host, findings } = scene
+  const key = scene.newId('voucher')
+  const handle = () => host.client.actor(host.definitions.voucher, key)
+  const block = () => host.awaited(handle().ask({ type: 'BLOCK' }, { id: 'late' }))
+  await host.awaited(handle().start(undefined))
+  const ended = await host.awaited(handle().ask({ type: 'REDEEM' }))
+  const { handled } = await block()
+  await meanwhile()
+  const { duplicate } = await block()
+  const { seq, status } = Object(await host.awaited(handle().getSnapshot()))
+  if (handled || !duplicate || status !== 'done' || seq !== ended.snapshot.seq + 1)
+    findings.push(
+      `promise 1: a late event has left ${key} with ${JSON.stringify({ handled, duplicate, status, seq })}`,
+    )
+  return `voucher/${key} records a late event`
+}
