@@ -146,10 +146,13 @@ export function promiseSource(logic: object): ActivitySource | undefined {
 }
 
 /** Stands for `self` and `system`, which do not exist in an activity: any use throws an error that says so. */
-const absent = new Proxy({} as Services, {
-  get(_, property) {
-    throw new Error(
-      `an activity has no 'self' or 'system' ('${String(property)}' was read): return a result, or emit`,
-    )
+const absent = new Proxy(
+  {},
+  {
+    get(_, property) {
+      throw new Error(
+        `an activity has no 'self' or 'system' ('${String(property)}' was read): return a result, or emit`,
+      )
+    },
   },
-})
+)
