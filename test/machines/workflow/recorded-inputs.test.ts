@@ -52,9 +52,7 @@ for (const names of BOTH_NAMES)
       await using runtime = await deploy(changed)
       await assert.rejects(runtime.actor(changed, 'may').ask(NEXT), {
         code: names.isDeprecated ? 'StepFailed' : 'Unavailable',
-        message: names.isDeprecated
-          ? /step 'pay' another input.*patched.*changedInput: 'warn'.*variables then take the new value/
-          : /step 'pay' another input.*patched/,
+        message: /step 'pay' another input.*patched.*changedInput: 'warn'.*variables then take the new value/,
       })
     }
     await using runtime = await deploy(first)
