@@ -3,5 +3,7 @@ import { Outside } from '../outside.js'
 import { definitions } from './definitions.js'
 
 const { code, settings } = JSON.parse(process.env.LEDGER_CODE!)
+const all = definitions(new Outside(), code, settings)
 
-export const { order, job, teller, wallet, shipment, account } = definitions(new Outside(), code, settings)
+export const { order, job, teller, wallet, shipment, account } = all
+export const { errand, charge, tally, voucher, invoice, parcel, payroll } = all
