@@ -140,6 +140,7 @@ function withPatternsOfExample(group: ProblemView): ProblemView {
 const PAYLOADS: Names = new Set([
   'input',
   'output',
+  'result',
   'argument',
   'details',
   'heartbeat',
