@@ -3,7 +3,7 @@
  * or a stopped process may have delayed the attempt for days.
  *
  * The start of an attempt is usually not recorded, so the age of a key counts from the start of its invocation. Where that would be
- * wrong, the operation `useKey` or a claim stores the time in the task.
+ * wrong, the operation `useKey`, `claim` or `recover` stores the time in the task.
  *
  * Invariant: in doubt a key counts as older than it is.
  */

@@ -6,6 +6,7 @@ import { setup } from 'xstate'
 import type { LimitOptions } from '../../../../../actors/limits/limits.js'
 import { behavior } from '../../../../../actors/model/definition.js'
 import { stuckCounts } from '../../../../../runtime/api/verbs/system/stuck-counts.js'
+import { redactingApi } from '../../../../../runtime/core/views/redaction.js'
 import {
   type ActivityOptions,
   type ActorErrorReport,
@@ -248,6 +249,23 @@ suite('pauseAfterMs', () => {
       await rt.advance(1)
       assert.deepEqual([bank.keys.length, await states()], [index + 1, 'paused'])
     }
+  })
+
+  test('keeps the age of a first attempt from before an orderly stop across a later crash', async t => {
+    const bank = new Bank()
+    const { rt, actor, states } = running(t, payout(bank, KEYED))
+    // A paused runtime loses no attempt, like one that has stopped in order.
+    await rt.pause()
+    await actor.start(undefined)
+    await rt.advance(1)
+    await crashFor(rt, 2 * HOUR_MS)
+    await rt.resume()
+    await rt.advance(1)
+    assert.deepEqual([await states(), (await actor.pending())[0]?.attempt], ['paused', 1])
+    await rt.crash()
+    await actor.settle('pay', { as: 'sameKey', reason })
+    await rt.advance('3h')
+    assert.deepEqual([bank.keys.length, await states()], [1, 'paused'])
   })
 
   test('does not count the wait before the first attempt', async t => {
@@ -519,6 +537,40 @@ suite('settle', () => {
     const { rt, actor } = await started(t, payout(new Bank()))
     t.mock.getter(rt.engine.shard.host, 'format', () => 7)
     await assert.rejects(actor.settle('pay', DONE), { code: 'Unavailable', message: /until all members/ })
+  })
+
+  test('has its result redacted like that of an attempt', async t => {
+    const { api, actor } = await started(t, payout(new Bank()))
+    await actor.settle('pay', { ...DONE, result: { id: 'r-1', iban: 'a secret' } })
+    const redacting = redactingApi(api, new Set(['iban']))
+    for (const verb of ['history', 'timeline'] as const) {
+      const shown = JSON.stringify(await redacting[verb]({ address: actor.id }))
+      assert.match(shown, /iban/)
+      assert.doesNotMatch(shown, /a secret/)
+    }
+  })
+
+  test('keeps an each within its concurrency when a quarantine holds several outcomes', async t => {
+    const bank = new Bank()
+    const { rt, actor, states } = await started(
+      t,
+      defineWorkflow({
+        type: 'payout',
+        version: '1',
+        actors: { pay: each(activity(bank.pay), { concurrency: 2 }) },
+        *run({ pay }) {
+          return (yield* pay(Array.from({ length: 80 }, (_, index) => index))).length
+        },
+      }),
+    )
+    await actor.quarantine(reason)
+    for (const item of [0, 1, 2, 5, 79]) await actor.settle('pay', { ...DONE, item })
+    await actor.release()
+    await rt.advance(1)
+    assert.match(await states(), /^waiting waiting( queued)+$/)
+    bank.recover()
+    await rt.advance('10m')
+    assert.deepEqual([await actor.output(), new Set(bank.keys).size], [80, 77])
   })
 
   test('says what is wrong with a request', async t => {
