@@ -59,7 +59,7 @@ function limitsObject(): { source: Source; object: SyntaxNode } {
 }
 
 function amountOf(name: string, value: number): string {
-  if (value === NO_LIMIT) return 'none'
+  if (value >= NO_LIMIT) return 'none'
   const units = /Bytes/.test(name) ? BYTES : /Ms(Max)?$/.test(name) ? TIMES : []
   const [size, unit] = units.find(([size]) => value % size === 0) ?? [1, '']
   return `${(value / size).toLocaleString('en-US')}${unit}`
