@@ -32,12 +32,8 @@ for (const source of ['an embedded runtime', 'a cluster'])
     await first.actor(person, 'again').erase()
     await first.consumerGroup('readers', person)
     for (const key of ['secret-ann', 'secret-listed', 'again', 'bob']) await note(key, `${key} says`)
-    await makeDeadLetter(
-      first,
-      'person/secret-ann',
-      { type: 'FAIL', text: 'secret-letter' },
-      cluster?.servers,
-    )
+    const failing = { type: 'FAIL', text: 'secret-letter' }
+    await makeDeadLetter(first, 'person/secret-ann', failing, cluster?.servers)
     for (const [key, text] of [
       ['v', 'secret-deed'],
       ['v', 'shared'],
