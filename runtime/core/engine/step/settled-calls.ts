@@ -1,6 +1,6 @@
 /**
  * The steps that pause a call and settle it. Both are operations, so a replay needs neither the clock nor the options that led to them.
- * commit/settlements.ts decides whether a settlement is accepted.
+ * dispatch/settlements.ts decides whether a settlement is accepted.
  *
  * `done` and `failed` become an ordinary result, which is stepped next, or held during a quarantine. Until then the task is parked.
  */

@@ -4,9 +4,9 @@ import { isBuiltIn, typeOf } from '../../../../actors/model/address.js'
 import type { Command } from '../../../../actors/model/command.js'
 import { dueAtOf, invocationIn, taskAt } from '../../../../actors/model/record.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
-import type { Steps } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
-import { dueTimers } from './due-actors.js'
+import { dueTimers } from '../inbox/due-actors.js'
+import type { Steps } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
 
 /** The time of a command that was accepted while no timer waited. No timer that is still set was due before it. */
 export const BEFORE_TIMERS = 0

@@ -11,10 +11,10 @@ import type { Command } from '../../../../actors/model/command.js'
 import type { Commit } from '../../../../actors/model/commit.js'
 import type { ActorRecord, Timer } from '../../../../actors/model/record.js'
 import { type Delivery, type InputState, NORMAL_LAG_MS } from '../../../../actors/ports/inbox.js'
-import type { Extension, Host } from '../commit/extension.js'
-import type { OpenCommit } from '../commit/open-commit.js'
+import { PunctualTimers } from '../inbox/punctual-timers.js'
 import type { ShardOptions } from '../ports/shard-options.js'
-import { PunctualTimers } from './punctual-timers.js'
+import type { Extension, Host } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
 import { storedTimeOf } from './stored-time.js'
 
 const CHECK_MS = 1_000

@@ -11,7 +11,9 @@ import type { Command, InvocationToken, OperationOf } from '../../../../actors/m
 import { type ActorRecord, type Invocation, invocationIn, taskAt } from '../../../../actors/model/record.js'
 import type { Delivery } from '../../../../actors/ports/inbox.js'
 import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
-import type { ActivityRunner } from '../dispatch/activity-runner.js'
+import type { Extension, Steps } from '../commit/extension.js'
+import type { OpenCommit } from '../commit/open-commit.js'
+import { refuse } from '../commit/unapplied.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
@@ -22,9 +24,7 @@ import { activityOf } from '../step/policies.js'
 import { repetition } from '../step/recent-commands.js'
 import { heldFailure } from '../step/settled-calls.js'
 import type { StepDeps } from '../step/step-result.js'
-import type { Extension, Steps } from './extension.js'
-import type { OpenCommit } from './open-commit.js'
-import { refuse } from './unapplied.js'
+import type { ActivityRunner } from './activity-runner.js'
 
 const NAMED_CALLS_MAX = 5
 const RUNNING =
