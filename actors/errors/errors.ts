@@ -431,12 +431,20 @@ export class QuarantinedError extends PerdureError {
   }
 }
 
-/** A bug in the actor's code has suspended it. `details.suspended` holds the error as text. */
+/** The name of the error that suspends a workflow whose record is full. */
+export const RECORD_FULL = 'RecordFull'
+
+/** What ends a suspension by an error of that name. It follows the word "until". */
+export function cureFor(name: string | undefined): string {
+  return name === RECORD_FULL ? 'limits.recordBytesMax is raised' : 'its code is fixed'
+}
+
+/** A bug in the actor's code, or a full record, has suspended it. `details.suspended` holds the error as text. */
 export class SuspendedError extends PerdureError {
   constructor(actorId: string, reason: string) {
     super(
       'Unavailable',
-      `${actorId} is suspended until its code is fixed (${reason}). This request was not kept`,
+      `${actorId} is suspended until ${cureFor(reason.split(':')[0])} (${reason}). This request was not kept`,
       {
         actorId,
         details: { suspended: reason },

@@ -1,6 +1,7 @@
 /** Puts a wait into words. They quote no input or state, which a reader gets from the actor itself. */
 
 import { timeInSentence, type UnservedQueue, type Wait } from '../../../actors/contract/waits.js'
+import { RECORD_FULL } from '../../../actors/errors/errors.js'
 import { plural } from '../util/plural.js'
 
 const NAMES_MAX = 4
@@ -48,6 +49,7 @@ function predicateOf(wait: Wait): string {
     case 'noCode':
       return `waits for the code of ${names[0]}${failure === undefined ? '' : `, since ${failure.message}`}`
     case 'suspended':
+      if (names[0] === RECORD_FULL) return `is suspended by its full record until ${names[1]}`
       return failure === undefined
         ? `is suspended by a bug (${names[0]}) until ${names[1]}`
         : `is suspended until its code is fixed or it is reset, and now fails${withError(failure)}`
