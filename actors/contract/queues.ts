@@ -159,12 +159,20 @@ export const WorkerReport = object(
   {
     token: string,
     type: described(
-      oneOf('done', 'beat', 'release', 'handOff', 'emit'),
+      oneOf('done', 'beat', 'release', 'handOff', 'emit', 'late'),
       '`done` with `output` or `error`; `beat` with `details`; `release` with `lease` returns the attempt to its queue; ' +
-        '`handOff` ends the lease and leaves the attempt to whoever has the token; `emit` sends `event` to listeners.',
+        '`handOff` ends the lease and leaves the attempt to whoever has the token; `emit` sends `event` to listeners; ' +
+        '`late` with `tookMs` says that the work succeeded after its timeout.',
     ),
   },
-  { output: anything, error: ReportedError, details: anything, lease: integer, event: anything },
+  {
+    output: anything,
+    error: ReportedError,
+    details: anything,
+    lease: integer,
+    event: anything,
+    tookMs: number,
+  },
 )
 export type WorkerReport = Described<typeof WorkerReport>
 

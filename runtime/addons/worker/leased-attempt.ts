@@ -9,7 +9,7 @@ import { reportedError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, InvocationToken, Outcome } from '../../../actors/model/command.js'
-import type { Edition } from '../../../actors/model/formats.js'
+import { type Edition, FIRST_FORMAT, FORMAT_OF } from '../../../actors/model/formats.js'
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { Task } from '../../../actors/model/record.js'
 import { joinTrace } from '../../../actors/model/trace-context.js'
@@ -57,6 +57,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
   readonly hooks: ActivityHooks | undefined
   readonly #task: LeasedTask
   readonly #deps: LeaseDeps
+  readonly #beganMs: number
   #unsent: WorkerReport[] = []
   #isSending = false
   #retries = 0
@@ -68,6 +69,7 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
   constructor(task: LeasedTask, source: ActivitySource, deps: LeaseDeps) {
     this.#task = task
     this.#deps = deps
+    this.#beganMs = deps.clock.elapsed()
     this.clock = deps.clock
     this.limits = deps.limits
     this.blobs = deps.blobs
@@ -135,6 +137,14 @@ export class LeasedAttempt implements AttemptDeps, ReportSender {
 
   timedOut(): (() => void) | undefined {
     return this.#task.edition === 2 ? this.#deps.keepSlot() : undefined
+  }
+
+  /** The report is not repeated: if it is lost, the next attempt makes it. */
+  returnedLate(): void {
+    const { token, timeoutMs, format = FIRST_FORMAT } = this.#task
+    const tookMs = this.clock.elapsed() - this.#beganMs
+    if (tookMs >= timeoutMs && format >= FORMAT_OF.longerLeases)
+      this.#deps.reporter.send([{ token, type: 'late', tookMs }], { received() {} })
   }
 
   handedOff(): void {

@@ -154,6 +154,11 @@ async function applyReport(
       await service.submit(command)
       return report.type === 'beat' ? stopRequestFor(report.token, deps.shard()) : {}
     }
+    if (report.type === 'late') {
+      if (!Number.isFinite(report.tookMs)) throw invalid('tookMs', 'a number', report.tookMs)
+      host.queues.returnedLate(token, report.tookMs!)
+      return {}
+    }
     assertLeased(host, token)
     if (report.type === 'emit') host.followers.notifyLive(actor, liveEventOf(report, token, service.limits))
     else {
@@ -184,7 +189,7 @@ function liveEventOf(report: WorkerReport, { actor }: InvocationToken, limits: L
 
 function operationOf({ type, lease }: WorkerReport, token: InvocationToken): Operation {
   if (type === 'handOff') return { type: 'handOff', token }
-  if (type !== 'release') throw invalid('type', 'done, beat, release, handOff or emit', type)
+  if (type !== 'release') throw invalid('type', 'done, beat, release, handOff, emit or late', type)
   if (lease === undefined || !Number.isSafeInteger(lease))
     throw invalid('lease', "the lease number that 'poll' returned for the attempt", lease)
   return { type: 'unclaim', token, lease }

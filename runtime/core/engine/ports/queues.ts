@@ -159,6 +159,8 @@ export interface Queues {
   isElsewhere(policy: ActivityPolicy, input: unknown): boolean
   /** Counts a running attempt toward its limits, whatever its record says, until the result is called. */
   keepPlace(token: InvocationToken): () => void
+  /** Gives the later leases of that attempt's call more time, if its policy allows that. */
+  returnedLate(token: InvocationToken, tookMs: number): void
   /** Called when an attempt is offered. */
   activate(): void
   /**

@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fromPromise, setup } from 'xstate'
+import { behavior } from '../../../../../actors/model/definition.js'
+import type { ActivitySource } from '../../../../../actors/model/logic.js'
+import { QueueWorker } from '../../../../../runtime/addons/worker/queue-worker.js'
 import {
+  activity,
   defineMachine,
   defineWorkflow,
   NonRetryableError,
@@ -12,6 +16,7 @@ import {
 } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, engineFixture, listeningLogger } from '../../../../support/engine-fixture.js'
+import { until } from '../../../../support/until.js'
 
 /** Runs a step whose attempts take those times, and then none. Resolves with the times after which they were aborted. */
 async function timeoutsOf(
@@ -54,6 +59,51 @@ test('its time stays if it throws late, or has options for its time or its attem
   for (const options of [{ attemptMs: '60s' }, { overallMs: '1d' }, { retry: { attempts: 5 } }] as const)
     assert.deepEqual(await timeoutsOf([90, 90], options), [60, 60])
 })
+
+for (const options of [{}, { attemptMs: '60s' }] as const)
+  test(`so it is on a worker, with the options ${JSON.stringify(options)}`, async () => {
+    const attempts: { end(): void; signal: AbortSignal }[] = []
+    const job = activity(({ signal }) => new Promise<void>(end => attempts.push({ end, signal })), {
+      queue: 'jobs',
+      ...options,
+    })
+    const report = defineWorkflow({
+      type: 'report',
+      version: '1',
+      actors: { job },
+      *run({ job }) {
+        yield* job(undefined)
+      },
+    })
+    const logger = listeningLogger()
+    await using rt = new VirtualTimeRuntime({
+      actors: [report],
+      logger,
+      activityWaitMs: 0,
+      queues: 'elsewhere',
+    })
+    const { api, clock, blobs, limits } = rt.engine.service
+    const worker = new QueueWorker({
+      ...{ api, clock, blobs, limits, logger },
+      ...{ queue: 'jobs', concurrency: 5, perSecond: undefined, leaseMs: 3_600_000, graceMs: 0 },
+      activities: new Map([['job', report[behavior].logic.source('job') as ActivitySource]]),
+    })
+    worker.start()
+    await rt.actor(report, 'r').start()
+    // The second attempt is leased before the first returns.
+    for (const index of [0, 1, 2]) {
+      const attempt = await until(() => attempts[index])
+      await rt.advance('70s')
+      assert.equal(attempt.signal.aborted, index < 2 || 'attemptMs' in options)
+      if (attempt.signal.aborted) await until(() => attempts[index + 1])
+      attempt.end()
+      await rt.advance(0)
+    }
+    attempts.at(-1)!.end()
+    await rt.actor(report, 'r').output()
+    await Promise.all([worker.stop(), rt.advance('1m')])
+    assertRefolds(rt)
+  })
 
 for (const once of [false, true])
   test(`a step that returns a generator suspends its run before any catch (once: ${once})`, async () => {
