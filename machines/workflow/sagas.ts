@@ -33,6 +33,8 @@ export class Sagas {
   failure: TaskFailure | undefined
   /** How many sagas have turned to their compensations. */
   undoneCount = 0
+  /** What the last of these to fail has thrown. */
+  lastError: unknown
   readonly #running = new Set<UndoScope>()
   readonly #undoing = new Set<Undoing>()
   /** The compensations that are due or running, also those that a retry repeats after the end of their saga. */
@@ -83,6 +85,7 @@ export class Sagas {
       if (hasReturned) this.#passOnUndos(scope, body)
       if (hasReturned || scope.undos.length === 0)
         return this.#turns.continueWith(() => ended(result, claims))
+      if (!result.ok) this.lastError = result.error
       this.#undo(scope, () => {
         const isReplaced = join.isStopped && !wasStopped
         if (isReplaced) logReplaced(this.#recorder, result)

@@ -111,11 +111,6 @@ async function isShownAsNotTaken(
     ({ command }) => command.kind === 'message' && command.event.name === name,
   )
   if (index < 0) return false
-  // A held event is queued at its release if the record is still full, and a failed actor keeps its queue.
-  if (status === 'error' && history[index]!.outcome === 'held') {
-    const { why } = await scene.http<{ why: { queuedEvents?: number } }>(`/actors/${idOf(actor)}/why`)
-    if (why.queuedEvents !== undefined) return true
-  }
   // A retry after such an end only finishes compensations, and does not bring the mailbox back.
   const left = history.findLast(({ unreceived = [] }) => mentions(unreceived, name))
   if (left && (await scene.stateOf(actor, left.seq))?.error?.name === 'CompensationFailed') return true

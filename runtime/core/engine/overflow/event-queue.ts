@@ -55,10 +55,10 @@ export class EventQueue {
     return this.#countsByType.has(type)
   }
 
-  /** Marks all events if the actor has ended. A failed actor keeps them for its retry. */
+  /** Marks all events if the actor has ended. A failed actor keeps them if a retry or a new start may take them. */
   noteEnd(actor: ActorInstance | undefined): void {
-    const status = actor?.record.status
-    if ((status === 'done' || status === 'stopped') && !this.#events.at(-1)?.isLeft)
+    if (actor === undefined || actor.record.status === 'active' || this.#events.at(-1)?.isLeft) return
+    if (actor.record.status !== 'error' || hasFailedForGood(actor))
       for (const event of this.#events) event.isLeft = true
   }
 
@@ -91,6 +91,18 @@ export class EventQueue {
     for (const event of this.#events)
       if (types.includes(event.type) && mayMatch(event, actor, now)) yield event
   }
+}
+
+/** Saves a replay for each event that arrives. */
+const finalFailures = new WeakMap<ActorInstance, boolean>()
+
+function hasFailedForGood(actor: ActorInstance): boolean {
+  const { binding, state, record } = actor
+  if (binding.behavior.reopen === 'ended' || binding.behavior.reopen === 'failed') return false
+  const isFinal =
+    finalFailures.get(actor) ?? binding.logic.compensations?.isFinal(state, record.address) === true
+  finalFailures.set(actor, isFinal)
+  return isFinal
 }
 
 /** False if the event is parsed, and no pending `receive` takes it. */

@@ -10,7 +10,9 @@ import {
   defineStore,
   defineWorkflow,
   NonRetryableError,
+  saga,
   step,
+  undo,
 } from '../../../../../runtime/index.js'
 import { assertRefolds, engineFixture } from '../../../../support/engine-fixture.js'
 import { until } from '../../../../support/until.js'
@@ -200,6 +202,34 @@ test('a failed actor keeps its queue for a retry, beyond its retention', async t
   await rt.advance(0)
   assert.deepEqual([world.booked, await letters()], [range(12), []])
 })
+
+for (const undone of ['the run', 'its saga', 'an earlier saga'])
+  test(`a failed workflow that has compensated ${undone} keeps its queue only if a retry can resume it`, async t => {
+    const charge = () => step('charge', () => Promise.reject(new NonRetryableError('declined')))
+    function* pay() {
+      yield* undo(() => step('refund', () => {}))
+      yield* charge()
+    }
+    const order = defineWorkflow({
+      type: 'order',
+      version: '1',
+      types,
+      *run({ sleep, allSettled }) {
+        yield* sleep('1h')
+        if (undone === 'the run') yield* pay()
+        if (undone === 'its saga') yield* saga(pay)
+        yield* allSettled([saga(pay)])
+        yield* charge()
+      },
+    })
+    const { rt, store, queued, letters } = await setUp(t, order)
+    await store(sales(5))
+    await rt.advance('2h')
+    assert.deepEqual(
+      [queued(), await letters()],
+      undone === 'an earlier saga' ? [2, []] : [0, ['SALE-3 NotHandled', 'SALE-4 NotHandled']],
+    )
+  })
 
 test('an event that reopens a failed actor does not pass its queue', async t => {
   const { world, definition } = tenant({ reopen: 'failed' })
