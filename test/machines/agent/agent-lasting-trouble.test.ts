@@ -1,7 +1,7 @@
 /** Agents through long outages, expired files, long waits for people, and deploys during those. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { APICallError, tool } from 'ai'
+import { APICallError, DownloadError, tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { defineWorkflow, step } from 'perdure'
 import { defineAgent } from 'perdure/agents'
@@ -68,6 +68,7 @@ test('an answer that takes too long is not retried without end', async () => {
 
 test('a conversation leaves out old files only if that helps, and links first', async () => {
   let refused = /nothing/
+  let isOffline = false
   const requests: string[] = []
   const model = modelOf(prompt => {
     requests.push(prompt.match(/png|gif/g)?.join() ?? '')
@@ -78,7 +79,11 @@ test('a conversation leaves out old files only if that helps, and links first', 
     version: '1',
     model,
     stream: false,
-    experimental_download: async files => files.map(() => null),
+    experimental_download: async files => {
+      if (isOffline && files.some(({ url }) => url.protocol === 'https:'))
+        throw new DownloadError({ url: 'mock', cause: new Error('no connection') })
+      return files.map(() => null)
+    },
   })
   await using rt = await engineFixture([support])
   const chat = rt.actor(support, 'c')
@@ -97,6 +102,9 @@ test('a conversation leaves out old files only if that helps, and links first', 
     const { snapshot } = await chat.ask({ type: 'MESSAGE', message: 'And now?' }, { until: 'idle' })
     return [...requests, snapshot.context.error?.code]
   }
+  isOffline = true
+  assert.deepEqual(await whileRefusing(/nothing/), ['gif', undefined])
+  isOffline = false
   assert.deepEqual(await whileRefusing(/./), ['png,gif', 'gif', '', 'ModelCallRejected'])
   assert.deepEqual(await whileRefusing(/png/), ['png,gif', 'gif', undefined])
   assert.deepEqual(await whileRefusing(/png/), ['gif', undefined])
