@@ -38,7 +38,7 @@ export async function planCompensations(
   history: History,
 ) {
   const { address } = actor.record
-  const { state, waits, failedTask } = reopened(actor, end)
+  const { state, waits, failedTask, restarts } = reopened(actor, end)
   const steps = await lastResults(waits, actor.record, history)
   const resumed: ResumedInvocation[] = []
   const commands: Command[] = []
@@ -80,6 +80,7 @@ export async function planCompensations(
   }
   return {
     point,
+    restarts,
     children: children.map(({ id }) => childAddress(address, id)),
     started: resumed.flatMap(({ started }) => started),
     calls: resumed.flatMap(({ calls }) => calls),

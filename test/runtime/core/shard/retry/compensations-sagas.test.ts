@@ -259,3 +259,21 @@ test('a compensation with parallel calls and a deadline goes on where it failed'
   await shop.runtime.advance('1d')
   assert.deepEqual([await shop.status(), shop.done], ['done', ['void', 'undo money', 'mail']])
 })
+
+for (const then of ['fails', 'continues as new'])
+  test(`a failed child that is retried without its caller only compensates, although it then ${then}`, async t => {
+    const shop = await sagaShop(
+      t,
+      function* ({ take, act, continueAsNew }) {
+        yield* caught(() => take('pay'))
+        yield* then === 'fails' ? act('ship') : continueAsNew(undefined)
+      },
+      { refuses: ['pay', 'undo pay', 'ship'], isChild: true },
+    )
+    shop.refused.delete('undo pay')
+    shop.refused.delete('ship')
+    await shop.runtime.engine.service.api.retry({ address: 'parent/o/order', resume: true })
+    await shop.status()
+    assert.deepEqual(shop.done, ['undo pay'])
+    assertRefolds(shop.runtime)
+  })
