@@ -14,6 +14,7 @@ export async function approvedInput(
   settings: Settings,
   { toolName, unchecked }: OpenCall,
   { input, schemaInput, isEdited }: Partial<Pick<StoredToolPart, 'input' | 'schemaInput' | 'isEdited'>>,
+  mayHaveRun = false,
 ): Promise<unknown> {
   // An approver's own input was checked with the approval.
   if (unchecked === undefined || isEdited || settings.tools?.[toolName] === undefined) return input
@@ -23,7 +24,11 @@ export async function approvedInput(
     return completed(input, schemaInput === undefined ? parsed : inputAsJson(parsed), given, 'input')
   } catch (cause) {
     const reason = errorText(cause)
-    throw new Error(`the call has not run, since its input no longer fits the tool's schema: ${reason}`, {
+    // A model that is told that it has not run would ask for the effect again.
+    const outcome = mayHaveRun
+      ? 'was interrupted and may have taken effect. It is not repeated'
+      : 'has not run'
+    throw new Error(`the call ${outcome}, since its input no longer fits the tool's schema: ${reason}`, {
       cause,
     })
   }
