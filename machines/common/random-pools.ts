@@ -19,6 +19,11 @@ const BUFFERS_MAX = 16
 /** Read before it is wrapped. */
 const fillReally = randomFillSync
 
+/** For a window whose result is dropped, so that what a library keeps of its values differs in each process. */
+export function unrepeatableSeed(): number {
+  return fillReally(new Uint32Array(1))[0]!
+}
+
 interface Exchanged {
   readonly bytes: Uint8Array
   readonly inStep: Uint8Array

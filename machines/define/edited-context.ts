@@ -45,7 +45,7 @@ export function addFields(context: unknown, logic: ActorLogic, edit: FieldEdit):
     if (!isPlainObject(parent)) continue
     if (!has(context, path)) {
       computed ??= contextsFromStart(logic, edit)
-      const initial = contextWith(path, computed, context) ?? constantContext(path, logic, edit)
+      const initial = contextWith(path, computed, context) ?? constantContext(path, logic)
       // The function may leave out a field for this input.
       if (!has(initial, path)) continue
       Object.assign(parent, { [path.at(-1)!]: valueAt(initial, path) })
@@ -119,8 +119,8 @@ function hasNaN(value: unknown): boolean {
   return Number.isNaN(value instanceof Date ? value.getTime() : value)
 }
 
-function constantContext(path: FieldPath, logic: ActorLogic, { is }: FieldEdit): unknown {
-  if (isConstant(logic, is, path)) return initialContext(logic, 1)
+function constantContext(path: FieldPath, logic: ActorLogic): unknown {
+  if (isConstant(logic, path)) return initialContext(logic, 1)
   throw new Error(
     `the new field '${path.join('.')}' of its context cannot be computed from what is kept of its input`,
   )

@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { type AnyStateMachine, assign, createMachine } from 'xstate'
 import { z } from 'zod'
 import { behavior } from '../../../../../actors/model/definition.js'
+import { readHistory } from '../../../../../runtime/core/engine/verify/version-history.js'
 import { defineMachine, each } from '../../../../../runtime/index.js'
 import { Deploys } from '../../../../support/edited-code.js'
 
@@ -159,6 +160,82 @@ test('the first build that shows its fields is the baseline', async t => {
     ),
     { cents: 900 },
   )
+})
+
+test('a context that was the input itself gets a new field', async t => {
+  const site = await started(
+    t,
+    orderWith(input => input),
+  )
+  const edited = orderWith(input => ({ ...input, fee: input.cents / 100 }))
+  assert.deepEqual(await under(site, edited), { cents: 900, fee: 9 })
+})
+
+test('the input of an older version gives no field', async t => {
+  const site = await started(t, empty)
+  const next = { version: '2', previous: [empty], migrate: () => ({ context: {} }) }
+  await site.deploy(orderWith(() => ({}), next))
+  await site.actor('k').upgrade({ id: site.id })
+  assert.match(
+    await under(
+      site,
+      orderWith(({ cents }) => ({ cents }), next),
+    ),
+    /cannot be computed/,
+  )
+})
+
+test('a library that keeps its first random value gives other ids after a restart', async t => {
+  const site = new Deploys(t)
+  const ids = new Set<string>()
+  for (const key of ['a', 'b']) {
+    let prefix: string | undefined
+    let count = 0
+    await site.deploy(
+      orderWith(() => {
+        prefix ??= randomUUID()
+        return { id: `${prefix}-${count++}` }
+      }),
+    )
+    await site.send(key)
+    ids.add((await site.state(key)).context.id)
+  }
+  assert.equal(ids.size, 2)
+})
+
+test('an initial value that differs in each process does not grow the history for ever', async t => {
+  const site = await started(t, empty, empty.machine.resolveState({ value: {}, context: {} }) as never)
+  const lengths: number[] = []
+  for (let host = 0; host < 6; host++) {
+    await site.deploy(orderWith(() => ({ host })))
+    lengths.push(readHistory(site.runtime.engine.shard.journal, empty).length)
+  }
+  assert.deepEqual(lengths, [2, 3, 4, 5, 5, 5])
+  assert.deepEqual((await site.state('k')).context, { host: 5 })
+})
+
+test('a loop that would not end on a stand-in does not hold up the start', async t => {
+  let turns = 0
+  const site = await started(
+    t,
+    orderWith(({ cents }) => {
+      let limit = 1
+      while (limit < 1_000 && ++turns < 1_000_000) limit *= cents
+      return { limit }
+    }),
+  )
+  assert.deepEqual((await site.state('k')).context, { limit: 810_000 })
+})
+
+test('the search for constants builds no huge context', async t => {
+  const site = await started(t, empty, empty.machine.resolveState({ value: {}, context: {} }) as never)
+  let cells = 0
+  const edited = orderWith(({ cents: size }) => {
+    for (let row = 0; row < size; row++) cells += size
+    return { moves: 0 }
+  })
+  assert.deepEqual(await under(site, edited), { moves: 0 })
+  assert.ok(cells < 100_000_000, `${cells} cells`)
 })
 
 test('the items of an `each` get their fields too', async t => {
