@@ -139,6 +139,14 @@ test('no default flattens a long first wait or cuts a long attempt', async t => 
     assert.equal((await rt.actor(definition, 'a').getSnapshot())?.status, 'active')
 })
 
+test('waits grow only to a given retry.maxMs', async t => {
+  const brisk = calling('brisk', failing({ retry: { attempts: 12, maxMs: '1s' } }))
+  const rt = open(t, brisk)
+  await rt.actor(brisk, 'a').start()
+  await rt.advance('12s')
+  assert.equal(rt.calls('job').length, 12)
+})
+
 test('a plain promise has no time limit, and is repeated after a crash but not after an error', async t => {
   const reply = gate()
   let calls = 0
@@ -325,6 +333,14 @@ test('a second start with another input and an event for an ended actor are refu
   assertRefolds(rt)
 })
 
+test('a second start is a repeat if its schema makes the same input of it', async t => {
+  const signup = defineWorkflow({ type: 'signup', version: '1', input: z.string().toLowerCase(), *run() {} })
+  const handle = open(t, signup).actor(signup, 'a')
+  await handle.start('Ann')
+  assert.equal((await handle.start('ANN')).created, false)
+  await assert.rejects(handle.start('Bob'), { code: 'AlreadyExists' })
+})
+
 test('an event can be sent again exactly while a reset has undone it', async t => {
   const rt = open(t, paid)
   const order = rt.actor(paid, 'a')
@@ -467,6 +483,22 @@ test('a consumer waits out an outage in order, and its group is a problem meanwh
   await until(async () => (await group.status()).handled === 2 || undefined)
   assert.deepEqual(handled, ['created', 'canceled'])
   assert.equal(await problems(), undefined)
+})
+
+test("a consumer gives up after the runtime's own retryAttempts", async () => {
+  await using rt = new VirtualTimeRuntime({ actors: [emitting], logger: quiet, limits: { retryAttempts: 2 } })
+  const attempts: string[] = []
+  const group = await rt.consumerGroup('view', emitting)
+  group.consume(
+    async ({ event }) => {
+      if (attempts.push(event.type) <= 2) throw new Error('down')
+    },
+    { retry: { initialMs: 0 } },
+  )
+  await rt.actor(emitting, 'a').start()
+  await until(() => attempts.includes('canceled') || undefined)
+  assert.deepEqual(attempts, ['created', 'created', 'canceled'])
+  await until(async () => (await group.status()).deadLettered === 1 || undefined)
 })
 
 test('a group whose places are full waits, and is a problem until it has caught up', async t => {
