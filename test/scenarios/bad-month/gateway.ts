@@ -16,6 +16,7 @@ export type Mishap = 'decline' | 'lostReply' | 'errorBefore' | 'errorAfter'
 export interface Payment {
   readonly charges: number[]
   refunds: number
+  requests: number
 }
 
 export class Gateway {
@@ -27,15 +28,17 @@ export class Gateway {
 
   /** What its dashboard shows of an order. */
   recordOf(order: string): Payment {
-    if (!this.#payments.has(order)) this.#payments.set(order, { charges: [], refunds: 0 })
+    if (!this.#payments.has(order)) this.#payments.set(order, { charges: [], refunds: 0, requests: 0 })
     return this.#payments.get(order)!
   }
 
   request(call: Call, at: number): Response {
     if (this.state === 'down') return { error: UNREACHABLE }
+    this.recordOf(call.order).requests++
     const mishap = this.mishaps.get(call.order)
     if (mishap !== 'decline') this.mishaps.delete(call.order)
     let stored = this.#responses.get(call.key)
+    // At exactly a day the key still holds, since the date may jump that far while a request is on its way.
     if (stored === undefined || at - stored.at > KEY_MS) {
       stored = { at, response: call.name === 'charge' ? this.#charge(call, mishap) : this.refund(call.order) }
       this.#responses.set(call.key, stored)

@@ -1,5 +1,6 @@
 /** A scripted operator, who sees only the alert, Problems and the gateway's records, and settles only with commands that Perdure prints. */
 import assert from 'node:assert/strict'
+import { until } from '../../support/until.js'
 import { perdure } from '../cli/terminal.js'
 import type { Fleet } from './fleet.js'
 import { DECLINED, type Gateway, REFUNDED, UNREACHABLE } from './gateway.js'
@@ -47,16 +48,19 @@ export class Operator {
   /** The error does not tell whether a call has taken effect. After an outage most have not, and they are repeated together. */
   async #reconcile(problem: Problem, isOutage: boolean): Promise<void> {
     const { id, activity } = problem
+    const arrivals: (() => boolean)[] = []
     for (const { address } of await this.#rows<{ address: string }>('problems', 'show', id)) {
       const order = address.replace('checkout/', '')
-      const { charges, refunds } = this.#gateway.recordOf(order)
+      const { charges, refunds, requests } = this.#gateway.recordOf(order)
       const isDone = (activity === 'charge' ? charges.length : refunds) > 0
+      if (!isDone) arrivals.push(() => this.#gateway.recordOf(order).requests > requests)
       if (isOutage && !isDone) continue
       const result = isDone && activity === 'charge' ? ['--result', `"receipt-${order}"`] : []
       const isSettled = await this.#runPrinted(['why', address], activity, isDone ? 'done' : 'newKey', result)
       assert.ok(isSettled, `the paused call of ${address} could not be settled`)
     }
     if (isOutage) await this.#settleAll(problem, 'newKey')
+    await until(() => arrivals.every(hasArrived => hasArrived()) || undefined)
   }
 
   async #settleAll({ id, activity }: Problem, outcome: string): Promise<void> {
