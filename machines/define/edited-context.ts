@@ -10,6 +10,7 @@ import {
   type FieldPath,
   fieldsBeyond,
   fieldsIn,
+  hasHiddenRead,
   hashOf,
   initialContext,
   isConstant,
@@ -32,6 +33,8 @@ export interface FieldEdit {
   readonly builds: readonly Outline[]
   /** Whether the actor may have run the present code before, and kept its fields since then. */
   readonly isReturn: boolean
+  /** How often the context function of each of the two builds reads its input. */
+  readonly reads: { readonly was: number; readonly is: number }
   readonly address: Address
   readonly parser: Parser | undefined
   start(): KeptStart | undefined
@@ -45,7 +48,7 @@ export function addFields(context: unknown, logic: ActorLogic, edit: FieldEdit):
     if (!isPlainObject(parent)) continue
     if (!has(context, path)) {
       computed ??= contextsFromStart(logic, edit)
-      const initial = contextWith(path, computed, context) ?? constantContext(path, logic)
+      const initial = contextWith(path, computed, context) ?? constantContext(path, logic, edit)
       // The function may leave out a field for this input.
       if (!has(initial, path)) continue
       Object.assign(parent, { [path.at(-1)!]: valueAt(initial, path) })
@@ -119,8 +122,9 @@ function hasNaN(value: unknown): boolean {
   return Number.isNaN(value instanceof Date ? value.getTime() : value)
 }
 
-function constantContext(path: FieldPath, logic: ActorLogic): unknown {
-  if (isConstant(logic, path)) return initialContext(logic, 1)
+function constantContext(path: FieldPath, logic: ActorLogic, { reads }: FieldEdit): unknown {
+  if (isConstant(logic, path) && !(reads.is > reads.was && hasHiddenRead(logic, reads.is)))
+    return initialContext(logic, 1)
   throw new Error(
     `the new field '${path.join('.')}' of its context cannot be computed from what is kept of its input`,
   )

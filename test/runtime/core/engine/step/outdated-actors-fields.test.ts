@@ -102,6 +102,8 @@ test('without an input only constants are filled in', async t => {
     input => input.cents,
     input => (input.isVip ? 10 : 0),
     input => input.cents > 500,
+    input => input.currency === 'EUR',
+    input => (input.address.city.trim() === 'Oslo' ? 25 : 19),
     input => ({ ...input.address }),
     () => Date.now(),
   ]
@@ -118,6 +120,13 @@ test('without an input only constants are filled in', async t => {
     ),
     { tags: [], limits: { max: 3 } },
   )
+})
+
+test('a constant is filled in beside older fields that read the input, also edited ones', async t => {
+  const before = orderWith(input => ({ old: input.currency === 'EUR' }))
+  const site = await started(t, before, empty.machine.resolveState({ value: {}, context: {} }) as never)
+  for (const old of [(input: Input) => input.currency === 'EUR', (input: Input) => input.address.city.trim()])
+    assert.deepEqual(site.waiting(orderWith(input => ({ old: old(input), notes: 0 }))).differences, [])
 })
 
 test('a rename suspends, until a deploy has both fields or neither', async t => {
