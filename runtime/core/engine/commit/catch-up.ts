@@ -1,6 +1,6 @@
 /**
  * After a start, a resume or a move, timers wait until the shard has stepped its stored input: its streams in a cluster, the sources,
- * the outbox, and the messages that those cause. At any other time this does nothing.
+ * the outbox, and the messages that those cause. In normal running this does nothing.
  *
  * Invariant: a command that came after a timer's time never passes that timer, so the wait lets nothing in that was too late.
  */
@@ -170,9 +170,24 @@ export class CatchUp implements Extension {
   }
 
   storedTime(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined {
+    if (this.#host.isPaused) return this.#storedTimeInPause(command, delivery, open)
     const mayBeOverdue =
       this.#round !== undefined || (this.#isFiring && this.#hasDelayed(open.tryActor(command.target)?.record))
-    return mayBeOverdue && !this.#host.isPaused ? storedTimeOf(command, delivery, open) : undefined
+    return mayBeOverdue ? storedTimeOf(command, delivery, open) : undefined
+  }
+
+  /**
+   * Stored input is left unread during a pause, so a `receive` whose `until` has passed must wait then too. But no timer may fire:
+   * a command gets no time if it is late, or if it may release held commands.
+   */
+  #storedTimeInPause(command: Command, delivery: Delivery | undefined, open: OpenCommit): number | undefined {
+    const { limits, time } = this.#options
+    if (!this.isNeeded([]) || limits.catchUpMsMax === 0 || time === 'event') return undefined
+    const storedAt = storedTimeOf(command, delivery, open)
+    const record = open.tryActor(command.target)?.record
+    if (record === undefined) return storedAt
+    const isRunning = record.status === 'active' && record.quarantine === undefined
+    return isRunning && record.timers.every(({ dueAt }) => dueAt > storedAt) ? storedAt : undefined
   }
 
   #hasDelayed(record: ActorRecord | undefined): boolean {

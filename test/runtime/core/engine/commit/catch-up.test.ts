@@ -189,3 +189,80 @@ for (const [name, define] of Object.entries({ defineWorkflow, workflow }))
       await rt.advance(5_000)
       assert.deepEqual(charged, ['new', 'confirmed'])
     })
+
+test('a late event that resumes a fixed actor still loses', async t => {
+  const { rt, report, stored, bidsOf } = await fixture(t)
+  // The scan for suspended actors reaches the last one only after its event.
+  const keys = Array.from({ length: 40 }, (_, n) => `k-${10 + n}`)
+  await Promise.all(keys.map(key => rt.actor(auction, key).start(HOUR_MS)))
+  hasBug = true
+  await Promise.all(keys.map(key => stored(`auction/${key}`, 0)))
+  await rt.advance(2 * HOUR_MS)
+  hasBug = false
+  await rt.engine.shard.host.stop(0)
+  rt.engine.restart()
+  await stored('auction/k-49', HOUR_MS + 1)
+  await report('read')
+  assert.equal(await bidsOf('k-49'), 1)
+  assertRefolds(rt)
+})
+
+test('an order that is started during a pause, after its deadline, gets the payments that were stored in time', async t => {
+  const { rt, report, stored, bidsOf } = await fixture(t)
+  await rt.pause()
+  await rt.advance(2 * HOUR_MS)
+  for (const key of ['paid', 'unpaid']) await rt.actor(auction, key).start(-HOUR_MS)
+  await rt.resume()
+  await rt.advance(0)
+  for (const ms of [1, HOUR_MS + 1]) await stored('auction/paid', ms)
+  await report('read')
+  assert.deepEqual([await bidsOf('paid'), await bidsOf('unpaid')], [1, 0])
+  assertRefolds(rt)
+})
+
+test('a child whose start has waited for a fix does not begin at the stored time of its cause', async t => {
+  const child = defineWorkflow({
+    type: 'child',
+    *run({ sleep }) {
+      if (hasBug) throw new TypeError('a bug')
+      const startedAt = Date.now()
+      yield* sleep(1)
+      return startedAt
+    },
+  })
+  const parent = defineWorkflow({
+    type: 'parent',
+    types,
+    actors: { child },
+    *run({ receive, child }) {
+      yield* receive('PAID')
+      const calledAt = Date.now()
+      return (yield* child()) - calledAt
+    },
+  })
+  const { rt, report, stored } = await fixture(t, [parent])
+  await rt.actor(parent, 'a').start()
+  await crashFor(rt, HOUR_MS)
+  hasBug = true
+  await stored('parent/a', 1)
+  await report('read')
+  hasBug = false
+  await rt.actor(parent, 'a').release()
+  await rt.advance(1)
+  assert.equal((await rt.actor(parent, 'a').getSnapshot())?.output, 0)
+})
+
+test('a suspended actor holds a message with the time of its cause', async t => {
+  const { rt, report, stored, bidsOf } = await fixture(t)
+  await rt.actor(auction, 'a').start(HOUR_MS)
+  await rt.actor(forwarder, 'f').start(['a'])
+  await crashFor(rt, 2 * HOUR_MS)
+  hasBug = true
+  for (const ms of [1, 2, HOUR_MS + 1]) await stored('forwarder/f', ms)
+  await report('read')
+  hasBug = false
+  await rt.actor(auction, 'a').release()
+  await rt.advance(0)
+  assert.equal(await bidsOf('a'), 2)
+  assertRefolds(rt)
+})
