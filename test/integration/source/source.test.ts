@@ -11,7 +11,7 @@ import { headers } from '@nats-io/transport-node'
 import { z } from 'zod'
 import { sourcesIn } from '../../../actors/model/source.js'
 import { namesOf } from '../../../cluster/connection/names.js'
-import { holdFormat, permissionsOf } from '../../../cluster/index.js'
+import { holdFormat, permissionsOf, shardOf } from '../../../cluster/index.js'
 import { WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
 import { type StreamSourceOptions, streamSource } from '../../../runtime/addons/source/index.js'
 import type { EmbeddedRuntime } from '../../../runtime/hosts/embedded/embedded-runtime.js'
@@ -22,6 +22,7 @@ import {
   defineWorkflow,
   type Runtime,
   type RuntimeOptions,
+  ref,
   sleep,
 } from '../../../runtime/index.js'
 import { perdure } from '../../scenarios/cli/terminal.js'
@@ -701,4 +702,38 @@ test('a cluster queues no event before it writes format 8', async t => {
   await member.actor(list, 'a').quarantine('a check')
   await sourceIs(member, { sequence: await publish(['1', '2']) })
   assert.equal((await lettersOf(member)).length, 1)
+})
+
+test('held messages from another shard are queued if the mailbox has no room for them', async t => {
+  const { start, servers } = await fixture(t)
+  const numbers = [0, 1, 2, 3, 4, 5, 6, 7]
+  const reader = defineWorkflow({
+    type: 'reader',
+    types: { events: {} as { type: 'OPEN' } | { type: 'NOTE'; n: number } },
+    *run({ receive }) {
+      yield* receive('OPEN', { timeoutMs: '1d' })
+      const read: number[] = []
+      while (read.at(-1) !== numbers.at(-1)) read.push((yield* receive('NOTE')).n)
+      return read
+    },
+  })
+  const writer = defineWorkflow({
+    type: 'writer',
+    *run({ sendTo, sleep }) {
+      for (const n of numbers) sendTo(ref('reader', 'a'), { type: 'NOTE', n, text: 'x'.repeat(20_000) })
+      yield* sleep(0)
+    },
+  })
+  const limits = { stateBytesMax: 90_000, heldCommandsMax: 6 }
+  const member = await start({}, { actors: [reader, writer], cluster: { servers, shards: 2 }, limits })
+  const handle = member.actor(reader, 'a')
+  await handle.start()
+  await handle.quarantine('a check')
+  await member
+    .actor(writer, KEYS.find(key => shardOf(`writer/${key}`, 2) !== shardOf('reader/a', 2))!)
+    .start()
+  await until(async () => (await apiOf(member).why({ address: 'reader/a' }))?.queuedEvents === 2 || undefined)
+  await handle.release()
+  await handle.send({ type: 'OPEN' })
+  assert.deepEqual(await handle.output(), numbers)
 })

@@ -84,7 +84,9 @@ export class Overflow implements Extension {
     if (delivery?.wantsNoReply !== true || !this.letters.queues.has(command.target)) return false
     if (command.heldAs !== undefined || delivery.refusal !== undefined) return false
     return (
-      mayQueue(command, delivery) && !isToReopen(command, open) && this.#queueIfFull(command, delivery, open)
+      mayQueue(command, delivery, open) &&
+      !isToReopen(command, open) &&
+      this.#queueIfFull(command, delivery, open)
     )
   }
 
@@ -105,7 +107,7 @@ export class Overflow implements Extension {
       queue.noteEnd(open.tryActor(command.target))
       if (endRequestIn(command)?.reason === ERASED) queue.isErased = true
     }
-    if (command.kind !== 'message' || !mayQueue(command, delivery)) return false
+    if (command.kind !== 'message' || !mayQueue(command, delivery, open)) return false
     if (queue !== undefined && isToReopen(command, open) && !reopen(command, steps)) return false
     return this.#queueIfFull(command, delivery, open)
   }
@@ -289,11 +291,17 @@ export class Overflow implements Extension {
 }
 
 /** Whether it is an event of a stream or an outbox, or one that an actor has held, and nobody waits for its outcome. */
-function mayQueue(command: Command, delivery: Delivery | undefined): command is MessageCommand {
+function mayQueue(
+  command: Command,
+  delivery: Delivery | undefined,
+  open: OpenCommit,
+): command is MessageCommand {
   if (command.kind !== 'message' || (command.ask ?? command.delayMs ?? command.onlyIf) !== undefined)
     return false
   if (delivery !== undefined) return delivery.wantsNoReply === true
-  return command.unheard === true || (command.sender ?? command.attempts) === undefined
+  if (command.unheard === true) return true
+  const { sender, attempts } = command
+  return sender === undefined ? attempts === undefined : open.options.isHere?.(sender) === false
 }
 
 function isToReopen({ target }: Command, open: OpenCommit): boolean {

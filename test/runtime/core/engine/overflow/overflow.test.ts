@@ -325,3 +325,21 @@ test('a suspended actor with a full hold still takes a cancellation', async t =>
     ['stopped', ['SALE-2 NotHandled']],
   )
 })
+
+test('a queued event does not pass those of a mailbox that takes several steps to read', async t => {
+  const reader = defineWorkflow({
+    type: 'reader',
+    version: '1',
+    types,
+    *run({ receive, sleep }) {
+      yield* sleep('1h')
+      const read: number[] = []
+      while (read.length < 1_150) read.push((yield* receive('SALE')).n)
+      return read
+    },
+  })
+  const { rt, actor, store, letters } = await setUp(t, reader, {})
+  await store(range(1_150).map(n => ({ type: 'SALE', n })))
+  await rt.advance('1h')
+  assert.deepEqual([await actor.output(), await letters()], [range(1_150), []])
+})
