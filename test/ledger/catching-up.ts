@@ -18,11 +18,12 @@ export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): 
   if (host.stream !== undefined) await pay(scene, paid)
   await meanwhile()
   unbookable.add(retried)
-  await host.client.resume()
-  await handle(erased).erase()
+  // Requests are repeated, since shards move back after a member's failure.
+  await until(() => host.client.resume().then(() => true as const))
+  await until(() => handle(erased).erase())
   await until(async () => Object(await handle(retried).getSnapshot()).status === 'error' || undefined)
   unbookable.delete(retried)
-  await handle(retried).retry({ resume: true })
+  await until(() => handle(retried).retry({ resume: true }))
   for (const key of [paid, retried]) {
     const payments = await host.awaited(handle(key).output())
     if (payments !== 2)
