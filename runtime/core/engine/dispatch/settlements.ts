@@ -95,6 +95,8 @@ export class Settlements implements Extension {
 
   #whyNot(actor: ActorInstance, { call, item, since, as }: OperationOf<'settle'>): string | undefined {
     const { record } = actor
+    if (record.status === 'error')
+      return 'the actor has failed; to give its failed call another outcome, first pause the runtime and retry the actor'
     if (record.status !== 'active') return 'the actor has ended'
     const invocation = itemIn(record.invocations, call)
     if (invocation === undefined) return `no pending call has that id${pendingIds(record)}`

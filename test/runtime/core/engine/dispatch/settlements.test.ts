@@ -589,3 +589,15 @@ suite('settle', () => {
     assert.throws(() => activity(() => {}, { retry: { pauseAfterMs: 0 } }), /retry.pauseAfterMs/)
   })
 })
+
+test('a failed actor refuses a settlement with advice that does not repeat its call', async t => {
+  const bank = new Bank()
+  const { rt, actor } = await started(t, payout(bank, { retry: { attempts: 1 } }))
+  await assert.rejects(actor.settle('pay', DONE), /has failed; .* pause the runtime and retry the actor/)
+  await rt.pause()
+  await actor.retry()
+  await actor.settle('pay', DONE)
+  await rt.resume()
+  assert.equal(await actor.output(), 'by hand')
+  assert.equal(bank.keys.length, 1)
+})
