@@ -15,6 +15,7 @@ import { gate } from '../../../../support/engine-fixture.js'
 type Work = () => Promise<void>
 
 const plain = (work: Work) => activity(work)
+const cutShort = (work: Work) => activity(work, { overallMs: 500 })
 /** A machine that invokes any logic. */
 const invoking = (logic: unknown) =>
   setup({ actors: { logic: logic as ReturnType<typeof plain> } }).createMachine({
@@ -105,6 +106,10 @@ const WAITING: Record<string, Shop> = {
     pay: work => invoking(invoking(invoking(plain(work)))),
     limits: { commitCommandsMax: 1 },
   },
+  'that its overallMs has cut short': { losesRace: true, pay: cutShort },
+  'that its overallMs has cut short within a saga': { losesRace: true, isSaga: true, pay: cutShort },
+  'that its overallMs has cut short in a child': { losesRace: true, pay: work => invoking(cutShort(work)) },
+  'that its overallMs has cut short after a cancellation': { pay: cutShort },
   'with only one slot': { limits: { activitiesRunningMax: 1 } },
   'if it runs at most once': { refund: work => activity(work, { once: true }) },
   'if they share a limit': {
@@ -143,6 +148,14 @@ test('a charge that never ends delays the refund by its attemptMs, or else by fi
     await shop.runtime.advance(1_000)
     assert.deepEqual(shop.effects, ['refund'])
   }
+})
+
+test('a charge that its overallMs has cut short delays the refund for the rest of its attemptMs', async () => {
+  await using shop = await stopped({ pay: cutShort })
+  await shop.runtime.advance('58s')
+  assert.deepEqual(shop.effects, [])
+  await shop.runtime.advance('1s')
+  assert.deepEqual(shop.effects, ['refund'])
 })
 
 test('a refund does not wait for onStop: continue, or if it could time out meanwhile', async () => {
