@@ -50,7 +50,8 @@ export function outlinedLogic(reading: ActorLogic, { machine, source }: Outlined
 function machineIn(outline: Outline): AnyStateMachine | undefined {
   const config = partOf(outline, 'config')
   const delays = Object.entries(partOf(outline, 'implementations', 'delays') ?? {})
-  return config === undefined
+  // The config of a reducer is its function.
+  return typeof config !== 'object'
     ? undefined
     : machineFromOutline(config)?.provide({
         delays: Object.fromEntries(delays.map(([name, ms]) => [name, Number(ms)])),

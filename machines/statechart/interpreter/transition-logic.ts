@@ -50,6 +50,7 @@ export function transitionLogic(logic: LogicShape): ActorLogic<ReducerState> {
       return { state: { context: next.context }, effects, handled: true }
     },
 
+    initialContext: (input, self) => (logic.getInitialSnapshot({ self }, input) as ReducerState).context,
     status: () => 'active',
     encode: state => codec.encode(state.context),
     decode: bytes => ({ context: codec.decode(bytes) }),
