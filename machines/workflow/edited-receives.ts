@@ -1,0 +1,38 @@
+/** A replay sets no timer, cancels none, and delivers no event. So a pending `receive` can differ from what its edited code asks for. */
+import { editionOf, FORMAT_OF, mayUse } from '../../actors/model/formats.js'
+import type { StepContext } from '../../actors/model/logic.js'
+import type { Body } from './body.js'
+
+/** The timer of a removed timeout must not end its `receive`: the code no longer checks the result, and would go on as if the event had come. */
+export function dropsTimer({ waits, recorder }: Body, id: string, context: StepContext): boolean {
+  const wait = waits.pending.get(id)
+  if (wait?.types === undefined || wait.timer !== undefined) return false
+  if (editionOf(context) === 1 || !mayUse(context, FORMAT_OF.removedTimeouts)) return false
+  const message = `${removedTimeout(wait.types)}: that time has come, and it goes on waiting`
+  recorder.log({ level: 'warn', fields: {}, message, isOnce: true })
+  return true
+}
+
+/** A sentence for each difference. @param timerIds of the timers that are set */
+export function editedTimeouts({ waits }: Body, timerIds: ReadonlySet<string>): string[] {
+  const notes = waits.pending.all.flatMap(({ id, types, timer }) => {
+    if (types === undefined) return []
+    if (timerIds.has(id)) return timer === undefined ? [removedTimeout(types)] : []
+    // A timer without an effect is queued.
+    return timer?.effect === undefined
+      ? []
+      : [`${receiveOf(types)} has no timer for its new timeout, so it waits until its event comes`]
+  })
+  return [...new Set(notes)]
+}
+
+export const UNDELIVERED_EVENT =
+  "an edited 'receive' takes an event that is in the mailbox already, but gets it only at the run's next step"
+
+function removedTimeout(types: readonly string[]): string {
+  return `${receiveOf(types)} began with a timeout that the code no longer has`
+}
+
+function receiveOf(types: readonly string[]): string {
+  return `a 'receive' of ${types.join(', ')}`
+}
