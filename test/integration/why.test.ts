@@ -58,6 +58,14 @@ const review = defineWorkflow({
     yield* receive('APPROVE', { timeoutMs: DAY_MS })
   },
 })
+const offer = defineWorkflow({
+  type: 'offer',
+  types: { events: {} as { type: 'ACCEPT' } },
+  *run({ receive }) {
+    yield* receive('ACCEPT', { timeoutMs: 1 })
+  },
+})
+
 const nap = (version: string) =>
   defineWorkflow({
     type: 'nap',
@@ -69,6 +77,7 @@ const nap = (version: string) =>
 const pack = activity(async () => {}, { ...patient, queue: input => Object(input).tenant })
 const jam = assign(() => assert.fail('jammed'))
 const actors = [
+  offer,
   order,
   review,
   defineMachine({
@@ -289,7 +298,10 @@ for (const open of [embedded, cluster])
       await http('/pause?timeoutMs=0', {})
       await says('nap/n', 'waits until the paused runtime is resumed')
       await says('door/d', 'waits for SHUT until TIME')
+      await runtime.actor(offer, 'overdue').start()
+      await says('offer/overdue', 'waits until the paused runtime is resumed')
       await http('/resume', {})
+      await says('offer/overdue', 'has ended')
     })
 
     await t.test('the audit log has the decision that ends a wait for approval', async () => {

@@ -187,6 +187,7 @@ function waitVerbs(deps: LiveDeps, stored: Pick<Api, 'problems'>) {
       journal: () => service.journal,
       bindings: service.bindings,
       isPaused: host.isPaused,
+      now: service.clock.now(),
       host,
     }
     const actors = await waitsOf(addresses, source, service.scan)

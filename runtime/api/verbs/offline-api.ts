@@ -53,7 +53,7 @@ export function offlineApi(deps: OfflineDeps): Api {
   const waits: Api['waits'] = ({ addresses }) =>
     waitsOf(
       addresses,
-      { journal: () => journal, bindings, isPaused: readPause(path) !== undefined },
+      { journal: () => journal, bindings, isPaused: readPause(path) !== undefined, now: deps.clock.now() },
       listing.scan,
     )
   const reads: Partial<Api> = {
