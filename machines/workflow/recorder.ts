@@ -2,7 +2,7 @@
  * Collects what a body does in the present entry. During a replay it collects nothing, since all of that was done before, and
  * compares the inputs of steps with those that were recorded.
  */
-import { type Edition, type FormatGate, OVERDUE_RECEIVE } from '../../actors/model/formats.js'
+import { type Edition, type FormatGate, OVERDUE_WAIT } from '../../actors/model/formats.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { appended } from '../../actors/util/appended.js'
 import { stepId } from './pending-waits.js'
@@ -95,9 +95,9 @@ export class Recorder {
     return isAdopted || isLate
   }
 
-  /** Whether the `receive` with that id waits although its `until` has passed. */
+  /** Whether the `receive` or `sleep` with that id waits although its date has passed. */
   waitsOverdue(id: string): boolean {
-    const change = OVERDUE_RECEIVE + id
+    const change = OVERDUE_WAIT + id
     if (this.adopter?.adoptsChange(change) !== true) return false
     if (!this.isReplay) this.patches = [...this.patches, change]
     return true

@@ -81,6 +81,32 @@ test('a loop gets the events that were in time, also across a second crash, and 
   assertRefolds(rt)
 })
 
+test('a loop that races against a sleep until a date gets the events that were in time, and no late one', async t => {
+  const racing = defineWorkflow({
+    type: 'racing',
+    types,
+    *run({ receive, race, sleep }) {
+      const until = new Date(Date.now() + HOUR_MS)
+      let bids = 0
+      while ((yield* race({ bid: receive('PAID'), end: sleep(until) })).first === 'bid') bids++
+      return bids
+    },
+  })
+  const { rt, report, stored } = await fixture(t, [racing])
+  const actors = ['a', 'b'].map(key => rt.actor(racing, key))
+  for (const actor of actors) await actor.start()
+  await crashFor(rt, 2 * HOUR_MS)
+  for (const ms of [1, 2, HOUR_MS - 1]) {
+    for (const { id } of actors) await stored(id, ms)
+    await rt.advance(1_000)
+  }
+  await rt.crash()
+  await stored('racing/a', HOUR_MS)
+  await report('read')
+  for (const actor of actors) assert.equal((await actor.getSnapshot())?.output, 3)
+  assertRefolds(rt)
+})
+
 test('messages inherit the time of their cause, also in the journal', async t => {
   const { rt, report, stored, bidsOf } = await fixture(t, [], { commitCommandsMax: 4 })
   const keys = Array.from({ length: 20 }, (_, n) => `k-${n}`)
