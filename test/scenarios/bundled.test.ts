@@ -17,11 +17,11 @@ const project = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
 const run = promisify(execFile)
 
 const SERVICE = `
-import { createRuntime, defineActor } from 'perdure'
+import { createRuntime, defineMachine } from 'perdure'
 import { setup } from 'xstate'
 
 const machine = setup({}).createMachine({ id: 'light', initial: 'red', states: { red: { on: { GO: 'green' } }, green: {} } })
-const light = defineActor({ machine, version: '1' })
+const light = defineMachine({ machine, version: '1' })
 
 async function main(path) {
   const runtime = await createRuntime({ actors: [light], path })

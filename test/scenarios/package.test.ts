@@ -99,8 +99,8 @@ test('a runtime is refused where the built-in objects are frozen', async () => {
 })
 
 test('a runtime is refused where every object inherits an enumerable property', async () => {
-  const program = `import('perdure').then(({ createRuntime, workflow }) => {
-    const actors = [workflow({ type: 'idle', version: '1', *run() {} })]
+  const program = `import('perdure').then(({ createRuntime, defineWorkflow }) => {
+    const actors = [defineWorkflow({ type: 'idle', version: '1', *run() {} })]
     Object.prototype.extend = () => {}
     return createRuntime({ actors, path: 'extended' })
   })`
@@ -110,8 +110,8 @@ test('a runtime is refused where every object inherits an enumerable property', 
 })
 
 test('a runtime is refused under flags that SQLite cannot work with', async () => {
-  const program = `import('perdure').then(({ createRuntime, workflow }) =>
-    createRuntime({ actors: [workflow({ type: 'idle', version: '1', *run() {} })], path: 'flags' }))`
+  const program = `import('perdure').then(({ createRuntime, defineWorkflow }) =>
+    createRuntime({ actors: [defineWorkflow({ type: 'idle', version: '1', *run() {} })], path: 'flags' }))`
   for (const flag of ['--no-addons', '--disallow-code-generation-from-strings']) {
     // Version 12 of better-sqlite3 generates no code.
     if (
