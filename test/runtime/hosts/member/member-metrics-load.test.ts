@@ -13,6 +13,7 @@ const load = (n: number): Load => ({
   activitiesRunning: n,
   activitiesWaiting: 0,
   catchingUp: 0,
+  queuedEvents: 0,
   cacheActors: n,
   cacheHits: 10 * n,
   cacheMisses: 0,
