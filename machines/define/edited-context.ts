@@ -125,9 +125,21 @@ function hasNaN(value: unknown): boolean {
 function constantContext(path: FieldPath, logic: ActorLogic, { reads }: FieldEdit): unknown {
   if (isConstant(logic, path) && !(reads.is > reads.was && hasHiddenRead(logic, reads.is)))
     return initialContext(logic, 1)
-  throw new Error(
-    `the new field '${path.join('.')}' of its context cannot be computed from what is kept of its input`,
-  )
+  const reason = comesFromScope(path, logic)
+    ? "needs 'spawn' or 'self', which a context function has only at the start: set it in an action"
+    : 'cannot be computed from what is kept of its input'
+  throw new Error(`the new field '${path.join('.')}' of its context ${reason}`)
+}
+
+/** Whether the field holds a result of `spawn`, or a part of `self`. */
+function comesFromScope(path: FieldPath, logic: ActorLogic): boolean {
+  const scope = standIn(1)
+  const holdsScope = (value: unknown, above: readonly unknown[]): boolean =>
+    value === scope ||
+    ((isPlainObject(value) || Array.isArray(value)) &&
+      !above.includes(value) &&
+      Object.values(value).some(part => holdsScope(part, [...above, value])))
+  return holdsScope(valueAt(initialContext(logic, 1, undefined, '', scope), path), [])
 }
 
 function assertNoRename(context: unknown, added: FieldPath, { was, is, builds }: FieldEdit): void {

@@ -180,6 +180,23 @@ test('a context that was the input itself gets a new field', async t => {
   assert.deepEqual(await under(site, edited), { cents: 900, fee: 9 })
 })
 
+test('a new field that is spawned suspends the actor, and its input is not blamed', async t => {
+  const site = await started(t, empty)
+  for (const wrap of [(child: unknown) => child, (child: unknown) => [{ child }]]) {
+    const machine = createMachine(
+      { id: 'order', context: ({ spawn }) => ({ helper: wrap(spawn('helper')) }) },
+      { actors: { helper: createMachine({}) } },
+    )
+    assert.match(
+      await under(
+        site,
+        orderWith(() => ({}), { machine }),
+      ),
+      /'helper' of its context needs 'spawn'/,
+    )
+  }
+})
+
 test('the input of an older version gives no field', async t => {
   const site = await started(t, empty)
   const next = { version: '2', previous: [empty], migrate: () => ({ context: {} }) }
