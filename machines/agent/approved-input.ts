@@ -26,7 +26,7 @@ export async function approvedInput(
     const reason = errorText(cause)
     // A model that is told that it has not run would ask for the effect again.
     const outcome = mayHaveRun
-      ? 'was interrupted and may have taken effect. It is not repeated'
+      ? 'may have taken effect in an interrupted attempt, so check that before you repeat it. It is not run now'
       : 'has not run'
     throw new Error(`the call ${outcome}, since its input no longer fits the tool's schema: ${reason}`, {
       cause,

@@ -133,7 +133,8 @@ async function callTool(given: Settings, call: ActivityCall, recorder: ToolRecor
     const scope = { ...scopeOf(call, history), messages }
     const open = history.answer.calls.find(call => call.toolCallId === toolCallId)
     const stored = { ...toolPart(parts, toolCallId), input }
-    if (open !== undefined) stored.input = await approvedInput(settings, open, stored, call.attempt > 1)
+    // Even attempt 1 may be a repetition, after a graceful stop, a retry or a restore.
+    if (open !== undefined) stored.input = await approvedInput(settings, open, stored, true)
     toolCall.input = await restoredInput(settings, toolName, stored)
     const keyed = open?.isRestored ? { ...toolCall, toolCallId: ownId(call.idempotencyKey) } : toolCall
     const output = await executeTool({ ...settings, activeTools }, call, keyed, scope, progress)

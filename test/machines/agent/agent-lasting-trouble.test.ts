@@ -203,31 +203,33 @@ for (const runner of ['function', 'workflow'])
       await deploys.actor('c').output()
       const { value } = Object(model.doGenerateCalls.at(-1)?.prompt.at(-1)?.content.at(-1)).output
       if (input) assert.deepEqual(value, input)
+      else if (runner === 'function') assert.match(value, /is not run now, since its input no longer fits/)
       else assert.match(value, /has not run, since its input no longer fits/)
       assert.deepEqual(deploys.differences(), [])
     })
 
-test('the model is told that an approved call may have run, if it is refused after a crash', async t => {
-  const model = modelOf(prompt => (prompt.includes('tool-result') ? OK : REFUND))
-  let refunds = 0
-  const refund = tool({
-    inputSchema: z.object({ amount }).refine(() => refunds === 0, 'it is above the balance'),
-    execute: (_, { abortSignal }) =>
-      new Promise<string>((_resolve, reject) => {
-        refunds++
-        abortSignal?.addEventListener('abort', () => reject(abortSignal.reason))
-      }),
+for (const end of ['crash', 'graceful stop'])
+  test(`the model is told that an approved call may have run, if it is refused after a ${end}`, async t => {
+    const model = modelOf(prompt => (prompt.includes('tool-result') ? OK : REFUND))
+    let refunds = 0
+    const refund = tool({
+      inputSchema: z.object({ amount }).refine(() => refunds === 0, 'it is above the balance'),
+      execute: (_, { abortSignal }) =>
+        new Promise<string>((_resolve, reject) => {
+          refunds++
+          abortSignal?.addEventListener('abort', () => reject(abortSignal.reason))
+        }),
+    })
+    const support = defineAgent({ type: 'support', version: '1', model, toolApproval, tools: { refund } })
+    const deploys = new Deploys(t)
+    await deploys.deploy(support)
+    await deploys.actor('c').start({ prompt: 'Refund 5' })
+    const [{ toolCallId }] = (await deploys.actor('c').waitFor('#waiting')).context.waiting
+    await deploys.actor('c').send({ type: 'TOOL_APPROVAL', toolCallId, approved: true })
+    await until(() => refunds || undefined)
+    await (end === 'crash' ? deploys.runtime.crash() : deploys.deploy(support))
+    await deploys.runtime.advance('1m')
+    await deploys.actor('c').output()
+    assert.match(JSON.stringify(model.doGenerateCalls.at(-1)?.prompt), /may have taken effect/)
+    assert.equal(refunds, 1)
   })
-  const support = defineAgent({ type: 'support', version: '1', model, toolApproval, tools: { refund } })
-  const deploys = new Deploys(t)
-  await deploys.deploy(support)
-  await deploys.actor('c').start({ prompt: 'Refund 5' })
-  const [{ toolCallId }] = (await deploys.actor('c').waitFor('#waiting')).context.waiting
-  await deploys.actor('c').send({ type: 'TOOL_APPROVAL', toolCallId, approved: true })
-  await until(() => refunds || undefined)
-  await deploys.runtime.crash()
-  await deploys.runtime.advance('1m')
-  await deploys.actor('c').output()
-  assert.match(JSON.stringify(model.doGenerateCalls.at(-1)?.prompt), /may have taken effect/)
-  assert.equal(refunds, 1)
-})
