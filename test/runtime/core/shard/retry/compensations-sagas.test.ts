@@ -140,6 +140,7 @@ test('a compensation that is retried after its key has expired is paused, and th
   await shop.runtime.advance('30d')
   const [call] = await shop.run.pending()
   assert.deepEqual([await shop.status(), call?.state], ['active', 'paused'])
+  assert.match(JSON.stringify(call), /undo money is refused/)
   await shop.run.settle(call!.id, { as: 'done', reason: 'refunded by hand' })
   assert.deepEqual([await shop.status(), shop.keys.get('undo money')!.length], ['done', 1])
 })
