@@ -146,12 +146,7 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
   const { server, outbox, store, open, run, at } = await fixture(t)
   const servers = server.url
   const setting: Setting = { path: at('data'), servers, cluster: isCluster ? 'perdure' : undefined }
-  // A cluster applies its commands during a pause.
-  const inputs: Input[] = [
-    'source',
-    'outbox',
-    ...(isCluster && absence !== 'paused' ? ['commands' as const] : []),
-  ]
+  const inputs: Input[] = ['source', 'outbox', ...(isCluster ? ['commands' as const] : [])]
 
   /** Starts orders, and takes the runtime away before their first deadline. If that takes too long, it tries with later deadlines. */
   async function leave(
@@ -162,6 +157,13 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
     const from = Date.now() + leadMs
     const { orders, payments } = draw(seed, inputs, from)
     await Promise.all(orders.map(order => handleOf(client, order).start(order.deadline)))
+    // A child starts after its parent's reply. If a kill came between, its `after` would begin only after the downtime.
+    for (const { kind, key } of orders)
+      if (actors[kind]!.type === 'tab')
+        await until(
+          async () =>
+            (await apiOf(client).why({ address: `tab/${key}/till` })) ?? (Date.now() >= from || undefined),
+        )
     const stored: Payment[] = []
     for (const payment of payments)
       if (payment.at < from) stored.push({ ...payment, at: await store(payment) })
@@ -184,14 +186,7 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
     await original.stop()
     const cluster = isCluster && absence === 'restored' ? 'copy' : undefined
     const target = cluster ? ['--nats', servers, '--cluster-name', cluster] : [at('copy')]
-    // The unread commands in a cluster's backup would be applied during a pause.
-    const { stdout, stderr } = await perdure(
-      undefined,
-      'restore',
-      at('backup'),
-      ...target,
-      ...(isCluster ? [] : ['--paused']),
-    )
+    const { stdout, stderr } = await perdure(undefined, 'restore', at('backup'), ...target, '--paused')
     const [, since] =
       /outbox\.redeliver\(\{ since: new Date\('(.+)'\) \}\)/.exec(stdout) ?? assert.fail(stderr)
     assert.ok(Date.parse(since!) > orders[0]!.deadline - 24 * 3_600_000, since)

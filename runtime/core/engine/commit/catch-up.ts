@@ -1,6 +1,6 @@
 /**
  * After a start, a resume or a move, timers wait until the shard has stepped its stored input: its streams in a cluster, the sources,
- * the outbox, and the messages that those cause. In normal running this does nothing.
+ * the outbox, the queued events that fit, and the messages that those cause. In normal running this does nothing.
  *
  * Invariant: a command that came after a timer's time never passes that timer, so the wait lets nothing in that was too late.
  */
@@ -22,6 +22,11 @@ const WARN_MS = 10_000
 /** Actors may message each other endlessly, so timers wait only for this many steps per message that was pending. */
 const STEPS_PER_PENDING = 16
 
+interface CatchUpHost extends Host {
+  readonly isOver: boolean
+  readonly overflow: { readonly isBehind: boolean }
+}
+
 /** One wait for stored input. */
 interface Round {
   readonly since: number
@@ -40,7 +45,7 @@ interface Round {
 
 export class CatchUp implements Extension {
   readonly #options: ShardOptions
-  readonly #host: Host & { readonly isOver: boolean }
+  readonly #host: CatchUpHost
   readonly #inputs: Set<string>
   #round: Round | undefined
   #endedAt = Number.NEGATIVE_INFINITY
@@ -48,7 +53,7 @@ export class CatchUp implements Extension {
   #isFiring = false
   #cancelCheck: (() => void) | undefined
 
-  constructor(options: ShardOptions, host: Host & { readonly isOver: boolean }) {
+  constructor(options: ShardOptions, host: CatchUpHost) {
     this.#options = options
     this.#host = host
     this.#inputs = new Set(options.inputs)
@@ -56,7 +61,12 @@ export class CatchUp implements Extension {
 
   /** Whether a shard that starts with these pending commands can ever have stored input. */
   isNeeded(pending: readonly Command[]): boolean {
-    return this.#inputs.size > 0 || this.#options.inbox.isBehind !== undefined || pending.length > 0
+    return (
+      this.#inputs.size > 0 ||
+      this.#options.inbox.isBehind !== undefined ||
+      pending.length > 0 ||
+      this.#host.overflow.isBehind
+    )
   }
 
   /** Set while the shard catches up. They take the place of the journal's due timers. */
@@ -113,7 +123,10 @@ export class CatchUp implements Extension {
     const inputs = [...this.#inputs]
     this.stop()
     const hasInput =
-      inputs.length > 0 || this.#areStreamsBehind(clock.now()) || this.#host.waiting.pending.length > 0
+      inputs.length > 0 ||
+      this.#areStreamsBehind(clock.now()) ||
+      this.#host.waiting.pending.length > 0 ||
+      this.#host.overflow.isBehind
     if (hasInput && limits.catchUpMsMax > 0) this.#begin(inputs)
   }
 
@@ -202,7 +215,7 @@ export class CatchUp implements Extension {
   get wantsCommit(): boolean {
     const round = this.#round
     if (round === undefined || round.last !== undefined) return false
-    return round.behind.size === 0 && !this.#areStreamsBehind(round.since)
+    return round.behind.size === 0 && !this.#host.overflow.isBehind && !this.#areStreamsBehind(round.since)
   }
 
   beforeCommit(open: OpenCommit): void {

@@ -1,6 +1,7 @@
 /**
  * Queues the stored events for which an actor has no room, and delivers them again once it has. Like a command that is held for a deploy,
  * each is stored as a letter with `heldFor`, so it moves with the shard and is part of checkpoints, backups and erasures.
+ * During a pause it also queues those that must follow a due timer.
  *
  * Invariants:
  * - An event passes earlier ones only if a `receive` takes it and none of them.
@@ -31,6 +32,7 @@ import { eventChecks, parseCommand } from '../step/parse-command.js'
 import { repetition } from '../step/recent-commands.js'
 import { suspendCommand } from '../step/suspension.js'
 import { type EventQueue, mayMatch, type QueuedEvent } from './event-queue.js'
+import { mayBeLate } from './late-events.js'
 import { QueuedLetters } from './queued-letters.js'
 import { hasRoom, isRunning, mayMakeRoom } from './room.js'
 
@@ -51,6 +53,8 @@ export class Overflow implements Extension {
   readonly #host: OverflowHost
   /** The actors that may be able to take events. */
   #changed = new Set<Address>()
+  /** The actors with a queue from before a start or resume, until they take no more of it. */
+  #behind = new Set<Address>()
   /** The ids of the letters that are on their way to `release`. */
   readonly #offered = new Set<string>()
   /** The events whose schemas this process has run. */
@@ -65,11 +69,17 @@ export class Overflow implements Extension {
     this.rolledBack()
   }
 
+  /** Whether a shard that catches up must wait, since queued events may be forwarded to actors with due timers. */
+  get isBehind(): boolean {
+    return this.#behind.size > 0
+  }
+
   rolledBack(): void {
     const { journal } = this.#options
     this.letters = new QueuedLetters(journal)
     this.count = this.letters.size
     this.#changed = new Set(this.letters.queues.keys())
+    this.#behind = new Set(this.#changed)
     this.#offered.clear()
     // The search for poison may have stored the rest of the events that were being put in front.
     for (const { kind, target, heldAs } of this.count > 0 ? journal.pending() : []) {
@@ -81,12 +91,15 @@ export class Overflow implements Extension {
 
   /** An arrival joins an existing queue before the search for poison can store it. So an event without a delivery is older than the queue. */
   hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
-    if (delivery?.wantsNoReply !== true || !this.letters.queues.has(command.target)) return false
+    if (delivery?.wantsNoReply !== true) return false
+    const hasQueue = this.letters.queues.has(command.target)
+    if (!hasQueue && !this.#host.isPaused) return false
     if (command.heldAs !== undefined || delivery.refusal !== undefined) return false
     return (
       mayQueue(command, delivery, open) &&
       !isToReopen(command, open) &&
-      this.#queueIfFull(command, delivery, open)
+      (hasQueue || (mayBeginQueue(open.tryActor(command.target)) && mayBeLate(command, delivery, open))) &&
+      this.#queue(command, delivery, open)
     )
   }
 
@@ -122,15 +135,21 @@ export class Overflow implements Extension {
   }
 
   #queueIfFull(command: MessageCommand, delivery: Delivery | undefined, open: OpenCommit): boolean {
-    const { limits, time } = this.#options
+    const { limits } = this.#options
     const actor = open.tryActor(command.target)
     const queue = this.letters.queues.get(command.target)
     if (delivery === undefined ? queue?.frontRank === undefined : queue === undefined) {
-      if (actor?.record.status !== 'active' || actor.record.child !== undefined) return false
+      if (!mayBeginQueue(actor)) return false
       if (hasRoom(actor, 1, delivery?.bytes ?? encodedLength(command), limits)) return false
       if (queue === undefined && !mayMakeRoom(actor.record)) return false
     }
-    if (open.format < FORMAT_OF.queuedEvents || time === 'event') return false
+    return this.#queue(command, delivery, open)
+  }
+
+  #queue(command: MessageCommand, delivery: Delivery | undefined, open: OpenCommit): boolean {
+    const actor = open.tryActor(command.target)
+    const queue = this.letters.queues.get(command.target)
+    if (open.format < FORMAT_OF.queuedEvents || this.#options.time === 'event') return false
     if (actor?.record.status === 'done' || actor?.record.status === 'stopped') return false
     if (actor !== undefined && repetition(actor, command, open.olderId) !== undefined) return false
     const { attempts: _, unheard: __, ...original } = withoutDeployFields(command) as MessageCommand
@@ -143,6 +162,7 @@ export class Overflow implements Extension {
       const heldFor = { storedAt, rank }
       const added = this.letters.add(original, heldFor)
       if (delivery === undefined) added.queue.frontRank = rank
+      if (this.#host.isPaused) this.#behind.add(command.target)
       open.deadLetters.push({
         position: open.position,
         at: open.now,
@@ -233,7 +253,10 @@ export class Overflow implements Extension {
   beforeCommit(open: OpenCommit): void {
     const { letters } = this
     if (letters.queues.size > 0) {
-      for (const root of open.removals?.roots ?? []) letters.removeQueue(root)
+      for (const root of open.removals?.roots ?? []) {
+        letters.removeQueue(root)
+        this.#behind.delete(root)
+      }
       for (const address of open.instances.keys()) if (letters.queues.has(address)) this.#changed.add(address)
     }
     this.#released = undefined
@@ -258,7 +281,9 @@ export class Overflow implements Extension {
       const events = this.letters.queues
         .get(address)
         ?.next(open.tryActor(address), this.#options.limits, open.now)
+      const wasBehind = this.#behind.delete(address)
       for (const { id, bytes, storedAt } of events ?? []) {
+        if (wasBehind) this.#behind.add(address)
         if (id === undefined) break
         this.#offered.add(id)
         const command = { heldAs: id, ...this.#commandOf(id) }
@@ -302,6 +327,10 @@ function mayQueue(
   if (command.unheard === true) return true
   const { sender, attempts } = command
   return sender === undefined ? attempts === undefined : open.options.isHere?.(sender) === false
+}
+
+function mayBeginQueue(actor: ActorInstance | undefined): actor is ActorInstance {
+  return actor?.record.status === 'active' && actor.record.child === undefined
 }
 
 function isToReopen({ target }: Command, open: OpenCommit): boolean {
