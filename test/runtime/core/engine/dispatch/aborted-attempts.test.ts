@@ -16,6 +16,7 @@ type Work = () => Promise<void>
 
 const plain = (work: Work) => activity(work)
 const cutShort = (work: Work) => activity(work, { overallMs: 500 })
+const limited = (work: Work) => activity(work, { overallMs: '30s' })
 /** A machine that invokes any logic. */
 const invoking = (logic: unknown) =>
   setup({ actors: { logic: logic as ReturnType<typeof plain> } }).createMachine({
@@ -110,6 +111,8 @@ const WAITING: Record<string, Shop> = {
   'that its overallMs has cut short within a saga': { losesRace: true, isSaga: true, pay: cutShort },
   'that its overallMs has cut short in a child': { losesRace: true, pay: work => invoking(cutShort(work)) },
   'that its overallMs has cut short after a cancellation': { pay: cutShort },
+  'if both have an overallMs': { pay: cutShort, refund: limited },
+  'of a canceled machine, if the refund has an overallMs': { refund: limited },
   'with only one slot': { limits: { activitiesRunningMax: 1 } },
   'if it runs at most once': { refund: work => activity(work, { once: true }) },
   'if they share a limit': {
@@ -158,7 +161,17 @@ test('a charge that its overallMs has cut short delays the refund for the rest o
   assert.deepEqual(shop.effects, ['refund'])
 })
 
-test('a refund does not wait for onStop: continue, or if it could time out meanwhile', async () => {
+test('a refund that could time out meanwhile waits for half of its time, and runs once', async () => {
+  await using shop = await stopped({ refund: limited })
+  await shop.runtime.advance('13s')
+  assert.deepEqual(shop.effects, [])
+  await shop.runtime.advance('1s')
+  assert.deepEqual(shop.effects, ['refund'])
+  await shop.runtime.advance('2m')
+  assert.deepEqual(shop.effects, ['refund'])
+})
+
+test('a refund does not wait for onStop: continue, or if it has only five seconds', async () => {
   const hurried = (work: Work) =>
     defineWorkflow({
       type: 'hurried',
