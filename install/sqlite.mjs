@@ -4,11 +4,13 @@
  * that one folder holds all of it.
  */
 import { execSync, spawnSync } from 'node:child_process'
-import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
 const MODULES = join(import.meta.dirname, '../node_modules')
 const INSTALLED = join(MODULES, 'better-sqlite3')
+/** Each `npm install` puts version 13 back, but leaves this copy alone, so SQLite is not compiled again. `npm ci` removes it. */
+const KEPT = join(MODULES, '.better-sqlite3-12')
 const isNode20 = process.versions.node.startsWith('20.')
 
 /** Ends the process with a message if the packages were installed for another Node.js. */
@@ -24,6 +26,12 @@ export function requireMatchingSqlite() {
 export function installMatchingSqlite() {
   if (!isNode20 || hasVersion12()) return
   console.log('Node.js 20 needs better-sqlite3 12: installing it in place of 13.')
+  if (!existsSync(KEPT)) buildVersion12()
+  rmSync(INSTALLED, { recursive: true })
+  cpSync(KEPT, INSTALLED, { recursive: true, verbatimSymlinks: true })
+}
+
+function buildVersion12() {
   const staging = join(MODULES, '.node20')
   const built = join(staging, 'node_modules/better-sqlite3')
   cpSync(join(import.meta.dirname, 'node20'), staging, { recursive: true })
@@ -33,8 +41,7 @@ export function installMatchingSqlite() {
   })
   // These are the two halves of its install script. They run apart, so that the long one can be announced.
   if (spawnSync('npm exec --no -- prebuild-install', { cwd: built, shell: true }).status !== 0) compile(built)
-  rmSync(INSTALLED, { recursive: true })
-  renameSync(built, INSTALLED)
+  renameSync(built, KEPT)
   rmSync(staging, { recursive: true })
 }
 

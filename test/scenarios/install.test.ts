@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { execFileSync, execSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+
+const AS_NODE_20 = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.19.0'})"
+
+test("'npm install' in a checkout on Node.js 20 reuses the SQLite that was compiled before", t => {
+  const root = mkdtempSync(join(tmpdir(), 'perdure install-'))
+  t.after(() => rmSync(root, { recursive: true }))
+  cpSync('install', join(root, 'install'), { recursive: true })
+  const installed = join(root, 'node_modules/better-sqlite3')
+  writePackage(join(root, 'node_modules/.better-sqlite3-12'), '12.0.0')
+
+  for (const version of ['13.0.0', '13.1.0']) {
+    writePackage(installed, version)
+    // With this PATH, nothing can be downloaded or compiled.
+    execFileSync(process.execPath, ['--import', AS_NODE_20, 'install/prepare.mjs'], {
+      cwd: root,
+      env: { PATH: root },
+    })
+    assert.equal(JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')).version, '12.0.0')
+  }
+})
+
+test("'npm run shop' loads the bundle, since Node.js 20 cannot start a thread from the source", t => {
+  const folder = mkdtempSync(join(tmpdir(), 'perdure-probe-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const probe = join(folder, 'probe.cjs')
+  writeFileSync(
+    probe,
+    "console.log(require('node:module').createRequire(process.cwd() + '/').resolve('perdure'))",
+  )
+  const script: string = JSON.parse(readFileSync('package.json', 'utf8')).scripts.shop
+  const command = script.replace('node bundle.mjs && ', '').replace('examples/shop/main.ts', probe)
+  const env = { ...process.env, PATH: `node_modules/.bin:${process.env.PATH}` }
+  assert.match(execSync(command, { env, encoding: 'utf8' }), /dist\/bundle\/index\.js/)
+})
+
+function writePackage(folder: string, version: string): void {
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ version }))
+}
