@@ -124,7 +124,8 @@ export class Summary {
 
   #printUse({ source, cpuMs }) {
     this.#cpuMs += cpuMs
-    console.log(`${(cpuMs / 1_000).toFixed(1).padStart(6)} s of CPU  ${source}`)
+    const column = ms => (ms / 1_000).toFixed(1).padStart(5)
+    console.log(`${column(cpuMs)} s of CPU in ${column(this.#times[source] ?? 0)} s  ${source}`)
   }
 
   #printProgress() {
