@@ -4,7 +4,6 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { PendingWork, Settlement } from 'perdure'
-import type { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../simulation/random.js'
 import { crashFor } from '../support/engine-fixture.js'
 import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
@@ -102,7 +101,9 @@ class PayrollRun {
       if (host.kind !== 'virtual') await this.#wait()
       const forget = this.#bank.expiry()
       const restarted =
-        host.kind === 'virtual' ? crashFor(host.client as VirtualTimeRuntime, LONG_MS.virtual) : host.crash()
+        host.kind === 'virtual'
+          ? crashFor(host.client as Parameters<typeof crashFor>[0], LONG_MS.virtual)
+          : host.crash()
       if (host.kind === 'virtual') forget()
       this.#bank.hangUp()
       await restarted

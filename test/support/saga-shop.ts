@@ -1,7 +1,15 @@
 /** Runs one workflow against a service that notes what it has done, and refuses what a test tells it to. */
 import type { TestContext } from 'node:test'
-import { defineWorkflow, NonRetryableError, type Step, saga, step, undo, type WorkflowSteps } from 'perdure'
-import type { TestRuntimeOptions } from 'perdure/testing'
+import {
+  defineWorkflow,
+  NonRetryableError,
+  type Step,
+  saga,
+  step,
+  undo,
+  type WorkflowSteps,
+} from '../../runtime/index.js'
+import type { TestRuntimeOptions } from '../../runtime/tools/testing/index.js'
 import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
 import { getJson } from './retry-fixture.js'
 

@@ -1,8 +1,9 @@
 /** Three kinds of orders with a deadline, and a runtime that gets their payments from a source and an outbox. */
-import { createRuntime, defineMachine, defineWorkflow, type Runtime, step } from 'perdure'
-import { streamSource } from 'perdure/nats'
-import type { PostgresOutbox } from 'perdure/postgres'
+
 import { assign, sendTo, setup } from 'xstate'
+import type { PostgresOutbox } from '../../../runtime/addons/outbox/postgres/index.js'
+import { streamSource } from '../../../runtime/addons/source/index.js'
+import { createRuntime, defineMachine, defineWorkflow, type Runtime, step } from '../../../runtime/index.js'
 import { memberLimits, NEVER_MS } from '../../support/timeouts.js'
 
 export type Paid = { type: 'PAID'; n: number }

@@ -4,7 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AnyDefinition, defineWorkflow, NonRetryableError, type Step, step } from 'perdure'
+import {
+  type AnyDefinition,
+  defineWorkflow,
+  NonRetryableError,
+  type Step,
+  step,
+} from '../../../runtime/index.js'
 import { Random } from '../../simulation/random.js'
 import { Deploys } from '../../support/edited-code.js'
 import { runs } from '../../support/effort.js'

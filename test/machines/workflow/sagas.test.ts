@@ -1,7 +1,7 @@
 /** What a saga undoes, and when. The workflow model has the combinations, and compensations-sagas.test.ts the retries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { saga, sleep, step, undo } from 'perdure'
+import { saga, sleep, step, undo } from '../../../runtime/index.js'
 import { gate } from '../../support/engine-fixture.js'
 import { getJson } from '../../support/retry-fixture.js'
 import { caught, sagaShop } from '../../support/saga-shop.js'

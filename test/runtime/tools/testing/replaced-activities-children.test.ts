@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow, step } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
+import { defineWorkflow, step } from '../../../../runtime/index.js'
+import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../../support/engine-fixture.js'
 
 test('a child that is named in activities is warned of before it can run, and only then', async () => {

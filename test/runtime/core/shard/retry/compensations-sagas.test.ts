@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, createRuntime, defineWorkflow, NonRetryableError, saga, sleep, undo } from 'perdure'
+import {
+  activity,
+  createRuntime,
+  defineWorkflow,
+  NonRetryableError,
+  saga,
+  sleep,
+  undo,
+} from '../../../../../runtime/index.js'
 import { assertRefolds, gate } from '../../../../support/engine-fixture.js'
 import { temporaryDirectory } from '../../../../support/journal-files.js'
 import { retryAll } from '../../../../support/retry-fixture.js'
