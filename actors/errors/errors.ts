@@ -444,7 +444,7 @@ export class SuspendedError extends PerdureError {
   constructor(actorId: string, reason: string) {
     super(
       'Unavailable',
-      `${actorId} is suspended until ${cureFor(reason.split(':')[0])} (${reason}). This request was not kept`,
+      `${actorId} is suspended until ${cureFor(/^\w+/.exec(reason)?.[0])} (${reason}). This request was not kept`,
       {
         actorId,
         details: { suspended: reason },

@@ -246,8 +246,10 @@ suite('a request that names a child', () => {
         const parent = await historyOf(`order/${key}`)
         if (name === 'call')
           await assert.rejects(send(name, key), { message: /\/item: expected a workflow/ }, transport)
-        // Only a suspended child can be released apart from its root.
-        else if (verbOf(name).http.takesChild && name !== 'release') {
+        else if (name === 'settle')
+          await assert.rejects(send(name, key), { message: /\/item: .* no pending call/ }, transport)
+        // Apart from its root, a child is released only if it is suspended, and upgraded only with `begin`.
+        else if (verbOf(name).http.takesChild && name !== 'release' && name !== 'upgrade') {
           assert.doesNotMatch(await send(name, key), new RegExp(`"(id|address)":"order/${key}"`))
           const entries = await historyOf(`order/${key}/item`)
           assert.equal(entries.length, verbOf(name).isCommand ? 2 : 1, transport)
