@@ -1,7 +1,6 @@
 /**
  * Queues the stored events for which an actor has no room, and delivers them again once it has. Like a command that is held for a deploy,
  * each is stored as a letter with `heldFor`, so it moves with the shard and is part of checkpoints, backups and erasures.
- * During a pause it also queues those that must follow a due timer.
  *
  * Invariants:
  * - An event passes earlier ones only if a `receive` takes it and none of them.
@@ -32,7 +31,6 @@ import { eventChecks, parseCommand } from '../step/parse-command.js'
 import { repetition } from '../step/recent-commands.js'
 import { suspendCommand } from '../step/suspension.js'
 import { type EventQueue, mayMatch, type QueuedEvent } from './event-queue.js'
-import { mayBeLate } from './late-events.js'
 import { QueuedLetters } from './queued-letters.js'
 import { hasRoom, isRunning, mayMakeRoom } from './room.js'
 
@@ -55,6 +53,8 @@ export class Overflow implements Extension {
   #changed = new Set<Address>()
   /** The actors with a queue from before a start or resume, until they take no more of it. */
   #behind = new Set<Address>()
+  /** The time of that start or resume. Later arrivals do not count, or one busy actor would hold all timers. */
+  #behindUntil = 0
   /** The ids of the letters that are on their way to `release`. */
   readonly #offered = new Set<string>()
   /** The events whose schemas this process has run. */
@@ -66,7 +66,12 @@ export class Overflow implements Extension {
   constructor(options: ShardOptions, host: OverflowHost) {
     this.#options = options
     this.#host = host
+    this.resumed()
     this.rolledBack()
+  }
+
+  resumed(): void {
+    this.#behindUntil = this.#options.clock.now()
   }
 
   /** Whether a shard that catches up must wait, since queued events may be forwarded to actors with due timers. */
@@ -91,15 +96,10 @@ export class Overflow implements Extension {
 
   /** An arrival joins an existing queue before the search for poison can store it. So an event without a delivery is older than the queue. */
   hold(command: Command, delivery: Delivery | undefined, open: OpenCommit): boolean {
-    if (delivery?.wantsNoReply !== true) return false
-    const hasQueue = this.letters.queues.has(command.target)
-    if (!hasQueue && !this.#host.isPaused) return false
+    if (delivery?.wantsNoReply !== true || !this.letters.queues.has(command.target)) return false
     if (command.heldAs !== undefined || delivery.refusal !== undefined) return false
     return (
-      mayQueue(command, delivery, open) &&
-      !isToReopen(command, open) &&
-      (hasQueue || (mayBeginQueue(open.tryActor(command.target)) && mayBeLate(command, delivery, open))) &&
-      this.#queue(command, delivery, open)
+      mayQueue(command, delivery, open) && !isToReopen(command, open) && this.#queue(command, delivery, open)
     )
   }
 
@@ -283,7 +283,7 @@ export class Overflow implements Extension {
         ?.next(open.tryActor(address), this.#options.limits, open.now)
       const wasBehind = this.#behind.delete(address)
       for (const { id, bytes, storedAt } of events ?? []) {
-        if (wasBehind) this.#behind.add(address)
+        if (wasBehind && storedAt <= this.#behindUntil) this.#behind.add(address)
         if (id === undefined) break
         this.#offered.add(id)
         const command = { heldAs: id, ...this.#commandOf(id) }

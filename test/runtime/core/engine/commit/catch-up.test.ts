@@ -246,33 +246,23 @@ test('an order that is started during a pause, after its deadline, gets the paym
   assertRefolds(rt)
 })
 
-for (const crashes of [false, true])
-  test(`a pause${crashes ? ' with a crash' : ''} queues late stored events, fires no timer, and serves senders that wait`, async t => {
-    const { rt, report, stored, bidsOf } = await fixture(t)
-    for (const key of ['a', 'direct']) await rt.actor(auction, key).start(HOUR_MS)
-    await rt.pause()
-    await rt.advance(2 * HOUR_MS)
-    for (const ms of [1, HOUR_MS - 1, HOUR_MS, HOUR_MS + 1]) await stored('auction/a', ms)
-    await rt.actor(auction, 'direct').send({ type: 'PAID' })
-    if (crashes) await rt.crash()
-    await rt.advance(HOUR_MS)
-    assert.deepEqual([await bidsOf('a'), rt.engine.service.load().queuedEvents], [undefined, 2])
-    await rt.resume()
-    await rt.advance(0)
-    await report('read')
-    assert.deepEqual(
-      [await bidsOf('a'), await bidsOf('direct'), rt.engine.service.load().queuedEvents],
-      [2, 1, 0],
-    )
-    assertRefolds(rt)
-  })
+test('a pause applies the stored events that reach it, also late ones, and fires no timer', async t => {
+  const { rt, stored, bidsOf } = await fixture(t)
+  await rt.actor(auction, 'a').start(HOUR_MS)
+  await rt.pause()
+  await rt.advance(2 * HOUR_MS)
+  await stored('auction/a', 1)
+  assert.equal(await bidsOf('a'), undefined)
+  await stored('auction/a', HOUR_MS + 1)
+  assert.equal(await bidsOf('a'), 2)
+  assertRefolds(rt)
+})
 
-test('events that a pause has queued behind one timer still beat the deadline of the actor that they are forwarded to', async t => {
+test('events that were queued during a pause still beat the deadline of the actor that they are forwarded to', async t => {
   const relay = defineWorkflow({
     type: 'relay',
     types,
-    *run({ sleep, receive, sendTo }) {
-      yield* sleep(1_000)
+    *run({ receive, sendTo }) {
       while (yield* receive('PAID')) sendTo(ref('auction', 'a'), { type: 'PAID' })
     },
   })
@@ -281,12 +271,14 @@ test('events that a pause has queued behind one timer still beat the deadline of
   await rt.actor(auction, 'a').start(HOUR_MS)
   await rt.actor(relay, 'r').start(undefined)
   await rt.pause()
+  await rt.actor(relay, 'r').quarantine('a repair')
+  await Promise.all(Array.from({ length: 600 }, () => stored('relay/r', 0)))
+  await rt.actor(relay, 'r').release()
   await rt.advance(2 * HOUR_MS)
-  await Promise.all(Array.from({ length: 300 }, () => stored('relay/r', 2_000)))
   await stored('relay/r', HOUR_MS)
   await rt.resume()
   await rt.advance(0)
-  assert.deepEqual([await bidsOf('a'), rt.engine.shard.host.catchUp.view()], [300, undefined])
+  assert.deepEqual([await bidsOf('a'), rt.engine.shard.host.catchUp.view()], [600, undefined])
 })
 
 test('a child whose start has waited for a fix does not begin at the stored time of its cause', async t => {
