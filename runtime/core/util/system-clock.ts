@@ -73,8 +73,9 @@ export class SystemClock implements Clock {
     const wall = Date.now()
     const steady = Math.floor(this.#wall + (elapsed - this.#elapsed) * AHEAD_PACE)
     if (wall < steady) return steady
+    // If the thread was preempted since `elapsed` was read, that reading would put the clock ahead by the gap.
+    this.#elapsed = wall === this.#wall ? elapsed : performance.now()
     this.#wall = wall
-    this.#elapsed = elapsed
     return wall
   }
 

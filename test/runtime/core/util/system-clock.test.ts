@@ -136,3 +136,16 @@ test('a timer set from a timer callback fires in a later turn, even with no dela
     mock.timers.reset()
   }
 })
+
+test('a thread that is preempted between its two readings does not put the clock ahead', t => {
+  let [time, preemptedMs] = [1_000_000, 0]
+  t.mock.method(Date, 'now', () => (time += preemptedMs))
+  performance.now = () => time
+  t.after(() => void Reflect.deleteProperty(performance, 'now'))
+  const clock = new SystemClock()
+  preemptedMs = 50
+  clock.now()
+  preemptedMs = 0
+  time += 10
+  assert.equal(clock.now(), time)
+})
