@@ -1,11 +1,14 @@
-/** The order actors with one guard changed under the same version, which `verify --actors` must detect. */
+/**
+ * The order actors with one guard changed under the same version, which `verify --actors` must detect. It has the deprecated name,
+ * since `defineMachine` allows such an edit.
+ */
 
 import { orderMachine } from '../../examples/orders/actors/order.js'
-import { defineMachine } from '../../machines/index.js'
+import { defineActor } from '../../machines/index.js'
 
 export { riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 
-export const order = defineMachine({
+export const order = defineActor({
   machine: orderMachine.provide({
     guards: { isPaymentApproved: ({ context }) => context.purchase!.amount < 1 },
   }),

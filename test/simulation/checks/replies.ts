@@ -32,7 +32,9 @@ function checkOrder(evidence: Evidence, given: Submission, entries: readonly Jou
   const name = `${order.id} to ${given.address}`
   const first = entries.filter(entry => entry.command.redriven === undefined)
   const whole = entries.filter(entry => entry.outcome !== 'failed')
-  if (first.length > 1 || whole.length > 1) fail(`${name} was applied ${entries.length} times`)
+  // Under the new names a refused command leaves its id free, so each repeat of it fails anew.
+  const mayRepeat = !evidence.names.isDeprecated && whole.length === 0 && given.wantsNoReply !== true
+  if ((first.length > 1 && !mayRepeat) || whole.length > 1) fail(`${name} was applied ${entries.length} times`)
   if (answers.length === 0 && refused === undefined && !abandoned && given.wantsNoReply !== true)
     fail(`${name} was never answered`)
   if (refused !== undefined) checkRefusal(evidence, given, entries)
