@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { FORMAT_OF } from '../../actors/model/formats.js'
 import { Random } from '../simulation/random.js'
 import { isFull, runs } from '../support/effort.js'
@@ -11,11 +12,17 @@ import { generateProgram } from './workflow-model/programs.js'
 const ALL_SEEDS = 500
 const SEEDS = isFull ? ALL_SEEDS : 40
 
-test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', () => {
+test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', async t => {
   const tally = { runs: 0, again: 0, input: 0, bug: 0 }
   // A short run goes on until it has met the rare cases too.
   const lacksCase = () => Object.values({ ...tally, ...met }).includes(0)
-  for (let seed = 1; seed <= (lacksCase() ? ALL_SEEDS : SEEDS); seed++) compareSeed(seed, tally)
+  // In parts, since the runner takes a test that reports nothing for many minutes as hanging.
+  for (let from = 1; from <= (lacksCase() ? ALL_SEEDS : SEEDS); from += 10) {
+    await t.test(`seeds ${from} to ${from + 9}`, () => {
+      for (let seed = from; seed < from + 10; seed++) compareSeed(seed, tally)
+    })
+    await setImmediate()
+  }
   assert.ok(
     tally.again > 0 && tally.input > 0 && tally.bug > 0,
     `no run has met a mistake: ${JSON.stringify(tally)}`,
