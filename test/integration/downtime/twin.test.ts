@@ -176,7 +176,7 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
     return leave(2 * (Date.now() - from + leadMs))
   }
 
-  /** Follows the manual. The original runs on after its backup, so the copy needs the delivered rows again. */
+  /** Follows the manual, but does not pause a cluster's copy. The original runs on after its backup, so the copy needs the delivered rows again. */
   async function restore(orders: readonly Order[]): Promise<Client> {
     await perdure(
       undefined,

@@ -34,7 +34,8 @@ function checkOrder(evidence: Evidence, given: Submission, entries: readonly Jou
   const whole = entries.filter(entry => entry.outcome !== 'failed')
   // Under the new names a refused command leaves its id free, so each repeat of it fails anew.
   const mayRepeat = !evidence.names.isDeprecated && whole.length === 0 && given.wantsNoReply !== true
-  if ((first.length > 1 && !mayRepeat) || whole.length > 1) fail(`${name} was applied ${entries.length} times`)
+  if ((first.length > 1 && !mayRepeat) || whole.length > 1)
+    fail(`${name} was applied ${entries.length} times`)
   if (answers.length === 0 && refused === undefined && !abandoned && given.wantsNoReply !== true)
     fail(`${name} was never answered`)
   if (refused !== undefined) checkRefusal(evidence, given, entries)

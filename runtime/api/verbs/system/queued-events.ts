@@ -27,7 +27,8 @@ export function queuedEventFindings({ queuedEvents }: Part): Finding[] {
       about: 'queued events',
       verdict: STORED_NAME.warning,
       found: `${queuedEvents.count}, of which ${longest.join(', ')}`,
-      advice: "they are delivered once their actor has room; 'perdure why' says what it waits for",
+      advice:
+        "they are delivered once their actor has room and the runtime is not paused; 'perdure why' says what it waits for",
     },
   ]
 }
