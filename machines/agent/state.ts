@@ -1,4 +1,8 @@
-/** The stored state of an agent, the inputs and results of its activities, and sums of token usage. */
+/**
+ * The stored state of an agent, the inputs and results of its activities, and sums of token usage. As in the
+ * AI SDK, a step here is one model call with its tool calls. messages.ts explains pieces, pages and the
+ * window.
+ */
 
 import type { FinishReason, LanguageModelUsage, ModelMessage, UIMessage } from 'ai'
 import type { ErrorValue } from '../../actors/errors/errors.js'
@@ -19,7 +23,7 @@ export interface AgentData extends Transcript {
   isConversation: boolean
   /** Messages whose answer has not begun, oldest first. */
   queued: readonly Queued[]
-  /** The answer of the queued message for which the activity `rewind` runs. */
+  /** While the activity `rewind` runs, this is the `answerId` of the queued message that waits for it. */
   rewindsFor?: string
   /** The answer in progress. */
   answer?: Answer
@@ -30,30 +34,33 @@ export interface Queued {
   readonly answerId: string
   readonly message: UIMessage
   readonly options?: unknown
-  /** The id of the message that it replaces, until the transcript is rewound. */
+  /** The id of an earlier message that this one replaces. It is removed once the transcript is rewound. */
   readonly replaces?: string
 }
 
 /** One assistant message: model calls and their tool calls, until the model calls no more tools. */
 export interface Answer {
   readonly id: string
-  /** Number of the piece that it answers. The next pieces are its steps. */
+  /** The number of the piece that holds the user's message. The pieces after it are the steps of this answer. */
   readonly question: number
-  /** The page with the question, once that has left the state. */
+  /** The id of the page that holds the user's message, once that message has been moved out of the state. */
   questionPage?: string
   steps: readonly (readonly [inputTokens: number, outputTokens: number])[]
-  /** `stopping`: after STOP, the text that was streamed so far is being recorded. */
+  /** The phase is `stopping` after a STOP, while the text that was streamed so far is being recorded. */
   phase: 'model' | 'tool' | 'stopping'
   /** Tool calls of the last step that have no result yet. */
   calls: readonly OpenCall[]
-  /** Consecutive model results that did not match the `output` schema. The name is stored. */
+  /** Counts the model results in a row that did not match the `output` schema. */
   [STORED_NAME.invalidOutputs]: number
   prepared?: Prepared
-  /** The call options. */
+  /** The AI SDK's call options, which apply to every model call of this answer. */
   readonly options?: unknown
-  /** Whether it began in the entry that ended the answer before. */
+  /** Set if this answer began in the same journal entry that ended the previous answer. */
   readonly wasQueued?: true
-  /** A message came in place of what it waited for. It ends when its running calls have. */
+  /**
+   * Set if the user sent a new message while this answer waited for a response to a tool call. The answer ends
+   * once its running tool calls have ended.
+   */
   isInterrupted?: true
   compacted?: Compacted
   /** Set when the model is called again for the same step, with another window. */
@@ -61,7 +68,7 @@ export interface Answer {
 }
 
 interface Repeat {
-  /** Whether the provider was asked. */
+  /** Set if the first call reached the provider, so that the repetition does not call `onStart` again. */
   readonly hasStarted?: true
   /** The window before the provider refused it as too long. */
   readonly unshrunk?: Window
@@ -71,16 +78,19 @@ interface Repeat {
 export interface Compacted {
   readonly messages: readonly MessageRef[]
   readonly batches: readonly MessageGroup[]
-  /** How many steps of the answer they stand for. */
+  /** The number of steps of the answer that `messages` covers. */
   readonly steps: number
   /** Where the window began when messages were first replaced. */
   readonly windowStart: number
 }
 
-/** A piece's number or `~index` of a group in `batches`, and the index among its messages. */
+/**
+ * Locates a message. `source` is the number of a piece, or the bitwise complement of an index into `batches`.
+ * `index` is the message's position within that piece or group.
+ */
 export type MessageRef = readonly [source: number, index: number]
 
-/** The messages that were new in one step, encoded, except for those with files. */
+/** The messages that one step has added. They are encoded in `data`, except for those that contain files. */
 export interface MessageGroup {
   readonly data: Uint8Array | Blob
   readonly withFiles?: readonly (ModelMessage | null)[]
@@ -102,26 +112,29 @@ export type Prepared = Pick<
 export interface OpenCall {
   readonly toolCallId: string
   readonly toolName: string
-  /** Recorded with the call, so that a replay does not depend on the present tools. */
+  /** Says what runs the tool. It is recorded so that a replay does not depend on the present tools. */
   readonly runner: 'execute' | 'actor' | 'event' | 'provider'
   readonly state: 'approval' | 'ready' | 'running'
-  /** The waiting calls of sub-agents that work on this one. */
+  /** For each sub-agent that works on this call, the tool calls for which it awaits a response. */
   readonly nested?: Readonly<Record<Address, readonly WaitingCall[]>>
-  /** Those of `nested` whose response is on its way to the sub-agent. */
+  /** The calls in `nested` that have been answered, while the response is on its way to the sub-agent. */
   readonly answered?: readonly Pick<WaitingCall, 'toolCallId' | 'for'>[]
-  /** Whether a page was asked to run it. Absent in format 4. */
+  /** Whether the call was sent to a browser, which runs the tool. Calls from format 4 lack this field. */
   readonly isDelivered?: boolean
-  /** The format in which its activity was invoked. */
+  /** The storage format that was in use when the tool's activity was invoked. */
   readonly format?: number
-  /** Set if it has waited for an approval, so that its input is checked again. Older members preserve it. */
+  /**
+   * Set if the call has waited for an approval, so that its input is checked again. Older members preserve this
+   * field.
+   */
   readonly unchecked?: Pick<StoredInput, 'schemaInput'>
-  /** Set while the activity `check` runs in place of its actor. */
+  /** Set while the activity `check` validates the input, before the tool's actor is started. */
   readonly isChecking?: true
-  /** An approval with another input, while the activity `edit` checks that. */
+  /** Holds an approval that has changed the tool's input, while the activity `edit` validates the new input. */
   readonly edit?: { readonly reason?: string }
-  /** Why the last such input was refused. */
+  /** Says why the input of the last approval was refused. */
   readonly editError?: string
-  /** A reset or fork has opened it again, so its id may have been used as an idempotency key. */
+  /** Set if a reset or fork has reopened the call, whose id may therefore have been used as an idempotency key. */
   readonly isRestored?: true
 }
 
@@ -135,20 +148,20 @@ export interface RecordedStep {
 }
 
 export interface ModelResult {
-  /** Of all attempts. */
+  /** The tokens that all attempts of this model call have used together. */
   readonly usage: LanguageModelUsage
   readonly step?: RecordedStep
   readonly prepared?: Prepared
   /** Set when the answer is complete. */
   readonly end?: FinishReason
-  /** Structured output. */
+  /** The model's answer, parsed by the agent's `output` schema. */
   readonly output?: unknown
   readonly toolCalls?: AgentOutput<unknown>['toolCalls']
-  /** Why the text does not match the `output` schema. The name is stored. */
+  /** Says why the model's text does not match the `output` schema. */
   readonly [STORED_NAME.invalidOutput]?: string
   readonly error?: ErrorValue
   readonly window?: Window
-  /** null: those of the window are sent again. */
+  /** Null discards the compacted messages, so that the model gets the messages of the window again. */
   readonly compacted?: Compacted | null
   readonly repeat?: Repeat
 }

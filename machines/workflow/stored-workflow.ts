@@ -41,7 +41,7 @@ function rowOf(data: WorkflowData, { waits, events, calls }: RowLists): readonly
   const { status, receives, context, held, ending, callIds, output, error } = data
   const row: unknown[] = [status, waits, receives, context, events]
   if (output === undefined && (error ?? held ?? ending ?? calls ?? callIds) === undefined) return row
-  // An output of null differs from none.
+  // The output is not defaulted to null, since a workflow that returns null differs from one that returns nothing.
   row.push(output, error ?? null, held ?? null, ending ?? null, calls ?? null, callIds ?? null)
   while (row.length > FIELDS_TO_OUTPUT && row.at(-1) === null) row.pop()
   return row
@@ -49,7 +49,10 @@ function rowOf(data: WorkflowData, { waits, events, calls }: RowLists): readonly
 
 const FIELDS_TO_OUTPUT = 6
 
-/** @param head the mark and the recorded steps, or nothing for the rest of a state alone */
+/**
+ * Encodes a state as `head`, the row of `data`, and the length of that row. `head` holds the mark and the
+ * recorded steps; pass `NO_HEAD` to encode only what follows them.
+ */
 export function writeWorkflowState(head: GrowingBytes, data: WorkflowData): Uint8Array {
   tailWriter.truncate(0)
   const isWritten = data instanceof LongData && writeLongRow(tailWriter, rowOf(data, encodedLists(data)))
@@ -63,7 +66,7 @@ export function writeWorkflowState(head: GrowingBytes, data: WorkflowData): Uint
   return bytes
 }
 
-/** The bytes of a state, with room for its row. */
+/** Allocates a state, and writes its head and the length of its row. The caller fills in the row. */
 function stateWith(head: GrowingBytes, rowLength: number): Buffer {
   const bytes = Buffer.allocUnsafe(head.length + rowLength + LENGTH_BYTES)
   head.copyTo(bytes)
@@ -71,7 +74,10 @@ function stateWith(head: GrowingBytes, rowLength: number): Buffer {
   return bytes
 }
 
-/** The bytes of a state with long recorded steps or long lists, without copying those. Undefined for other states. */
+/**
+ * Returns the bytes of a state without copying its long recorded steps or long lists. Returns undefined if it
+ * has neither.
+ */
 export function splitWorkflowState(
   { head, length }: RecordedSteps,
   data: WorkflowData,
@@ -89,10 +95,10 @@ export function splitWorkflowState(
   })
 }
 
-/** Of a row, besides its values and the items of its lists. */
+/** An upper bound on the bytes that a row needs besides its values and the items of its lists. */
 const ROW_BYTES = 64
 
-/** A state for those who read only its snapshot. That of a workflow with long recorded steps is given without them. */
+/** Removes long recorded steps from a workflow's state, for readers that need only its snapshot. */
 function withoutRecordedSteps(state: StateBytes): Uint8Array {
   if (!(state instanceof SplitBytes)) {
     if (state.length < LONG_RECORDED_BYTES_MIN || !isWorkflowState(state)) return state
@@ -100,7 +106,7 @@ function withoutRecordedSteps(state: StateBytes): Uint8Array {
     return start < LONG_RECORDED_BYTES_MIN ? state : Buffer.concat([MARK, state.subarray(start)])
   }
   if (state.head.length === 0) return state.tail
-  // A state that the journal has patched may be split elsewhere.
+  // If the journal has patched the state, its tail need not begin where the row does.
   const { tail } = state
   const start = tail.length < LENGTH_BYTES ? -1 : rowStart(tail)
   if (start < 0 || !isWorkflowState(state.head.bytes)) return withoutRecordedSteps(state.bytes)
@@ -136,7 +142,7 @@ export function readWorkflowState(bytes: Uint8Array): WorkflowState {
       ...(ending && { ending }),
       ...(calls && { calls }),
       ...(callIds && { callIds }),
-      // Also when it is undefined, as in the state before it was stored: digests distinguish the two.
+      // A finished run has the key `output` even if it is undefined, because a missing key would change the digest.
       ...(status === 'done' && { output }),
       ...(error && { error }),
     },
@@ -148,7 +154,7 @@ export function keyOf(address: Address): string {
   return decodeToken(address.slice(address.lastIndexOf('/') + 1))
 }
 
-/** For states with long lists that were encoded in this process, so that they need not be decoded. */
+/** Remembers the calls of the long states that this process has encoded, so that `callsIn` need not decode them. */
 const writtenCalls = new WeakMap<Uint8Array, readonly StoredCall[]>()
 const callsByState = new WeakMap<Uint8Array, ReadonlyMap<string, StoredCall>>()
 
@@ -163,7 +169,7 @@ export function callsIn(state: Uint8Array): ReadonlyMap<string, StoredCall> {
   return calls
 }
 
-/** For the states of workflows, and of other logic that uses their form without recording steps. */
+/** Reads the states of workflows, and of other logic that uses the same form without recording steps. */
 export const workflowReader: StateReader = {
   visible: withoutRecordedSteps,
   isReplayable: hasRecordedSteps,
@@ -195,12 +201,12 @@ export const workflowReader: StateReader = {
   },
 }
 
-/** For a state whose logic is not at hand: the `reader` that this logic has. */
+/** Finds the reader of a state from its bytes alone, for callers that lack the actor's definition. */
 export function readerOf(state: Uint8Array): StateReader | undefined {
   return isWorkflowState(state) ? workflowReader : undefined
 }
 
-/** A workflow has at least its start, unless the state was given without its recorded steps. */
+/** Every workflow records its start, so this is false only for other logic, or after `withoutRecordedSteps`. */
 function hasRecordedSteps(state: Uint8Array): boolean {
   return rowStart(state) > MARK.length
 }
@@ -218,7 +224,7 @@ export class WorkflowSnapshot implements ActorSnapshot {
     this.#own = data
   }
 
-  /** A terminated actor is represented by an object that inherits from its snapshot. */
+  /** Searches the prototype chain, because a terminated actor's snapshot is an object that inherits from this one. */
   private get data(): WorkflowData {
     let snapshot: object = this
     while (!(#own in snapshot)) snapshot = Object.getPrototypeOf(snapshot)

@@ -37,7 +37,7 @@ import type { Applied, OlderIds, StepResult } from './step-result.js'
 /** Limits of the cache `typeHashes`: the number of hashes, and the length of an event type. */
 const CACHED_HASHES_MAX = 1_024
 const CACHED_TYPE_CHARS_MAX = 64
-/** No copy of a command is expected any more after this time. */
+/** The longest outage after which a resent copy of a command is still expected to arrive. */
 const OUTAGE_MS_MAX = 24 * 3600_000
 
 /** Remembers a command, and takes the oldest ones out of the record. */
@@ -86,10 +86,11 @@ function forIndex(address: Address, command: RecentCommand): RecentCommand {
   return { ...command, error: { name: error.name, message: 'see the dead letter' } }
 }
 
+/** Returns how long the index must keep an id that leaves the record. The id is dropped unless that is positive. */
 function leftMsOf(draft: Draft, { commandId, at }: RecentCommand): number {
   const origin = originOf(commandId)
   if (origin === 'local') return 0
-  // Counted from now, since a copy of the command may have waited in a stream during an outage.
+  // The time counts from now, since a copy of the command may have waited in a stream during an outage.
   if (origin === 'resent')
     return draft.record.at - at < OUTAGE_MS_MAX || isAgeless(draft.deps.limits) ? RESENT_ID_MS : 0
   const { rememberIdsMs } = draft.binding.behavior
@@ -109,7 +110,10 @@ export function inheritIds(draft: Draft, { recent, hasOlderIds }: ActorRecord): 
   if (hasOlderIds) draft.record.hasOlderIds = true
 }
 
-/** The ids that a step has moved, as its commit holds them. @param now the time of the commit */
+/**
+ * Returns the index rows for the ids that a step has moved out of the record. They expire relative to `now`,
+ * the time of the commit.
+ */
 export function indexedIdsOf({ entry: { address }, movedIds }: Applied, now: number): IndexedId[] {
   return movedIds.map(({ command, leftMs }) => ({
     address,
@@ -168,7 +172,7 @@ function isFromOutside(command: Command): boolean {
   return command.kind === 'operator' ? isExternalOperation(command.order) : command.kind !== 'timer'
 }
 
-/** Hash of the command's content, to detect that an id is reused for another command. */
+/** Hashes the command's content, so that the reuse of its id for another command can be detected. */
 export function commandHash(command: Command): string {
   if ('sentHash' in command && command.sentHash !== undefined) return command.sentHash
   if (command.kind === 'start') return digest(['start', command.input])
@@ -206,7 +210,10 @@ export function withSentHash(parsed: Command, sent: Command, draft: Draft): Comm
     : parsed
 }
 
-/** The remembered outcome of this command id. @returns undefined when the actor does not remember it */
+/**
+ * Returns the first outcome if the command is a repetition, a refusal if its id was used for another command,
+ * and undefined if the command must be applied.
+ */
 export function repetition(
   before: ActorInstance,
   command: Command,
@@ -222,7 +229,7 @@ export function repetition(
     payload === commandHash(parsedAsThen(command, before.binding, recent))
   )
     return { kind: 'repeated', recent }
-  // Another result for that attempt: its token decides whether it still counts.
+  // A different result for the same attempt is no conflict. The attempt's token decides whether it still counts.
   if (command.kind === 'result') return undefined
   return { kind: 'refused', error: new IdConflictError(before.record.address, command.commandId) }
 }
