@@ -159,6 +159,7 @@ const otherRules = [
           'examples|test/bench/loads|test/examples|test/ledger|test/scenarios/bad-month|test/support/exported',
         ),
         '^test/(install-programs|run)[.]mjs$',
+        '^test/bench/(order-machine|pending-orders)[.]ts$',
       ],
     },
     to: { path: SELF },

@@ -96,6 +96,7 @@ const program = new Command('bench')
   .option('--sync-always', 'NATS syncs each append (cluster, sizing, source, queues, groups)')
   .option('--no-sync-always', 'it does not: the default, except that cluster measures both')
   .addOption(new Option('--cases <name...>', 'what to measure (loads, against)').choices(Object.keys(CASES)))
+  .option('--rounds <n>', 'measurements of each case (loads: 3)', positive)
   .option('--scale <n>', 'multiplies the amount of work (loads, against, peers)', positive)
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)
@@ -106,8 +107,9 @@ program
   .description('compares the cases of the loads bench with another build, in alternating pairs')
   .argument('<directory>', 'a built checkout of Perdure', builtCheckout)
   .option('--pairs <n>', 'measurements of each case on each build', positive, 3)
-  .action((other: string, { pairs }: { pairs: number }) =>
-    run([againstBench(other, Math.ceil(pairs))], program.opts<Flags>()),
+  .option('--together', 'run both builds at the same time, to compare CPU times and bytes', false)
+  .action((other: string, { pairs, together }: { pairs: number; together: boolean }) =>
+    run([againstBench(other, Math.ceil(pairs), together)], program.opts<Flags>()),
   )
 await program.parseAsync()
 

@@ -3,10 +3,10 @@
  * approved, delivery timer set, and its charge waiting for the gateway.
  */
 
+import { activity, defineMachine } from 'perdure'
 import { orderMachine } from '../../examples/orders/actors/order.js'
 import type { ChargeRequest } from '../../examples/orders/actors/order-activities.js'
 import type { OrderEvent } from '../../examples/orders/actors/order-events.js'
-import { activity, defineMachine } from '../../runtime/index.js'
 import { scattered } from './scattered.js'
 
 const dayMs = 24 * 3600_000

@@ -1,7 +1,20 @@
 /** The cases of the loads bench: which work, how much of it, and how it arrives. */
 
 export interface Case {
-  readonly work: 'events' | 'results' | 'workflows' | 'steps' | 'jobs' | 'orders' | 'verdicts'
+  readonly work:
+    | 'events'
+    | 'results'
+    | 'workflows'
+    | 'steps'
+    | 'jobs'
+    | 'orders'
+    | 'verdicts'
+    | 'oldOrders'
+    | 'pendingCharges'
+    | 'recovery'
+    | 'minimalOrders'
+    | 'plainOrders'
+    | 'bareInserts'
   /** Units of work before the measurement, and in it. */
   readonly warmUp: number
   readonly count: number
@@ -11,6 +24,12 @@ export interface Case {
   readonly perSecond?: number
   /** The size of a context or a result, as JSON. */
   readonly kb?: number
+  readonly hasAttributes?: true
+  readonly hasDate?: true
+  /** Each key sorts after the one before it. Otherwise keys are scattered. */
+  readonly hasOrderedKeys?: true
+  /** The journal that the case begins with: what that work leaves behind, or that many minimal orders. */
+  readonly existing?: { readonly work: Case['work'] | 'fill'; readonly count: number }
   /** The runtime is the only member of a cluster with one NATS server. */
   readonly nats?: { readonly syncAlways: boolean }
 }
@@ -26,14 +45,43 @@ export const COMPARED: Readonly<Record<string, Case>> = {
   queue: { work: 'jobs', warmUp: 8_000, count: 15_000 },
 }
 
+const OLD_ORDERS = 36_000
+const MINIMAL: Case = { work: 'minimalOrders', warmUp: 5_000, count: 15_000 }
+const AMONG_A_MILLION: Case = { ...MINIMAL, existing: { work: 'fill', count: 1_000_000 } }
+const LARGE_CONTEXT: Case = { work: 'events', hasAttributes: true, kb: 10, warmUp: 5_000, count: 10_000 }
+
 export const CASES: Readonly<Record<string, Case>> = {
   ...COMPARED,
   'long-lived-small': { ...COMPARED['long-lived']!, kb: 0.1 },
   'results-10kb': { work: 'results', kb: 10, warmUp: 1_000, count: 2_000 },
   'member-fsync': { ...COMPARED.member!, nats: { syncAlways: true } },
   'inline-steps': { ...COMPARED.workflows!, work: 'steps' },
-  'verdict-250': { work: 'verdicts', perSecond: 250, warmUp: 3_000, count: 2_500 },
-  'verdict-1000': { work: 'verdicts', perSecond: 1_000, warmUp: 3_000, count: 10_000 },
+  'context-10kb': LARGE_CONTEXT,
+  'context-10kb-date': { ...LARGE_CONTEXT, hasDate: true },
+  'context-100kb': { ...LARGE_CONTEXT, kb: 100, warmUp: 1_500, count: 2_500 },
+  'old-orders': {
+    work: 'oldOrders',
+    existing: { work: 'verdicts', count: OLD_ORDERS },
+    warmUp: 3_000,
+    count: 12_000,
+  },
+  recovery: {
+    work: 'recovery',
+    existing: { work: 'pendingCharges', count: OLD_ORDERS },
+    warmUp: 0,
+    count: OLD_ORDERS,
+  },
+  minimal: MINIMAL,
+  'minimal-ordered': { ...MINIMAL, hasOrderedKeys: true },
+  million: AMONG_A_MILLION,
+  'million-ordered': { ...AMONG_A_MILLION, hasOrderedKeys: true },
+  'order-plain-xstate': { ...COMPARED.order!, work: 'plainOrders' },
+  ...Object.fromEntries(
+    [250, 500, 1_000].flatMap((perSecond): [string, Case][] => [
+      [`verdict-${perSecond}`, { work: 'verdicts', perSecond, warmUp: 3_000, count: 10 * perSecond }],
+      [`insert-${perSecond}`, { work: 'bareInserts', perSecond, warmUp: 3_000, count: 4 * perSecond }],
+    ]),
+  ),
 }
 
 /** The argument of program.ts. */
@@ -41,7 +89,15 @@ export interface Setting extends Case {
   /** A built checkout or an installed package of Perdure. */
   readonly build: string
   readonly path: string
-  readonly servers: string | undefined
+  readonly servers?: string | undefined
+}
+
+export interface Work {
+  /** Does the unit with this number. */
+  run(n: number): Promise<unknown>
+  /** For units that go on after `run`: resolves once this many have ended. */
+  finish?(total: number): Promise<void>
+  stop(): Promise<void>
 }
 
 export type Figures = Readonly<Record<string, number>>

@@ -1,35 +1,46 @@
 /**
- * The loads bench measures typical kinds of work (cases.ts) on this build's bundle. `against DIR` compares them with another build in
- * pairs, whose order alternates. Each measurement has a new process and new data.
+ * The loads bench measures typical kinds of work (cases.ts) on this build's bundle, in rounds whose order alternates. `against DIR`
+ * compares them with another build in pairs. Each measurement has a new process and its own data.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { cpSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { sourceRoot } from '../../support/source-root.js'
 import type { Bench, BenchOptions, Line } from '../bench.js'
+import { fill } from '../fill.js'
 import { median, round } from '../statistics.js'
-import { CASES, COMPARED, type Figures, type Setting } from './cases.js'
+import { CASES, type Case, COMPARED, type Figures, type Setting } from './cases.js'
 
+const ROUNDS = 3
 const THIS_BUILD = sourceRoot(import.meta.dirname)
 
 export const loadsBench: Bench = {
   name: 'loads',
   question: 'the rate and latency of typical kinds of work, and the CPU time and disk space of one unit',
   async *run(options) {
-    for (const name of options.cases ?? Object.keys(CASES)) {
-      options.progress(`loads: ${name}`)
-      const figures = Object.entries(await measure(name, THIS_BUILD, options))
+    const cases = (options.cases ?? Object.keys(CASES)).map(name => ({ name, runs: [] as Figures[] }))
+    const turns = [...cases]
+    for (let n = 1; n <= (options.rounds ?? ROUNDS); n++) {
+      for (const { name, runs } of turns) {
+        options.progress(`loads, round ${n}: ${name}`)
+        runs.push(await measure(await prepare(name, THIS_BUILD, options)))
+      }
+      turns.reverse()
+    }
+    for (const { name, runs } of cases)
       yield {
         bench: 'loads',
         case: name,
-        ...Object.fromEntries(figures.map(([figure, value]) => [figure, round(value)])),
+        perSecondByRound: runs.map(run => round(run.perSecond!)).join(' '),
+        ...Object.fromEntries(Object.keys(runs[0]!).map(figure => [figure, medianOf(runs, figure)])),
       }
-    }
   },
 }
 
-export function againstBench(other: string, pairs: number): Bench {
+/** @param isTogether runs both builds at the same time: the machine's changing speed then affects their CPU times alike, but rates mean little */
+export function againstBench(other: string, pairs: number, isTogether: boolean): Bench {
   return {
     name: 'against',
     question: `${other} → this build: the medians of ${pairs} pair(s), and the medians of their ratios`,
@@ -42,7 +53,9 @@ export function againstBench(other: string, pairs: number): Bench {
         ]
         for (let pair = 1; pair <= pairs; pair++) {
           options.progress(`${name}, pair ${pair}`)
-          for (const { build, runs } of sides) runs.push(await measure(name, build, options))
+          const settings = await Promise.all(sides.map(({ build }) => prepare(name, build, options)))
+          const run = async (side: number) => sides[side]!.runs.push(await measure(settings[side]!))
+          await (isTogether ? Promise.all([run(0), run(1)]) : run(0).then(() => run(1)))
           sides.reverse()
         }
         if (before[0]!.perSecond === undefined)
@@ -56,28 +69,63 @@ export function againstBench(other: string, pairs: number): Bench {
 function compared(before: readonly Figures[], after: readonly Figures[]): Line {
   const ratios = (figure: string): number[] => after.map((run, pair) => run[figure]! / before[pair]![figure]!)
   const figures = Object.keys(after[0]!).flatMap(figure => [
-    [figure, [before, after].map(runs => round(median(runs.map(run => run[figure]!))))],
+    [figure, [before, after].map(runs => medianOf(runs, figure))],
     [`${figure}Ratio`, round(median(ratios(figure)))],
   ])
   return { perSecondRatios: ratios('perSecond').map(round).join(' '), ...Object.fromEntries(figures) }
 }
 
-async function measure(
+function medianOf(runs: readonly Figures[], figure: string): number {
+  return round(median(runs.map(run => run[figure]!)))
+}
+
+/** Makes the data directory of a measurement. A journal that it begins with is made once, and then copied. */
+async function prepare(
   name: string,
   build: string,
   { directory, scale = 1 }: BenchOptions,
-): Promise<Figures> {
-  const load = CASES[name]!
+): Promise<Setting> {
+  const load = scaled(CASES[name]!, scale)
   const path = mkdtempSync(join(directory, 'data-'))
-  const server = load.nats && (await startNatsServer(load.nats))
-  const sizes = { warmUp: Math.ceil(scale * load.warmUp), count: Math.ceil(scale * load.count) }
-  const setting: Setting = { ...load, ...sizes, build, path, servers: server?.url }
+  if (load.existing) {
+    const { work, count } = load.existing
+    const original = join(directory, `${build === THIS_BUILD ? 'this' : 'other'}-${work}-${count}`)
+    if (!existsSync(original))
+      await (work === 'fill'
+        ? fill(original, 0, count, () => {})
+        : runProgram({ work, warmUp: 0, count, build, path: original }))
+    cpSync(original, path, { recursive: true, filter: file => !statSync(file).isSocket() })
+    // Otherwise the first commits would wait for the copy to reach the disk.
+    execFileSync('sync')
+  }
+  return { ...load, build, path }
+}
+
+function scaled({ warmUp, count, existing, ...load }: Case, scale: number): Case {
+  return {
+    ...load,
+    warmUp: Math.ceil(scale * warmUp),
+    count: Math.ceil(scale * count),
+    ...(existing && { existing: { ...existing, count: Math.ceil(scale * existing.count) } }),
+  }
+}
+
+async function measure(setting: Setting): Promise<Figures> {
+  const server = setting.nats && (await startNatsServer(setting.nats))
+  try {
+    return await runProgram({ ...setting, servers: server?.url })
+  } finally {
+    await server?.stop()
+    rmSync(setting.path, { recursive: true })
+  }
+}
+
+/** Kills the program once it has printed its figures. */
+async function runProgram(setting: Setting): Promise<Figures> {
   const child = new ChildProgram(new URL('./program.js', import.meta.url), [JSON.stringify(setting)])
   try {
     return JSON.parse(await child.ready())
   } finally {
     await child.end()
-    await server?.stop()
-    rmSync(path, { recursive: true })
   }
 }

@@ -1,5 +1,5 @@
 /** Runs a case in this process. CPU time and bytes are for one unit of work; they include the senders, and not the NATS server. */
-import { readdirSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -19,8 +19,9 @@ export async function measure(setting: Setting): Promise<Figures> {
   const { warmUp, count, perSecond, inFlight: atOnce = IN_FLIGHT } = setting
   const work = await WORK[setting.work](setting)
   if (work === undefined) return {}
+  const writtenBefore = bytesWritten()
   await inFlight(warmUp, perSecond ? 8 : IN_FLIGHT, work.run, () => {})
-  await work.finish?.(warmUp)
+  if (warmUp > 0) await work.finish?.(warmUp)
   if (perSecond || atOnce < IN_FLIGHT) await delay(REST_MS)
 
   const latencies = new Latencies()
@@ -41,7 +42,9 @@ export async function measure(setting: Setting): Promise<Figures> {
     cpuUs: (after.cpuUs - before.cpuUs) / count,
     mainCpuUs: (after.mainCpuUs - before.mainCpuUs) / count,
     ...(!work.finish && { p50Ms: latencies.percentile(50), p99Ms: latencies.percentile(99) }),
-    diskBytes: bytesIn(setting.path) / (warmUp + count),
+    ...(!setting.existing && { diskBytes: bytesIn(setting.path) / (warmUp + count) }),
+    // The journal writes its tables later, so this counts from before the warm-up until after the stop.
+    writtenBytes: (bytesWritten() - writtenBefore) / (warmUp + count),
     ...(loop && {
       loopDelayP50Ms: loop.percentile(50) / 1e6,
       loopDelayP99Ms: loop.percentile(99) / 1e6,
@@ -68,10 +71,16 @@ function usage(): { ms: number; cpuUs: number; mainCpuUs: number } {
   return { ms: performance.now(), cpuUs: all.user + all.system, mainCpuUs: main.user + main.system }
 }
 
+/** What this process has written to files and sockets. Only Linux reports it. */
+function bytesWritten(): number {
+  const path = '/proc/self/io'
+  return existsSync(path) ? Number(/wchar: (\d+)/.exec(readFileSync(path, 'utf8'))![1]) : Number.NaN
+}
+
 function bytesIn(directory: string): number {
   const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map(name =>
-    statSync(join(directory, name)),
+    statSync(join(directory, name), { throwIfNoEntry: false }),
   )
   // A file with several hard links counts once.
-  return files.reduce((sum, file) => sum + (file.isFile() ? file.size / file.nlink : 0), 0)
+  return files.reduce((sum, file) => sum + (file?.isFile() ? file.size / file.nlink : 0), 0)
 }

@@ -1,28 +1,14 @@
-/** The kinds of work of the loads bench. They use only public exports, and the deprecated names only if the build has no others. */
+/** The kinds of work of the loads bench. They use only public exports. */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import * as perdure from 'perdure'
 import { assign, setup } from 'xstate'
-import { orderMachine } from '../../../examples/orders/actors/order.js'
-import { orderSchemas } from '../../../examples/orders/actors/order-schemas.js'
-import {
-  riskProfileStore,
-  riskProfileType,
-  riskQuestion,
-} from '../../../examples/orders/actors/risk-profile.js'
-import { instantServices } from '../../../examples/orders/harness/instant-services.js'
-import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
 import { scattered } from '../scattered.js'
 import { services } from '../services.js'
-import type { Case, Setting } from './cases.js'
-
-interface Work {
-  /** Does the unit with this number. */
-  run(n: number): Promise<unknown>
-  /** For units that go on after `run`: resolves once this many have ended. */
-  finish?(total: number): Promise<void>
-  stop(): Promise<void>
-}
+import { bareInserts, plainOrders } from './baselines.js'
+import { defineMachine, defineWorkflow, start } from './build.js'
+import type { Case, Setting, Work } from './cases.js'
+import { minimalOrders, oldOrders, orders, pendingCharges, recovery } from './orders.js'
 
 interface Order {
   readonly orderId: string
@@ -34,9 +20,6 @@ const DISTINCT_RESULTS = 61
 const WORKER_CONCURRENCY = 100
 
 const { activity, step } = perdure
-const defineMachine = perdure.defineMachine ?? perdure.defineActor
-const defineStore = perdure.defineStore ?? perdure.defineActor
-const defineWorkflow = perdure.defineWorkflow ?? perdure.workflow
 
 export const WORK: Record<Case['work'], (setting: Setting) => Promise<Work | undefined>> = {
   events,
@@ -46,6 +29,12 @@ export const WORK: Record<Case['work'], (setting: Setting) => Promise<Work | und
   jobs,
   orders,
   verdicts: orders,
+  oldOrders,
+  pendingCharges,
+  recovery,
+  minimalOrders,
+  plainOrders,
+  bareInserts,
 }
 
 /** An event that changes one number in the context of a long-lived actor. */
@@ -53,15 +42,19 @@ async function events(setting: Setting): Promise<Work> {
   const machine = setup({
     types: {
       input: {} as object[],
-      context: {} as { rows: object[]; visits: number },
+      context: {} as { rows: object[]; visits: number; since?: Date },
       events: {} as { type: 'VISIT' },
     },
   }).createMachine({
     id: 'cart',
-    context: ({ input }) => ({ rows: input, visits: 0 }),
+    context: ({ input }) => ({ rows: input, visits: 0, ...(setting.hasDate && { since: new Date(0) }) }),
     on: { VISIT: { actions: assign({ visits: ({ context }) => context.visits + 1 }) } },
   })
-  const cart = defineMachine({ machine, version: '1' })
+  const cart = defineMachine({
+    machine,
+    version: '1',
+    ...(setting.hasAttributes && { attributes: ({ context }) => ({ visits: context.visits }) }),
+  })
   const runtime = await start(setting, { actors: [cart] })
   const cartOf = (n: number) => runtime.actor(cart, keyOf(n % LONG_LIVED_ACTORS))
   await Promise.all(Array.from({ length: LONG_LIVED_ACTORS }, (_, n) => cartOf(n).start(rowsOf(n, setting))))
@@ -173,52 +166,6 @@ async function jobs(setting: Setting): Promise<Work> {
       await runtime.stop()
     },
   }
-}
-
-/** The demo's order with services that respond at once: up to its durable fraud verdict, or also paid, shipped and delivered. */
-async function orders(setting: Setting): Promise<Work> {
-  const order = defineMachine({
-    machine: orderMachine,
-    version: '1',
-    exportEvents: true,
-    create: (orderId: string) => ({ orderId }),
-    schemas: { events: orderSchemas },
-  })
-  const profile = defineStore({
-    store: riskProfileStore,
-    type: riskProfileType,
-    version: '1',
-    create: () => undefined,
-    selectors: { [riskQuestion]: snapshot => snapshot.context.features },
-  })
-  const purchases = generatePurchases(setting.warmUp + setting.count, 1)
-  const runtime = await start(setting, { actors: [order, profile], services: instantServices })
-  return {
-    async run(n) {
-      const { orderId, event } = purchases[n]!
-      const actor = runtime.actor(order, orderId)
-      const subscriptions: { unsubscribe(): void }[] = []
-      await new Promise((resolve, reject) => {
-        subscriptions.push(actor.on('DECIDED', resolve), actor.on('REVIEW_ASKED', resolve))
-        actor.send(event).catch(reject)
-      })
-      for (const subscription of subscriptions) subscription.unsubscribe()
-      if (setting.work === 'verdicts') return
-      for (const type of ['PAYMENT_APPROVED', 'HANDED_TO_CARRIER', 'DELIVERED'] as const)
-        await actor.send({ type, at: Date.now() }).catch((error: perdure.PerdureError) => {
-          // An order that was rejected has ended.
-          if (error.code !== 'NotHandled') throw error
-        })
-    },
-    stop: () => runtime.stop(),
-  }
-}
-
-function start(
-  { path, servers }: Setting,
-  options: Pick<perdure.RuntimeOptions, 'actors' | 'queues' | 'services'>,
-): Promise<perdure.Runtime> {
-  return perdure.createRuntime({ ...options, path, ...(servers && { cluster: { servers } }) })
 }
 
 /** As long as a ULID. */
