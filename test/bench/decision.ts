@@ -5,12 +5,8 @@
  */
 import { join } from 'node:path'
 import { instantServices } from '../../examples/orders/harness/instant-services.js'
-import {
-  atRate,
-  generatePurchases,
-  verdictActors,
-  verdictOf,
-} from '../../examples/orders/harness/verdict-time.js'
+import { generatePurchases } from '../../examples/orders/harness/purchases.js'
+import { atRate, verdictActors, verdictOf } from '../../examples/orders/harness/verdict-time.js'
 import { createRuntime } from '../../runtime/index.js'
 import type { Bench } from './bench.js'
 import { Latencies, round } from './statistics.js'

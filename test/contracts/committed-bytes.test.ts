@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { orderV1 as order, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
-import { generatePurchases } from '../../examples/orders/harness/verdict-time.js'
+import { generatePurchases } from '../../examples/orders/harness/purchases.js'
 import { packSegment } from '../../journal/segment/segment.js'
 import { activity, defineMachine, defineWorkflow, type Services, step } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'

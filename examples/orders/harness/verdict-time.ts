@@ -10,10 +10,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type AnyDefinition, createRuntime, type Runtime } from 'perdure'
 import { orderV1 as order, riskProfileActor } from '../actors/order-actors.js'
-import type { OrderFact } from '../actors/order-events.js'
 import { instantServices } from './instant-services.js'
-import { generateOrders } from './order-generator.js'
-import { commandOf } from './order-record.js'
+import { generatePurchases, type Purchase } from './purchases.js'
 
 /** Times are in milliseconds. */
 export interface VerdictTime {
@@ -26,16 +24,9 @@ export interface VerdictTime {
   /** The parts of the mean time. `steps` and `commit` are those of a mean commit; `waiting` is the rest. */
   readonly mean: { readonly waiting: number; readonly steps: number; readonly commit: number }
 }
-
-export interface Purchase {
-  readonly orderId: string
-  readonly event: Extract<OrderFact, { type: 'PURCHASED' }>
-}
-
 export const wantedPerSecond = 1_000
 const measuredSeconds = 3
 const inFlight = 64
-const deliveryMs = 14 * 24 * 3_600_000
 
 export const verdictActors: readonly AnyDefinition[] = [order, riskProfileActor]
 
@@ -71,16 +62,6 @@ export async function measureVerdictTime(options: {
     await runtime.stop()
     await rm(path, { recursive: true, force: true, maxRetries: 20 })
   }
-}
-
-/** The purchases of generated orders, dated now. */
-export function generatePurchases(count: number, seed: number): Purchase[] {
-  const at = Date.now()
-  const records = [...generateOrders(count, seed)].filter(({ type }) => type === 'PURCHASED')
-  return [...new Map(records.map(record => [record.order_id, record])).values()].map(record => {
-    const { orderId, event } = commandOf(record, 1)
-    return { orderId, event: { ...event, at, estimated: at + deliveryMs } as unknown as Purchase['event'] }
-  })
 }
 
 type Decide = (purchase: Purchase) => Promise<void>

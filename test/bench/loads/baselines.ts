@@ -9,7 +9,7 @@ import { orderMachine } from '../../../examples/orders/actors/order.js'
 import type { BookingRequest } from '../../../examples/orders/actors/order-activities.js'
 import { type RiskProfileEvent, riskProfileStore } from '../../../examples/orders/actors/risk-profile.js'
 import { instantServices as services } from '../../../examples/orders/harness/instant-services.js'
-import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
+import { generatePurchases } from '../../../examples/orders/harness/purchases.js'
 import type { Setting, Work } from './cases.js'
 import { AFTER_THE_VERDICT } from './orders.js'
 

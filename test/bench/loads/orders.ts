@@ -11,7 +11,7 @@ import {
   riskQuestion,
 } from '../../../examples/orders/actors/risk-profile.js'
 import { instantServices as services } from '../../../examples/orders/harness/instant-services.js'
-import { generatePurchases } from '../../../examples/orders/harness/verdict-time.js'
+import { generatePurchases } from '../../../examples/orders/harness/purchases.js'
 import { Begun } from '../begun.js'
 import { scattered } from '../scattered.js'
 import { defineMachine, defineStore, start } from './build.js'
