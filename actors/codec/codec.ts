@@ -35,12 +35,12 @@ const unpack = unpackerOf(packr)
 const unpackWithReferences = unpackerOf(new Packr(OPTIONS))
 
 /** First byte of an encoding with special values; MessagePack never begins with it. */
-const SPECIAL = 0xc1
+export const SPECIAL = 0xc1
 /** The only key of an object that stands for a special value. */
 const TAG = '\u0000'
 
 /** Nesting levels that the engine may add around a payload in a record or an entry. */
-const WRAPPING_LEVELS = 32
+export const WRAPPING_LEVELS = 32
 const LEVELS_MAX = limits.payloadDepthMax + WRAPPING_LEVELS
 
 /**

@@ -122,6 +122,25 @@ export class PlainWriter {
     return this.#number(value)
   }
 
+  /** Begins an object of `count` fields, each to be written with `key` and `item`. */
+  fields(count: number): void {
+    this.#ensureCapacity(WORD_BYTES)
+    this.#head(count, 0x80, 0xde)
+  }
+
+  /** Writes the key of a field, unless it is reserved. */
+  key(key: string): boolean {
+    return !(mayBeReserved(key) && this.#isReserved(key)) && this.#text(key)
+  }
+
+  /** Writes a negative 32-bit integer as msgpackr does, for an encoding with special values. */
+  shortNegative(value: number): void {
+    this.#ensureCapacity(WORD_BYTES)
+    const size = value >= -0x80 ? 0 : value >= -0x8000 ? 1 : 2
+    if (value < -0x20) this.#bytes[this.#end++] = 0xd0 + size
+    this.#end = this.#bytes.writeIntBE(value, this.#end, 1 << size)
+  }
+
   writeBytes(bytes: Uint8Array): void {
     this.#ensureCapacity(bytes.length)
     this.#bytes.set(bytes, this.#end)

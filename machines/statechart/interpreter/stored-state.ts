@@ -40,10 +40,17 @@ export function encodeSnapshot(snapshot: OpenSnapshot): Uint8Array {
     : undefined
   const around = many && encodeAround(snapshot, many.count)
   if (around !== undefined) return withItems(around, many!.items)
+  return codec.encode(storedOf(snapshot))
+}
+
+/** What `encodeSnapshot` encodes. Undefined with many children, whose bytes are cached. */
+export function storedWithFewChildren(snapshot: OpenSnapshot): Stored | undefined {
+  return manyChildrenOf(snapshot) !== undefined || areMany(snapshot.children) ? undefined : storedOf(snapshot)
+}
+
+function storedOf(snapshot: OpenSnapshot): Stored {
   const rest = restOf(snapshot)
-  const stored: Stored =
-    rest === undefined ? [snapshot.value, snapshot.context] : [snapshot.value, snapshot.context, rest]
-  return codec.encode(stored)
+  return rest === undefined ? [snapshot.value, snapshot.context] : [snapshot.value, snapshot.context, rest]
 }
 
 /** The bytes of `encodeSnapshot`, with `ManyChildren` left for later. Undefined without those, or if the rest is not plain. */

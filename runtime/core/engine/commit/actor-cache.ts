@@ -23,7 +23,10 @@ const BYTES_PER_ACTOR = 2 * 1024
 const BYTES_PER_ENCODED_BYTE = 6
 
 function bytesOf(instance: ActorInstance | undefined): number {
-  return instance === undefined ? 0 : BYTES_PER_ACTOR + BYTES_PER_ENCODED_BYTE * instance.weight
+  if (instance === undefined) return 0
+  return (
+    BYTES_PER_ACTOR + BYTES_PER_ENCODED_BYTE * instance.weight + (instance.encoding?.root?.heapBytes ?? 0)
+  )
 }
 
 interface CacheEntry {

@@ -76,12 +76,12 @@ function unknownState(open: OpenCommit, target: Address, until: string): Perdure
 }
 
 /** Computes the attributes with the present code. Those in the record may come from older code. */
-function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attributes | undefined {
-  const { logic, behavior } = binding
-  const { attributes } = behavior
+function attributesOf(instance: ActorInstance, limits: Limits): Attributes | undefined {
+  const { record, binding } = instance
+  const { attributes } = binding.behavior
   if (attributes === undefined) return record.attributes
   try {
-    const snapshot = copiedSnapshot(logic, record.state)
+    const snapshot = copiedSnapshot(instance)
     const computed = runDeterministically({ at: record.at, seed: 0 }, () => attributes.of(snapshot))
     return storedAttributes(computed, limits)
   } catch {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { encode } from '../../../../../actors/codec/codec.js'
+import { encodeAfter } from '../../../../../actors/codec/incremental.js'
 import { limits } from '../../../../../actors/limits/limits.js'
 import { ActorCache } from '../../../../../runtime/core/engine/commit/actor-cache.js'
 import type { ActorInstance } from '../../../../../runtime/core/engine/step/actor-instance.js'
@@ -70,6 +72,17 @@ test('actors that grow evict others, and one above the whole share of bytes stay
   put(30, 10_000)
   for (let key = 0; key < 30; key++) put(key, 10_000)
   assert.equal(cache.size, 10)
+})
+
+test('the parts that are kept of a large state count toward the bytes', () => {
+  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), { ...limits, activeActorBytesMax: 1_000_000 })
+  const state = [Array.from({ length: 1_000 }, (_, id) => ({ id }))]
+  const whole = () => encode(state)
+  const encoding = encodeAfter(encodeAfter(undefined, state, whole), state, whole)
+  for (let key = 0; key < 30; key++) cache.put({ ...sessionOf(`counter/${key}`), encoding }, key)
+  assert.equal(cache.size, 5)
+  for (let key = 0; key < 30; key++) cache.put(sessionOf(`counter/${key}`), 30 + key)
+  assert.equal(cache.size, 30)
 })
 
 /** Counts calls of `Map.set` during `work`: one for each actor that is inserted or moved. */

@@ -1,0 +1,94 @@
+/**
+ * What an object of a large state held when it was encoded (incremental.ts), and whether it still does. Its identity does not show that,
+ * since user code may have changed it in place. So all of its keys and values are compared, which is faster than encoding them.
+ */
+import { Reference } from '../model/address.js'
+import { NativeDate, prototypeHere } from '../util/objects.js'
+
+/** Flags for what a part has at any depth. */
+export const HAS_DATE = 1
+export const HAS_OTHER_SPECIAL = 2
+/** A negative integer has other bytes in a state with special values than in one without. */
+export const HAS_NEGATIVE = 4
+
+/** Each item has three slots: its key unless it is in a list, its plain value or `Part`, and its offset within the part's bytes. */
+export const SLOTS = 3
+export const VALUE = 1
+export const OFFSET = 2
+
+const PART_HEAP_BYTES = 128
+/** Its slots, and a share for numbers that V8 allocates. */
+const ITEM_HEAP_BYTES = 32
+
+/** It is not changed once it is written, so successive states share it. */
+export class Part {
+  readonly kind: 'list' | 'object' | 'special'
+  readonly source: unknown
+  /** One list for all items, to save memory. A special value has only its `stampOf`. */
+  readonly slots: readonly unknown[]
+  /** In bytes. */
+  length = 0
+  flags = 0
+  /** An estimate of the memory that it and the parts in it take. */
+  heapBytes: number
+
+  constructor(kind: Part['kind'], source: unknown, slots: readonly unknown[]) {
+    this.kind = kind
+    this.source = source
+    this.slots = slots
+    this.heapBytes = PART_HEAP_BYTES + ITEM_HEAP_BYTES * Math.ceil(slots.length / SLOTS)
+  }
+
+  /** Where the item with the first slot `at` begins, which is where the one before it ends. */
+  offsetOf(at: number): number {
+    return at < this.slots.length ? (this.slots[at + OFFSET] as number) : this.length
+  }
+}
+
+/** @param kept the value in a slot */
+export function isPart(kept: unknown): kept is Part {
+  return typeof kept === 'object' && kept !== null
+}
+
+export function flagsOf(kept: unknown): number {
+  if (isPart(kept)) return kept.flags
+  return typeof kept === 'number' && kept < 0 && (kept | 0) === kept ? HAS_NEGATIVE : 0
+}
+
+/** All that can change in a special value: a number for a date. Undefined if only encoding can tell. */
+export function stampOf(value: unknown): number | string | undefined {
+  if (typeof value !== 'object' || value === null) return ''
+  if (prototypeHere(value) === NativeDate.prototype) return (value as Date).getTime()
+  return value instanceof Reference ? `${value.address} ${value.instance}` : undefined
+}
+
+/** Whether `value` has the bytes that were written for `kept`. Never for NaN, whose bits may differ. */
+export function isUnchanged(kept: unknown, value: unknown): boolean {
+  if (isPart(kept)) return kept.source === value && hasSameContents(kept, value)
+  return kept === value && (kept !== 0 || Object.is(value, 0))
+}
+
+function hasSameContents({ kind, source, slots }: Part, value: unknown): boolean {
+  if (kind === 'list') return hasSameItems(slots, value as unknown[])
+  if (kind === 'object') return hasSameFields(slots, value as object)
+  return Object.is(source, value) && slots[0] !== undefined && slots[0] === stampOf(value)
+}
+
+function hasSameItems(slots: Part['slots'], items: readonly unknown[]): boolean {
+  if (slots.length !== SLOTS * items.length || prototypeHere(items) !== Array.prototype) return false
+  for (let index = 0; index < items.length; index++)
+    if (!isUnchanged(slots[SLOTS * index + VALUE], items[index])) return false
+  return true
+}
+
+function hasSameFields(slots: Part['slots'], object: object): boolean {
+  if (prototypeHere(object) !== Object.prototype || Object.getOwnPropertySymbols(object).length > 0)
+    return false
+  // Not `for…in`, for the reason given in plain-writer.ts.
+  const keys = Object.keys(object)
+  if (slots.length !== SLOTS * keys.length) return false
+  const values = Object.values(object)
+  for (let index = 0, at = 0; index < keys.length; index++, at += SLOTS)
+    if (slots[at] !== keys[index] || !isUnchanged(slots[at + VALUE], values[index])) return false
+  return true
+}

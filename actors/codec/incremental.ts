@@ -1,0 +1,216 @@
+/**
+ * Encodes a large state by copying the bytes of its unchanged parts (encoded-part.ts) from the state before it.
+ *
+ * Invariant: the bytes are those of `encode`, and whatever that refuses is left to it.
+ */
+import { prototypeHere } from '../util/objects.js'
+import { encodePayload, plainWriter, SPECIAL, WRAPPING_LEVELS } from './codec.js'
+import {
+  flagsOf,
+  HAS_DATE,
+  HAS_NEGATIVE,
+  HAS_OTHER_SPECIAL,
+  isPart,
+  isUnchanged,
+  OFFSET,
+  Part,
+  SLOTS,
+  stampOf,
+  VALUE,
+} from './encoded-part.js'
+
+export interface Encoding {
+  readonly bytes: Uint8Array
+  /** Undefined if the state was encoded as a whole. */
+  readonly root: Part | undefined
+  /** How many of the next states are encoded as a whole. */
+  readonly pause: number
+}
+
+/** After an attempt that failed or saved nothing, so that such states cost little more than they do with `encode`. */
+const PAUSE_STATES = 32
+/** Below the sizes that tree-size.ts refuses. */
+const BYTES_MAX = 2 * 1024 * 1024
+/** Special values without a stamp, such as maps, are encoded each time, which is slower one by one than together. */
+const UNSTAMPED_MAX = 16
+const UNSUITABLE = Symbol('unsuitable')
+
+const writer = plainWriter()
+
+/**
+ * Parts take longer to make than bytes. The first state gets none, since an actor may be loaded for a single step.
+ * @param whole returns `encode(value)`, or throws
+ */
+export function encodeAfter(before: Encoding | undefined, value: object, whole: () => Uint8Array): Encoding {
+  if (before === undefined) return { bytes: whole(), root: undefined, pause: 0 }
+  if (before.pause > 0) return { bytes: whole(), root: undefined, pause: before.pause - 1 }
+  return encodeInParts(before, value) ?? { bytes: whole(), root: undefined, pause: PAUSE_STATES }
+}
+
+function encodeInParts(before: Encoding, value: object): Encoding | undefined {
+  // A getter in another state has led here.
+  if (writer.length > 0) return undefined
+  try {
+    const isSpecial = before.bytes[0] === SPECIAL
+    return new Pass(before, isSpecial).run(value) ?? new Pass(before, !isSpecial).run(value)
+  } catch {
+    // If the value is at fault, `encode` throws an error with the whole path.
+    return undefined
+  } finally {
+    writer.truncate(0)
+  }
+}
+
+/** Writes a value in one of the two forms: with special values, or without. */
+class Pass {
+  readonly #before: Encoding
+  readonly #isSpecial: boolean
+  /** The flags of values whose earlier bytes do not fit this form. */
+  readonly #outdated: number
+  /** The range of the earlier bytes that comes next. Neighboring items are copied together. */
+  #copyFrom = 0
+  #copyTo = 0
+  #unstamped = 0
+  #newHeapBytes = 0
+
+  constructor(before: Encoding, isSpecial: boolean) {
+    this.#before = before
+    this.#isSpecial = isSpecial
+    this.#outdated = isSpecial === (before.bytes[0] === SPECIAL) ? 0 : HAS_NEGATIVE
+  }
+
+  /** Undefined if the value needs the other form. */
+  run(value: object): Encoding | undefined {
+    const { root: old, bytes: oldBytes } = this.#before
+    writer.truncate(0)
+    if (this.#isSpecial) writer.writeBytes(Uint8Array.of(SPECIAL))
+    const root = this.#value(value, old, oldBytes.length, 0) as Part
+    if (((root.flags & (HAS_DATE | HAS_OTHER_SPECIAL)) !== 0) !== this.#isSpecial) return undefined
+    const isMostlyNew = old !== undefined && this.#newHeapBytes > Math.max(root.heapBytes / 2, root.length)
+    return { bytes: writer.since(0), root, pause: isMostlyNew ? PAUSE_STATES : 0 }
+  }
+
+  /**
+   * Returns what its slot keeps.
+   * @param old what was kept in its place, and ends at `oldEnd` in the earlier bytes
+   */
+  #value(value: unknown, old: unknown, oldEnd: number, depth: number): unknown {
+    if (typeof value !== 'object' || value === null) {
+      if (this.#isSpecial && flagsOf(value) === HAS_NEGATIVE) writer.shortNegative(value as number)
+      else if (!writer.item(value)) return this.#special(value)
+      return value
+    }
+    // This ends cycles, and leaves a special value all the levels of a payload.
+    if (depth >= WRAPPING_LEVELS) throw UNSUITABLE
+    const prototype = prototypeHere(value)
+    if (prototype !== Object.prototype && prototype !== Array.prototype) return this.#special(value)
+    const keys = prototype === Object.prototype ? Object.keys(value) : undefined
+    if (keys !== undefined && Object.getOwnPropertySymbols(value).length > 0) throw UNSUITABLE
+    const earlier = isPart(old) && old.kind !== 'special' ? old : EMPTY
+    return this.#items(value as Items, keys, earlier, oldEnd - earlier.length, depth)
+  }
+
+  /** @param keys undefined for a list */
+  #items(
+    items: Items,
+    keys: readonly string[] | undefined,
+    old: Part,
+    oldStart: number,
+    depth: number,
+  ): Part {
+    const count = (keys ?? items).length
+    if (count > BYTES_MAX) throw UNSUITABLE
+    const start = writer.length
+    if (keys === undefined) writer.list(count)
+    else writer.fields(count)
+    const slots = new Array<unknown>(SLOTS * count)
+    const part = new Part(keys === undefined ? 'list' : 'object', items, slots)
+    this.#newHeapBytes += part.heapBytes
+    for (let index = 0, next = 0; index < count; index++) {
+      const key = keys?.[index]
+      const item = key === undefined ? items[index] : items[key]
+      const at = key === undefined ? placeOfItem(old, next, item, items, index) : placeOfKey(old, next, key)
+      if (at !== NEW) next = at + SLOTS
+      const oldEnd = oldStart + old.offsetOf(next)
+      let kept = at === NEW ? undefined : old.slots[at + VALUE]
+      slots[SLOTS * index] = key
+      slots[SLOTS * index + OFFSET] = writer.length + this.#copyTo - this.#copyFrom - start
+      if (at !== NEW && (flagsOf(kept) & this.#outdated) === 0 && isUnchanged(kept, item))
+        this.#copy(oldStart + old.offsetOf(at), oldEnd)
+      else {
+        this.#flush()
+        if (key !== undefined && !writer.key(key)) throw UNSUITABLE
+        kept = this.#value(item, kept, oldEnd, depth + 1)
+      }
+      // An equal string from an earlier state would take memory of its own.
+      slots[SLOTS * index + VALUE] = isPart(kept) ? kept : item
+      part.flags |= flagsOf(kept)
+      if (isPart(kept)) part.heapBytes += kept.heapBytes
+    }
+    this.#flush()
+    part.length = writer.length - start
+    return part
+  }
+
+  #special(value: unknown): Part {
+    const stamp = stampOf(value)
+    if (stamp === undefined && ++this.#unstamped > UNSTAMPED_MAX) throw UNSUITABLE
+    const bytes = encodePayload(value)
+    if (bytes[0] !== SPECIAL) throw UNSUITABLE
+    writer.writeBytes(bytes.subarray(1))
+    const part = new Part('special', value, [stamp])
+    part.length = bytes.length - 1
+    part.flags = typeof stamp === 'number' ? HAS_DATE : HAS_OTHER_SPECIAL
+    this.#newHeapBytes += part.heapBytes
+    return part
+  }
+
+  #copy(from: number, to: number): void {
+    if (from !== this.#copyTo) {
+      this.#flush()
+      this.#copyFrom = from
+    }
+    this.#copyTo = to
+  }
+
+  #flush(): void {
+    if (this.#copyFrom < this.#copyTo)
+      writer.writeBytes(this.#before.bytes.subarray(this.#copyFrom, this.#copyTo))
+    this.#copyFrom = this.#copyTo
+    if (writer.length > BYTES_MAX) throw UNSUITABLE
+  }
+}
+
+/** A list or an object. */
+type Items = readonly unknown[] & Readonly<Record<string, unknown>>
+
+const EMPTY = new Part('list', undefined, [])
+/** The place of an item that has none in the old part. */
+const NEW = -1
+/** The search for an item passes over this many removed ones. Missing it only costs time. */
+const REMOVED_MAX = 8
+
+/** The first slot of the field in the old part, from `next` on. */
+function placeOfKey({ slots }: Part, next: number, key: string): number {
+  for (let at = next; at < slots.length && at <= next + SLOTS * REMOVED_MAX; at += SLOTS)
+    if (slots[at] === key) return at
+  return NEW
+}
+
+/** The first slot of the item in the old part, from `next` on, or else that of the item that it replaces. */
+function placeOfItem(
+  { kind, slots }: Part,
+  next: number,
+  item: unknown,
+  items: Items,
+  index: number,
+): number {
+  if (kind !== 'list' || next >= slots.length) return NEW
+  for (let at = next; at < slots.length && at <= next + SLOTS * REMOVED_MAX; at += SLOTS)
+    if (sourceOf(slots[at + VALUE]) === item) return at
+  return index + 1 < items.length && sourceOf(slots[next + VALUE]) === items[index + 1] ? NEW : next
+}
+
+function sourceOf(kept: unknown): unknown {
+  return isPart(kept) ? kept.source : kept
+}

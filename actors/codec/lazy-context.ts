@@ -1,0 +1,82 @@
+/**
+ * Decodes a large state for code that reads little of it. The large fields of its context are left out of the bytes, and are built from
+ * their parts (encoded-part.ts) when they are first read.
+ *
+ * Invariant: the result equals that of decoding all bytes, and shares no object with the state.
+ */
+import { NativeDate } from '../util/objects.js'
+import { encodedLength } from './codec.js'
+import { flagsOf, HAS_OTHER_SPECIAL, isPart, type Part, SLOTS, VALUE } from './encoded-part.js'
+import type { Encoding } from './incremental.js'
+
+/** Smaller fields are built as fast as a getter is defined. */
+const LAZY_BYTES_MIN = 512
+const NULL = Uint8Array.of(0xc0)
+
+/** @param encoding of a list whose second item is the context, or of an object with the field `context` */
+export function decodeLazily<Snapshot extends { readonly context: unknown }>(
+  { bytes, root }: Encoding,
+  decode: (bytes: Uint8Array) => Snapshot,
+): Snapshot {
+  if (root === undefined) return decode(bytes)
+  const place =
+    root.kind === 'list' ? SLOTS : root.slots.findIndex((key, at) => at % SLOTS === 0 && key === 'context')
+  const context = root.slots[place + VALUE]
+  if (!isPart(context) || context.kind !== 'object') return decode(bytes)
+  const start = bytes.length - root.length + root.offsetOf(place + SLOTS) - context.length
+  const pieces: Uint8Array[] = []
+  const omitted: number[] = []
+  let from = 0
+  for (let at = 0; at < context.slots.length; at += SLOTS) {
+    // Only the logic can restore references to its children.
+    if (!isLarge(context, at) || (flagsOf(context.slots[at + VALUE]) & HAS_OTHER_SPECIAL) !== 0) continue
+    pieces.push(bytes.subarray(from, start + context.offsetOf(at) + encodedLength(context.slots[at])), NULL)
+    omitted.push(at)
+    from = start + context.offsetOf(at + SLOTS)
+  }
+  if (omitted.length === 0) return decode(bytes)
+  const snapshot = decode(Buffer.concat([...pieces, bytes.subarray(from)]))
+  for (const at of omitted) setField(snapshot.context as Record<string, unknown>, context, at)
+  return snapshot
+}
+
+function isLarge(part: Part, at: number): boolean {
+  return part.offsetOf(at + SLOTS) - part.offsetOf(at) >= LAZY_BYTES_MIN
+}
+
+function setField(object: Record<string, unknown>, part: Part, at: number): void {
+  const key = part.slots[at] as string
+  const kept = part.slots[at + VALUE]
+  if (isPart(kept) && isLarge(part, at)) Object.defineProperty(object, key, lazyField(kept))
+  else object[key] = copyOf(kept)
+}
+
+function lazyField(part: Part): PropertyDescriptor {
+  let known: { readonly value: unknown } | undefined
+  return {
+    enumerable: true,
+    configurable: true,
+    get() {
+      known ??= { value: copyOf(part) }
+      return known.value
+    },
+    set(value: unknown) {
+      known = { value }
+    },
+  }
+}
+
+/** @param kept has no special values but dates */
+function copyOf(kept: unknown): unknown {
+  if (!isPart(kept)) return kept
+  const { kind, slots } = kept
+  if (kind === 'special') return new NativeDate(slots[0] as number)
+  if (kind === 'list') {
+    const items = new Array<unknown>(slots.length / SLOTS)
+    for (let index = 0; index < items.length; index++) items[index] = copyOf(slots[SLOTS * index + VALUE])
+    return items
+  }
+  const object = {}
+  for (let at = 0; at < slots.length; at += SLOTS) setField(object, kept, at)
+  return object
+}
