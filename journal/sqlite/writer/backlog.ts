@@ -9,6 +9,7 @@
 import { required } from '../../../actors/util/invariant.js'
 import type { JournalMetadata } from '../../common/commits.js'
 import type { Connection } from '../../files/database.js'
+import { incarnationIn } from '../../segment/heads.js'
 import { contentsOf, type PackedSegment, type Segment } from '../../segment/segment.js'
 import { readMaterialized, unmaterializedSegments } from '../memtable/load.js'
 import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/memtable.js'
@@ -136,6 +137,19 @@ export function rowBytesOf(memTable: MemTable): number {
 }
 
 /**
+ * Each slice writes all pages that it has changed, so its rows should share pages. Actors that have a row are sorted by age, which is the
+ * order of their table and of most indexes. New ones follow in the order in which they came.
+ */
+function inRowOrder(actors: readonly MemTableActor[]): MemTableActor[] {
+  const ageOf = (actor: MemTableActor): number =>
+    actor.seq === actor.entryCount ? Number.MAX_SAFE_INTEGER : incarnationIn(actor.storedBytes)
+  return actors
+    .map(actor => ({ actor, age: ageOf(actor) }))
+    .sort((a, b) => a.age - b.age)
+    .map(({ actor }) => actor)
+}
+
+/**
  * Writes one memtable: its removals, then its actors, then its other steps. Each row is prepared once, ahead of time or
  * when it is needed, and kept until the transaction that wrote it has committed.
  */
@@ -160,7 +174,7 @@ class Materialization {
   constructor(memTable: MemTable, materializer: Materializer) {
     this.memTable = memTable
     this.#materializer = materializer
-    this.#actors = memTable.keptActors()
+    this.#actors = inRowOrder(memTable.keptActors())
     const { before, after } = materializer.stepsAround(memTable, this.#actors)
     this.#steps = [...before, ...after]
     this.#stepsBeforeActors = before.length
