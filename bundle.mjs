@@ -22,6 +22,7 @@ import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
+import { makeBindingsConstant } from './bundle-constants.mjs'
 import { compile } from './compile.mjs'
 import { requireMatchingSqlite } from './install/sqlite.mjs'
 
@@ -58,6 +59,7 @@ const SOURCES = [
   'tsconfig.json',
   'bundle.mjs',
   'bundle-console.mjs',
+  'bundle-constants.mjs',
 ]
 /** Written last, with the build's start time: sources modified later may be missing from the bundle. */
 const MARK = join(OUT, '.made')
@@ -136,6 +138,7 @@ async function bundle() {
       { name: 'dependencies', setup: keepDependenciesExternal },
     ],
   })
+  makeBindingsConstant(metafile.outputs, [`${OUT}/client.js`, `${OUT}/react.js`])
   writeFileSync(join(OUT, THREAD_LICENSES), licensesOf("Perdure's threads contain", threadInputs))
   writeFileSync(
     join(OUT, COMMAND_LICENSES),

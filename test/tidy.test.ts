@@ -47,6 +47,9 @@ test('no comment is a to-do or turns off the type checker; only tests may expect
   none(matches([...product, ...examples], /@ts-expect-error/))
 })
 
+// The chunks of the bundle import copies of each other's bindings (bundle-constants.mjs).
+test('no module exports a variable', () => none(matches([...product, ...examples], /^export (let|var) /)))
+
 test('no test has the option `only`', () => none(matches(tests, /\bonly: true\b/)))
 
 test('time and the process are not reached in the ways that Biome does not see', () => {

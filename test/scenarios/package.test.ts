@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { promisify } from 'node:util'
+import { buildSync } from 'esbuild'
 import { root } from '../support/manual.js'
 
 const run = promisify(execFile)
@@ -207,4 +208,17 @@ test('what a project exports compiles with declarations', async () => {
   writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.ts'] }))
   const { stdout } = await run(join(root, 'node_modules/.bin/tsc'), [], { cwd }).catch(error => error)
   assert.equal(stdout, '')
+})
+
+test("a page's bundler can leave out the parts that it does not use", () => {
+  const { outputFiles } = buildSync({
+    entryPoints: [join(bundle, 'react.js')],
+    bundle: true,
+    minify: true,
+    format: 'esm',
+    external: ['react'],
+    write: false,
+  })
+  const { length } = outputFiles[0]!.contents
+  assert.ok(length < 8_000, `the hooks take ${length} bytes`)
 })
