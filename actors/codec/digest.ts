@@ -40,6 +40,32 @@ export function digest(value: unknown): string {
 export function sha256Of(value: unknown, encoding: 'hex' | 'base64url'): string {
   end = 0
   putValue(value)
+  return hashWritten(encoding)
+}
+
+/** The canonical form of a list, up to an item that follows these. */
+export function listStart(items: readonly unknown[]): Uint8Array {
+  end = 0
+  put('[')
+  for (const item of items) {
+    putValue(item)
+    put(',')
+  }
+  return new Uint8Array(bytes.subarray(0, end))
+}
+
+/** `sha256Of` a list in base64url, given its `listStart` and its last item. */
+export function sha256OfList(start: Uint8Array, last: unknown): string {
+  end = 0
+  ensureCapacity(start.length)
+  bytes.set(start)
+  end = start.length
+  putValue(last)
+  put(']')
+  return hashWritten('base64url')
+}
+
+function hashWritten(encoding: 'hex' | 'base64url'): string {
   const text = hash('sha256', bytes.subarray(0, end), encoding)
   if (bytes.length > KEPT_BYTES_MAX) bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
   return text

@@ -1,7 +1,7 @@
 /** An activity's policy in the edition of its caller. One activity may have callers of both editions. */
 
 import type { Edition } from './formats.js'
-import type { ActivityPolicy, PolicyValues } from './logic.js'
+import type { ActivityPolicy, ActivitySource, PolicyValues } from './logic.js'
 
 /** The defaults of edition 2. Entries store only the values that differ from these, so these must never change. */
 export const EDITION_2_POLICY = {
@@ -24,6 +24,19 @@ export function policyFor(policy: ActivityPolicy, edition: Edition | undefined):
   if (merged === undefined) {
     merged = { ...policy, ...policy.edition2 }
     edition2Policies.set(policy, merged)
+  }
+  return merged
+}
+
+const edition2Sources = new WeakMap<ActivitySource, ActivitySource>()
+
+/** The activity with its policy for edition 2. */
+export function inEdition2(source: ActivitySource): ActivitySource {
+  if (source.policy.edition2 === undefined) return source
+  let merged = edition2Sources.get(source)
+  if (merged === undefined) {
+    merged = { ...source, policy: policyFor(source.policy, 2) }
+    edition2Sources.set(source, merged)
   }
   return merged
 }

@@ -22,6 +22,29 @@ export function inputHash(input: unknown): number {
   return hashOf(input) >>> 0
 }
 
+/** The input of the latest call and its hash, until `invokeHash` takes them. */
+let lastInput: unknown
+let lastHash = 0
+
+/** `inputHash` for the engine's own copy of a call's input, which must not change: the next `invokeHash` reuses the result. */
+export function callInputHash(input: unknown): number {
+  lastHash = hashOf(input)
+  lastInput = input
+  return lastHash >>> 0
+}
+
+const [ID, SRC, INPUT] = [ofText(STRING, 'id'), ofText(STRING, 'src'), ofText(STRING, 'input')]
+const TYPE_INVOKE = mixed(ofText(STRING, 'type'), ofText(STRING, 'invoke'))
+
+/** Equals `inputHash([{ type: 'invoke', id, src, input }])`. */
+export function invokeHash(id: string, src: string, input: unknown): number {
+  const ofSrc = hashOf(src)
+  const ofInput = input === undefined ? 0 : mixed(INPUT, input === lastInput ? lastHash : hashOf(input))
+  lastInput = undefined
+  const sum = (TYPE_INVOKE + mixed(ID, id === src ? ofSrc : hashOf(id)) + mixed(SRC, ofSrc) + ofInput) | 0
+  return mixed(mixed(0, LIST), mixed(mixed(0, FIELDS), sum)) >>> 0
+}
+
 function hashOf(value: unknown): number {
   if (typeof value === 'string') return ofText(STRING, withoutStackFrames(value))
   if (typeof value === 'number' && (value | 0) === value) return mixed(mixed(0, INTEGER), value)
@@ -103,6 +126,7 @@ const OMITTED = String.raw`\.\.\. \d+ lines matching cause stack trace \.\.\.`
 const FURTHER = String.raw`${SEPARATOR}(?:at [^\n]{0,400}?${END}|${OMITTED})|\n {4,}at [^\n]*`
 const CUT_OFF = String.raw`${SEPARATOR}(?:a|at|at [^\n]{0,400})?$`
 const FRAMES = new RegExp(`${FIRST}(?:${FURTHER})*(?:${CUT_OFF})?`, 'g')
+const SHORTEST_FRAME = 'at .js:1:1'
 const HAS_LOCATION = /:\d+:\d|\(<anonymous>/
 
 /**
@@ -110,5 +134,6 @@ const HAS_LOCATION = /:\d+:\d|\(<anonymous>/
  * Frames are also found in JSON, on one line, and in a stack that was cut off.
  */
 function withoutStackFrames(text: string): string {
+  if (text.length < SHORTEST_FRAME.length) return text
   return text.includes('at ') && HAS_LOCATION.test(text) ? text.replace(FRAMES, '') : text
 }

@@ -2,7 +2,7 @@
  * The hashes of the inputs of a workflow's calls. Each is recorded in the row of the entry in which the call was yielded, so
  * pending and queued calls have one too, and no later step writes it again.
  */
-import { inputHash } from './input-hash.js'
+import { callInputHash, inputHash } from './input-hash.js'
 
 /** Successive calls of one actor: its name, which use of that name the first call is, and a hash for each call. */
 export type InputRun = [name: string, firstUse: number, ...hashes: number[]]
@@ -14,7 +14,7 @@ export function withInput(
   use: number,
   input: unknown,
 ): InputRun[] {
-  const hash = inputHash(input)
+  const hash = callInputHash(input)
   if (runs === undefined) return [[name, use, hash]]
   const last = runs.at(-1)!
   if (last[0] === name) last.push(hash)

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
+import fc from 'fast-check'
 import { decode, encode, normalize } from '../../../actors/codec/codec.js'
 import { Reference } from '../../../actors/model/address.js'
-import { inputHash } from '../../../machines/workflow/input-hash.js'
+import { callInputHash, inputHash, invokeHash } from '../../../machines/workflow/input-hash.js'
+import { anyCharacter, anyValue } from '../../support/any-value.js'
+import { runs } from '../../support/effort.js'
 
 const VALUES: readonly unknown[] = [
   ...[undefined, null, true, 'true', 0, 1, '1', 1n, 1.5, Number.NaN, 2 ** 32 + 1, '', 'é\ud800'],
@@ -66,4 +69,28 @@ test('stack frames do not count, however the stack is written, but the text arou
   const { stack } = made('declined')
   assert.notEqual(inputHash(`${stack} for ann`), inputHash(`${stack} for bob`))
   assert.notEqual(inputHash(`${stack}\npay ann\n${stack}`), inputHash(`${stack}\npay bob\n${stack}`))
+})
+
+test('the shortest stack frame does not count', () => {
+  assert.equal(inputHash('at .js:1:1'), inputHash(''))
+})
+
+test('the hash of an invocation is that of its effect, whatever was hashed or changed before', () => {
+  const name = fc.oneof(fc.constantFrom('charge', 'charge#2', 'at a.js:1:2'), fc.string({ unit: anyCharacter }))
+  fc.assert(
+    fc.property(name, name, anyValue, anyValue, (id, src, value, other) => {
+      const check = (input: unknown) =>
+        assert.equal(invokeHash(id, src, input), inputHash([{ type: 'invoke', id, src, input }]))
+      const changing = [normalize(value)]
+      const inputs = [changing, changing[0], normalize(other), undefined]
+      for (const noted of inputs)
+        for (const input of inputs) {
+          assert.equal(callInputHash(noted), inputHash(noted))
+          check(input)
+          changing.push(changing.length)
+          check(changing)
+        }
+    }),
+    { seed: 1, numRuns: runs(2_000) },
+  )
 })

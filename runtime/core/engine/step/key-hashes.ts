@@ -7,9 +7,11 @@
  * even if changed code computes another input.
  */
 
-import { sha256Of } from '../../../../actors/codec/digest.js'
+import { listStart, sha256Of, sha256OfList } from '../../../../actors/codec/digest.js'
 import { codeAt } from '../../../../actors/codec/plain-writer.js'
 import type { Invocation } from '../../../../actors/model/record.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import { inDecimal } from '../../../../actors/util/number-text.js'
 import { itemsOf } from '../../../../actors/util/shared-list.js'
 
 /** The length of one hash in base64url. */
@@ -22,7 +24,7 @@ const DIGITS = Int8Array.from({ length: 128 }, (_, code) => BASE64URL.indexOf(St
 
 export function keyHashesOf(storeId: string, { src, tasks }: Invocation): string {
   const items = itemsOf(tasks)
-  if (items.length === 1) return shortHash([storeId, src, 0, 0, items[0]?.input])
+  if (items.length === 1) return sha256OfList(startOf(storeId, src), items[0]?.input).slice(0, HASH_CHARS)
   const hashes = new Set<string>()
   for (const [index, { input }] of items.entries())
     for (let collisions = 0; hashes.size <= index; collisions++)
@@ -30,18 +32,29 @@ export function keyHashesOf(storeId: string, { src, tasks }: Invocation): string
   return [...hashes].join('')
 }
 
+const NAMES_MAX = 256
+const starts = new BoundedMap<string, { readonly storeId: string; readonly bytes: Uint8Array }>(NAMES_MAX)
+
+/** What is hashed before the input of an activity's only task. */
+function startOf(storeId: string, src: string): Uint8Array {
+  const known = starts.get(src)
+  if (known?.storeId === storeId) return known.bytes
+  return starts.keep(src, { storeId, bytes: listStart([storeId, src, 0, 0]) }).bytes
+}
+
 export function shortHash(parts: readonly unknown[]): string {
   return sha256Of(parts, 'base64url').slice(0, HASH_CHARS)
 }
 
 /** The last number of a task's key: its hash, or in an invocation without hashes its index. */
-export function keyNumberOf({ keyHashes }: Invocation, index: number): number {
-  if (keyHashes === undefined) return index
-  return numberOfHash(keyHashes.slice(index * HASH_CHARS, (index + 1) * HASH_CHARS))
+export function keyNumberOf({ keyHashes }: Invocation, index: number): string {
+  return keyHashes === undefined ? `${index}` : numberOfHash(keyHashes, index * HASH_CHARS)
 }
 
-export function numberOfHash(hash: string): number {
+/** The hash that begins at `from`, as 15 decimal digits. */
+export function numberOfHash(hash: string, from = 0): string {
   let number = 0
-  for (let at = 0; at < HASH_CHARS; at++) number = number * BASE64URL.length + DIGITS[codeAt(hash, at)]!
-  return NUMBER_MIN + number
+  for (let at = from; at < from + HASH_CHARS; at++)
+    number = number * BASE64URL.length + DIGITS[codeAt(hash, at)]!
+  return inDecimal(NUMBER_MIN + number)
 }

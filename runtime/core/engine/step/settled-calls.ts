@@ -85,7 +85,7 @@ export function settle(draft: Draft, { call, item = 0, as, reason, result }: Ope
 
 /** It derives from the old key, so the same decision after a restore gives the same key. */
 function nextKey(key: string): string {
-  return key.replace(/\d+$/, String(numberOfHash(shortHash([key]))))
+  return key.replace(/\d+$/, numberOfHash(shortHash([key])))
 }
 
 function failureOf(message: string, { error: cause }: Task): Failure {

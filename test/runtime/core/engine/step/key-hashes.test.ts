@@ -2,17 +2,22 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import fc from 'fast-check'
 import { limits } from '../../../../../actors/limits/limits.js'
 import { FORMAT_OF } from '../../../../../actors/model/formats.js'
+import type { Invocation } from '../../../../../actors/model/record.js'
 import { itemsOf } from '../../../../../actors/util/shared-list.js'
 import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
 import { idempotencyKeyOf } from '../../../../../runtime/core/engine/step/attempt-commands.js'
 import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
 import { replay } from '../../../../../runtime/core/engine/step/history.js'
+import { keyHashesOf, keyNumberOf, shortHash } from '../../../../../runtime/core/engine/step/key-hashes.js'
 import type { StepResult } from '../../../../../runtime/core/engine/step/step-result.js'
 import { activity, createWorker, defineWorkflow } from '../../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
+import { anyCharacter, anyValue } from '../../../../support/any-value.js'
 import { BackupFixture, report } from '../../../../support/bank.js'
+import { runs } from '../../../../support/effort.js'
 import { BOTH_NAMES } from '../../../../support/names.js'
 import { until } from '../../../../support/until.js'
 import { keysOf, pay, signingWallet, wallet, walletUnder } from '../../../../support/wallet.js'
@@ -162,4 +167,25 @@ test('a call that begins beside members of an earlier release has the key that t
   const live = started(FORMAT_OF.storedKeys - 1)
   assert.equal(keyAfter(live), 'order/o:7.1.0')
   assert.equal(keyAfter(replay(undefined, live.entry, paying(1), limits)), 'order/o:7.1.0')
+})
+
+test('a key has the plain hash of its store, name and input, also of an input that changes in place', () => {
+  const name = fc.oneof(fc.constantFrom('a', 'b', 'é'.repeat(3_000)), fc.string({ unit: anyCharacter }))
+  const input: { value?: unknown } = {}
+  fc.assert(
+    fc.property(name, name, fc.array(anyValue, { minLength: 1, maxLength: 3 }), (storeId, src, values) => {
+      const invocation = { src, tasks: values.map(() => ({ input })) } as unknown as Invocation
+      for (const value of [...values, 0]) {
+        input.value = value
+        const hashes = values.map((_, index) => shortHash([storeId, src, index, 0, input]))
+        const keyHashes = keyHashesOf(storeId, invocation)
+        assert.equal(keyHashes, hashes.join(''))
+        assert.deepEqual(
+          hashes.map((_, index) => keyNumberOf({ ...invocation, keyHashes }, index)),
+          hashes.map(hash => String(1e14 + Buffer.from(hash, 'base64url').readUIntBE(0, 6))),
+        )
+      }
+    }),
+    { seed: 1, numRuns: runs(4_000) },
+  )
 })
