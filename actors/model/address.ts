@@ -59,7 +59,8 @@ export function decodeToken(token: string): string {
  * @throws InvalidKeyError when type or key is not a non-empty string of at most 256 encoded bytes.
  */
 export function addressOf(type: string, key: string): Address {
-  return `${checkToken('type', type)}/${checkToken('key', key)}`
+  // Unlike `+`, `join` gives a flat string, which is compared, hashed and encoded faster.
+  return [checkToken('type', type), checkToken('key', key)].join('/')
 }
 
 /** Whether an actor can have the value as its key. */

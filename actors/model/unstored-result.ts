@@ -28,6 +28,7 @@ export function markerOf(result: UnstoredResult): unknown {
 }
 
 export function unstoredIn(output: unknown): UnstoredResult | undefined {
+  if (typeof output !== 'object') return undefined
   return (output as { [MARKER]?: UnstoredResult } | null | undefined)?.[MARKER] ?? undefined
 }
 

@@ -4,10 +4,15 @@
  */
 
 /** A listener's slot in the list, by which it is removed. */
-export interface Slot<Listener> {
+export class Slot<Listener> {
   /** Cleared on leaving: a dead slot in the old generation would keep its listener until the next full collection. */
   listener: Listener | undefined
   at: number
+
+  constructor(listener: Listener, at: number) {
+    this.listener = listener
+    this.at = at
+  }
 }
 
 /** The last listener is moved into the slot of a removed one, so the order is undefined. */
@@ -22,7 +27,7 @@ export class ListenerList<Listener> {
 
   /** Like `add`, without a closure: pass the slot to `leave`. */
   enter(listener: Listener): Slot<Listener> {
-    const slot = { listener, at: this.#slots.length }
+    const slot = new Slot(listener, this.#slots.length)
     this.#slots.push(slot)
     return slot
   }

@@ -56,6 +56,7 @@ export function withItem<Item extends Identified>(list: ById<Item>, item: Item):
 }
 
 export function withoutItem<Item extends Identified>(list: ById<Item>, { id }: Item): ById<Item> {
+  if (list.length === 1 && itemIn(list, id) !== undefined) return arrayOf()
   const sharedFrom = list instanceof SharedList ? SHARED_ITEMS_MIN / 2 : SHARED_ITEMS_MIN
   if (list.length < sharedFrom) return itemsOf(list).filter(item => item.id !== id)
   return new SharedList(mapOf(list).without(id))

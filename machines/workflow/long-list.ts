@@ -4,8 +4,11 @@ import { VersionedMap } from '../../actors/util/versioned-map.js'
 /** Shorter lists are copied faster than they are shared. */
 export const LONG_LIST_ITEMS_MIN = 32
 
-export class LongList<Key, Value> {
-  readonly #map = new Map<Key, Value>()
+export class LongList<Key extends string | number, Value> {
+  /** Most lists have one entry at a time, which is in `#key` and `#value`. A map makes a new table whenever it becomes empty. */
+  #many: Map<Key, Value> | undefined
+  #key: Key | undefined
+  #value: Value | undefined
   readonly #bytesOf: (value: Value) => number
   /** Has the same entries, from the first call of `share` until the list is short again. */
   #shared: VersionedMap<Key, Value> | undefined
@@ -16,8 +19,19 @@ export class LongList<Key, Value> {
     this.#bytesOf = bytesOf
   }
 
+  /** Moves the entries into a map for good. */
+  get #map(): Map<Key, Value> {
+    this.#many ??= new Map(this.#key === undefined ? [] : [[this.#key, this.#value!]])
+    this.#key = this.#value = undefined
+    return this.#many
+  }
+
   get size(): number {
-    return this.#map.size
+    return this.#many?.size ?? Number(this.#key !== undefined)
+  }
+
+  get firstKey(): Key | undefined {
+    return this.#key ?? this.#many?.keys().next().value
   }
 
   /** Valid after `share`. */
@@ -26,7 +40,7 @@ export class LongList<Key, Value> {
   }
 
   get(key: Key): Value | undefined {
-    return this.#map.get(key)
+    return key === this.#key ? this.#value : this.#many?.get(key)
   }
 
   keys(): IterableIterator<Key> {
@@ -38,6 +52,11 @@ export class LongList<Key, Value> {
   }
 
   set(key: Key, value: Value): void {
+    if (this.#many === undefined && this.#key === undefined) {
+      this.#key = key
+      this.#value = value
+      return
+    }
     if (this.#shared !== undefined) {
       const before = this.#map.get(key)
       this.#bytes += this.#bytesOf(value) - (before === undefined ? 0 : this.#bytesOf(before))
@@ -47,6 +66,8 @@ export class LongList<Key, Value> {
   }
 
   delete(key: Key): void {
+    if (key === this.#key) this.#key = this.#value = undefined
+    if (this.#many === undefined) return
     const before = this.#shared && this.#map.get(key)
     this.#map.delete(key)
     if (before === undefined) return

@@ -37,7 +37,8 @@ export class PendingWaits<Waiting extends Wait> {
   }
 
   get ids(): readonly string[] {
-    return this.size === 1 ? arrayOf(this.#byId.keys().next().value!) : [...this.#byId.keys()]
+    if (this.size === 0) return NONE
+    return this.size === 1 ? arrayOf(this.#byId.firstKey!) : [...this.#byId.keys()]
   }
 
   /** The event types that would be received, in the order of the waits. */

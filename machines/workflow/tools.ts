@@ -33,34 +33,46 @@ interface Owner {
 export function toolsOf(body: Owner, maker: StepMaker, key: string): object {
   const { recorder, context } = body
   const { actors } = body.definition
-  const tools = Object.assign(new WithLog(recorder, !actors.has('log')), {
-    reply: reply.bind(undefined, body),
-    reject: reject.bind(undefined, body),
-    cancelReason: () => body.cancelReason,
-    begin: maker.begin.bind(maker),
-    shield: maker.shield.bind(maker),
-    all: maker.join.bind(maker, 'all'),
-    allSettled: maker.join.bind(maker, 'allSettled'),
-    race: maker.race.bind(maker),
-    sleep: maker.sleep.bind(maker),
-    receive: maker.receive.bind(maker),
-    continueAsNew: (input: unknown) => maker.make('continueAsNew', { kind: 'continueAsNew', input }),
-    context,
-    key,
-    sendTo: (actor: unknown, event: ActorEvent) =>
-      recorder.send('sendTo', {
-        type: 'send',
-        ...recipient(actor),
-        event: storable('an event it sends', event),
-      }),
-    emit: (event: ActorEvent) =>
-      recorder.send('emit', { type: 'publish', event: storable('an event it emits', event) }),
-    patched: recorder.patched.bind(recorder),
-  })
+  // Assignments are faster than `Object.assign` with a literal.
+  const tools = new WithLog(recorder, !actors.has('log')) as unknown as Record<string, unknown>
+  tools.reply = reply.bind(undefined, body)
+  tools.reject = reject.bind(undefined, body)
+  tools.cancelReason = () => body.cancelReason
+  tools.begin = maker.begin.bind(maker)
+  tools.shield = maker.shield.bind(maker)
+  tools.all = maker.join.bind(maker, 'all')
+  tools.allSettled = maker.join.bind(maker, 'allSettled')
+  tools.race = maker.race.bind(maker)
+  tools.sleep = maker.sleep.bind(maker)
+  tools.receive = maker.receive.bind(maker)
+  tools.continueAsNew = (input: unknown) => maker.make('continueAsNew', { kind: 'continueAsNew', input })
+  tools.context = context
+  tools.key = key
+  tools.sendTo = (actor: unknown, event: ActorEvent) =>
+    recorder.send('sendTo', {
+      type: 'send',
+      ...recipient(actor),
+      event: storable('an event it sends', event),
+    })
+  tools.emit = (event: ActorEvent) =>
+    recorder.send('emit', { type: 'publish', event: storable('an event it emits', event) })
+  tools.patched = recorder.patched.bind(recorder)
   // Released workflows may have actors named like the tools that came later, which take precedence.
   for (const name of actors.keys())
-    setOwn(tools, name, (input: unknown) => maker.make(name, { kind: 'call', name, input }))
+    setOwn(tools, name, (input: unknown) => maker.make(name, new Call(name, input)))
   return tools
+}
+
+/** Not a literal, for the reason in short-lived.ts. */
+class Call {
+  readonly kind = 'call'
+  readonly name: string
+  readonly input: unknown
+
+  constructor(name: string, input: unknown) {
+    this.name = name
+    this.input = input
+  }
 }
 
 function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to' | 'instance'> {

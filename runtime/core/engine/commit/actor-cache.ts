@@ -10,6 +10,7 @@ import { type Limits, NO_LIMIT } from '../../../../actors/limits/limits.js'
 import { type Address, typeOf } from '../../../../actors/model/address.js'
 import type { ActorRecord } from '../../../../actors/model/record.js'
 import type { Journal } from '../../../../actors/ports/journal.js'
+import { shortLived } from '../../../../actors/util/short-lived.js'
 import type { ShardOptions } from '../ports/shard-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
@@ -125,7 +126,14 @@ export class ActorCache {
 
   #insert(instance: ActorInstance, now: number): void {
     const { address } = instance.record
-    const entry = { address, instance, usedAt: now, queuedAt: now, earlier: undefined, later: undefined }
+    const entry = shortLived({
+      address,
+      instance,
+      usedAt: now,
+      queuedAt: now,
+      earlier: undefined,
+      later: undefined,
+    })
     this.#entries.set(address, entry)
     this.#append(entry)
     // Up to two evictions per insertion, so that an oversized cache shrinks.

@@ -30,6 +30,7 @@ import {
 import type { CommandOutcome, Delivery } from '../../../../actors/ports/inbox.js'
 import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
 import { type ById, SharedList } from '../../../../actors/util/shared-list.js'
+import { plainConstructor } from '../../../../actors/util/short-lived.js'
 import { Queue } from '../../util/queue.js'
 import type { Taken } from '../inbox/command-sources.js'
 import type { CommitObserver } from '../ports/observer.js'
@@ -224,9 +225,10 @@ export class OpenCommit {
       (before === undefined ? instance.weight : addedBytes(before, instance, entry)) + outgoingBytes
     this.entries.push(entry)
     this.stepped.push(instance)
-    for (const send of sends) this.send(send)
-    for (const event of published) this.published.push(event)
-    for (const effect of deferred) this.deferred.push(effect)
+    // Most of these lists are empty, and the checks save their iterators.
+    if (sends.length > 0) for (const send of sends) this.send(send)
+    if (published.length > 0) for (const event of published) this.published.push(event)
+    if (deferred.length > 0) for (const effect of deferred) this.deferred.push(effect)
     if (applied.movedIds.length > 0) for (const id of indexedIdsOf(applied, this.now)) this.#ids.add(id)
     if (deadLetter !== undefined) this.deadLetters.push(deadLetter)
   }
@@ -313,8 +315,9 @@ export class OpenCommit {
     const change: Writable<RecordChange> = {
       record,
       index: indexOf(instance),
-      persistSnapshot: this.#snapshots.has(record.address),
+      persistSnapshot: this.#snapshots.size > 0 && this.#snapshots.has(record.address),
     }
+    if (this.predecessors.size + this.#idsBefore.size === 0) return change
     const before = this.predecessors.get(record.address)?.record
     if (before !== undefined && this.format >= FORMAT_OF.listChanges) change.before = before
     const idsBefore = this.#idsBefore.get(record.address)
@@ -423,11 +426,7 @@ export function indexOf(instance: ActorInstance): RecordIndex {
   const { record, state, binding } = instance
   const snapshot = binding.logic.snapshot(state)
   const { hasWork, isRetrying, retryDueAt } = workIn(record.invocations)
-  const index: Writable<RecordIndex> = {
-    value: snapshot.value,
-    tags: listOf(snapshot.tags),
-    hasWork,
-  }
+  const index = new Index(snapshot.value, listOf(snapshot.tags), hasWork)
   if (record.attributes !== undefined) index.attributes = record.attributes
   if (record.failedTask !== undefined) index.hasFailedTask = true
   if (record.quarantine !== undefined) {
@@ -440,6 +439,17 @@ export function indexOf(instance: ActorInstance): RecordIndex {
   if (Number.isFinite(retryDueAt)) index.retryDueAt = retryDueAt
   return index
 }
+
+const Index = plainConstructor(function (
+  this: Writable<RecordIndex>,
+  value: unknown,
+  tags: readonly string[],
+  hasWork: boolean,
+) {
+  this.value = value
+  this.tags = tags
+  this.hasWork = hasWork
+})
 
 interface Work {
   readonly hasWork: boolean
@@ -482,6 +492,6 @@ function listOf(tags: ReadonlySet<string>): readonly string[] {
 
 function earliestTimer({ timers }: ActorRecord): number {
   let earliest = Number.POSITIVE_INFINITY
-  for (const { dueAt } of timers) if (dueAt < earliest) earliest = dueAt
+  if (timers.length > 0) for (const { dueAt } of timers) if (dueAt < earliest) earliest = dueAt
   return earliest
 }

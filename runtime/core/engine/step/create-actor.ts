@@ -69,7 +69,9 @@ export function startSubject(
   }
   const { type, key } = idOf(target)
   const version = command.version ?? deps.bindings.current(type).version
-  const record = firstRecord(addressOf(type, key), version, before?.record, deps)
+  const address = addressOf(type, key)
+  // Maps find the same string faster than an equal one.
+  const record = firstRecord(address === target ? target : address, version, before?.record, deps)
   if (link !== undefined && !isDetached) record.link = link
   const binding = deps.bindings.find(type, version, [], target)
   const error = deps.isReplay ? undefined : snapshotRefusal(command, binding, deps.format)
