@@ -11,6 +11,12 @@ export function sentenceOf(wait: Wait): string {
   return `${wait.path.join(' › ')} ${predicateOf(wait)}`.trimStart()
 }
 
+function suspendedBy(errorName: string | undefined): string {
+  if (errorName === 'Poisonous') return ' by repeated crashes of its process'
+  // A plain `Error` may also stand for a missing version, or for an edit that does not fit.
+  return errorName === 'Error' ? '' : ` by a bug (${errorName})`
+}
+
 export function unservedText({
   queue,
   computedQueue,
@@ -51,7 +57,7 @@ function predicateOf(wait: Wait): string {
     case 'suspended':
       if (names[0] === RECORD_FULL) return `is suspended by its full record until ${names[1]}`
       return failure === undefined
-        ? `is suspended by a bug (${names[0]}) until ${names[1]}`
+        ? `is suspended${suspendedBy(names[0])} until ${names[1]}`
         : `is suspended until its code is fixed or it is reset, and now fails${withError(failure)}`
     case 'quarantine':
       return 'is quarantined until it is released'

@@ -32,6 +32,7 @@ export async function problemTasks(t: TestContext, fixture: Fixture): Promise<vo
     failures.delete('bank')
     await tab.click(group.getByRole('button', { name: 'Retry all' }))
     await tab.shows('Retry 12 actors?')
+    await tab.shows(/without waiting for its backoff\.$/)
     await tab.fill('Reason', 'the bank is back')
     await tab.click('Retry')
     await tab.shows('Finished: 12 applied')

@@ -50,9 +50,19 @@ async function startShop(t: TestContext, { browser }: Fixture) {
   return { runtime, open: (t: TestContext, link: string) => Tab.open(t, context, `${url}/#/${link}`) }
 }
 
+async function longKeyTask(t: TestContext, { runtime, open }: Awaited<ReturnType<typeof startShop>>) {
+  const key = 'eu-west-7f3c2a10-5b1e-4c8d-9a6f-0e2d4b6c8a1f-row-12-seat-4'
+  await runtime.actor(ticket, key).start(undefined)
+  const tab = await open(t, `actors/ticket/${key}`)
+  await tab.shows('Terminate')
+  assert.equal(await tab.page.evaluate("document.querySelector('h1 bdi').getClientRects().length"), 1)
+  await tab.check('long-key')
+}
+
 export async function repairTasks(t: TestContext, fixture: Fixture): Promise<void> {
   if (fixture.isCluster) return
   const { runtime, open } = await startShop(t, fixture)
+  await t.test('the buttons make room for a long key', t => longKeyTask(t, { runtime, open }))
   const failed = async (key: string) => {
     outside.down.add(key)
     await runtime.actor(order, key).start(undefined, { until: 'done' })
@@ -89,7 +99,11 @@ export async function repairTasks(t: TestContext, fixture: Fixture): Promise<voi
   })
   await t.test('retry a suspended order', async t => {
     await runtime.actor(order, 'buggy').start()
-    const tab = await open(t, 'actors/order/buggy')
+    await until(async () => (await runtime.count(order, { quarantined: true })) === 1 || undefined)
+    const tab = await open(t, 'problems?kind=suspended')
+    await tab.shows('Wait until the cause is fixed')
+    await tab.click('order/buggy')
+    await tab.shows('by a bug (TypeError)')
     await tab.shows('the address has no city')
     await tab.check('repair-suspended')
     bugs.clear()

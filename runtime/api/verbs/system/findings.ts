@@ -174,7 +174,7 @@ export function actorFindings(figures: ActorFigures): Finding[] {
     ...problemFindings(
       'suspended actors',
       suspended,
-      "'perdure problems' shows the bug: deploy a fix or roll back",
+      "'perdure problems' shows the cause: deploy a fix or roll back",
     ),
     actors(
       'quarantined actors',

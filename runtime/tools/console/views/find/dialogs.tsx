@@ -20,7 +20,7 @@ import type { Filter } from './search.js'
 const OPERATIONS = {
   retry: {
     label: 'Retry',
-    effect: 'The next attempt of each failed activity starts now, and suspended actors try their step again.',
+    effect: 'The next attempt of each failed activity starts now, and suspended actors try to continue.',
   },
   send: {
     label: 'Send an event',

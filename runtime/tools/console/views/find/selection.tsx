@@ -18,7 +18,7 @@ const OPERATIONS = {
     label: 'Retry',
     done: 'Retried',
     effect:
-      'Failed activities start their next attempt now, suspended actors try their step again, and failed actors resume where they failed.',
+      'Failed activities start their next attempt now, suspended actors try to continue, and failed actors resume where they failed.',
     needs: 'retrying or failed',
     appliesTo: ({ retrying, quarantined, status }: ListedView) =>
       retrying === true || quarantined === true || status === 'error',

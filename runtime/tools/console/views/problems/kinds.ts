@@ -8,8 +8,7 @@ export const KINDS = {
     tone: 'warning',
     unit: 'actor',
     meaning: 'Failed, and will be tried again',
-    effect:
-      'The next attempt of each starts now, without waiting for its backoff. It counts toward the limit of attempts.',
+    effect: 'The next attempt of each starts now, without waiting for its backoff.',
   },
   paused: {
     title: 'Paused calls',
@@ -25,9 +24,8 @@ export const KINDS = {
     badge: 'Suspended',
     tone: 'danger',
     unit: 'actor',
-    meaning: 'Stopped by a bug until it is fixed',
-    effect:
-      'Each tries the step that failed with the present code. If the step fails again, nothing changes.',
+    meaning: 'Wait until the cause is fixed',
+    effect: 'Each tries to continue with the present code and limits. If that fails again, nothing changes.',
   },
   failed: {
     title: 'Failed actors',

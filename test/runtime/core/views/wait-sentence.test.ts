@@ -1,0 +1,18 @@
+/** The sentence about a suspension blames a bug only if its error shows one. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { missingVersion } from '../../../../runtime/core/engine/step/outdated-actors.js'
+import { sentenceOf } from '../../../../runtime/core/views/wait-sentence.js'
+
+for (const [name, sentence] of [
+  ['TypeError', 'is suspended by a bug (TypeError) until then'],
+  ['RecordFull', 'is suspended by its full record until then'],
+  ['Poisonous', 'is suspended by repeated crashes of its process until then'],
+  [missingVersion('order', '1').name, 'is suspended until then'],
+] as const)
+  test(`a suspension with ${name}`, () => {
+    assert.equal(
+      sentenceOf({ kind: 'suspended', actor: 'order/o-1', path: [], names: [name, 'then'] }),
+      sentence,
+    )
+  })
