@@ -76,8 +76,12 @@ function hasSameContents({ kind, source, slots }: Part, value: unknown): boolean
 
 function hasSameItems(slots: Part['slots'], items: readonly unknown[]): boolean {
   if (slots.length !== SLOTS * items.length || prototypeHere(items) !== Array.prototype) return false
-  for (let index = 0; index < items.length; index++)
-    if (!isUnchanged(slots[SLOTS * index + VALUE], items[index])) return false
+  for (let index = 0; index < items.length; index++) {
+    const kept = slots[SLOTS * index + VALUE]
+    const item = items[index]
+    // V8 does not inline the recursive call, which most primitives can do without.
+    if ((kept !== item || kept === 0) && !isUnchanged(kept, item)) return false
+  }
   return true
 }
 
@@ -88,7 +92,11 @@ function hasSameFields(slots: Part['slots'], object: object): boolean {
   const keys = Object.keys(object)
   if (slots.length !== SLOTS * keys.length) return false
   const values = Object.values(object)
-  for (let index = 0, at = 0; index < keys.length; index++, at += SLOTS)
-    if (slots[at] !== keys[index] || !isUnchanged(slots[at + VALUE], values[index])) return false
+  for (let index = 0, at = 0; index < keys.length; index++, at += SLOTS) {
+    const kept = slots[at + VALUE]
+    const item = values[index]
+    if (slots[at] !== keys[index]) return false
+    if ((kept !== item || kept === 0) && !isUnchanged(kept, item)) return false
+  }
   return true
 }
