@@ -278,11 +278,65 @@ for (const [
     )
   })
 
-test('the guide has these twenty edits', () => {
+const OLD_STEPS = ['reserve', 'charge']
+
+/** The edits that suspend runs unless they are patched, each with the steps that replace `OLD_STEPS`. */
+const STEP_EDITS: Readonly<Record<string, readonly string[]>> = {
+  'remove a step': ['charge'],
+  'rename a step': ['hold', 'charge'],
+  'reorder steps': ['charge', 'reserve'],
+}
+
+function workflowOf(names: readonly string[], { isPatched = false } = {}): AnyDefinition {
+  return defineWorkflow({
+    type: 'order',
+    version: '1',
+    context: { done: [] as string[] },
+    *run({ receive, context, patched }) {
+      yield* receive('PAY')
+      for (const name of isPatched && !patched('edit') ? OLD_STEPS : names)
+        context.done.push(yield* step(name, async () => name))
+      yield* receive('SHIP')
+    },
+  })
+}
+
+for (const [name, steps] of Object.entries(STEP_EDITS))
+  test(`deployed, rolled back and patched: ${name}`, async t => {
+    const site = new Deploys(t)
+    const send = async (key: string, event: string) => {
+      await site.send(key, event)
+      await site.runtime.advance(HOUR_MS)
+    }
+    await site.deploy(workflowOf(OLD_STEPS))
+    await site.send('early')
+    await send('passed', 'PAY')
+    await send('idle', 'PAY')
+
+    await site.deploy(workflowOf(steps))
+    await send('early', 'PAY')
+    await send('passed', 'SHIP')
+    assert.equal(site.suspension('order/early'), '')
+    assert.notEqual(site.suspension('order/passed'), '')
+
+    await site.deploy(workflowOf(OLD_STEPS))
+    await send('early', 'SHIP')
+    assert.notEqual(site.suspension('order/early'), '')
+    assert.equal(site.suspension('order/passed'), '')
+
+    await site.deploy(workflowOf(steps, { isPatched: true }))
+    await send('idle', 'SHIP')
+    for (const [key, done] of Object.entries({ early: steps, passed: OLD_STEPS, idle: OLD_STEPS })) {
+      const { status, context } = await site.state(key)
+      assert.deepEqual([status, context.done], ['done', done], key)
+    }
+  })
+
+test('the guide has these edits', () => {
   const rows = readFileSync('docs/guides/versions.md', 'utf8').matchAll(/^\| \d+ \| (.+?) \|/gm)
   assert.deepEqual(
     [...rows].map(row => row[1]),
-    Object.keys(EDITS),
+    Object.keys({ ...EDITS, ...STEP_EDITS }),
   )
 })
 
