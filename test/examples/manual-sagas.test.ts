@@ -19,7 +19,8 @@ import { blocksOf, readPages } from '../support/manual.js'
 type Saga = ActorDefinition<WorkflowLogic<object, unknown, NoEvent, object, NoEvent>>
 
 // The README's saga has a deliberate bug, and readme-examples.test.ts checks that `explore` finds it.
-const pages = readPages().filter(page => page.path !== 'README.md')
+// The checkout with Stripe needs a server, and manual-payments.test.ts explores it.
+const pages = readPages().filter(page => !['README.md', 'docs/guides/payments.md'].includes(page.path))
 const sagas = pages.flatMap(page =>
   blocksOf(page).flatMap(({ code }) =>
     [...code.matchAll(/defineWorkflow\(\{\n.*?^\}\)/gms)]

@@ -1,0 +1,253 @@
+/** Runs the files of "Take a payment" with the real `stripe` package against a local stand-in. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, beforeEach, suite, test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { transformSync } from 'esbuild'
+import { type ActorDefinition, type Client, NonRetryableError, type WorkflowLogic } from 'perdure'
+import { explore } from 'perdure/testing'
+import type Stripe from 'stripe'
+import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
+import { blocksOf, readPage, root } from '../support/manual.js'
+import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '../support/stripe-stand-in.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
+
+type Workflow = ActorDefinition<WorkflowLogic<unknown, unknown, { type: string }, object, { type: string }>>
+
+interface PageExports {
+  checkout: Workflow
+  repayment: Workflow
+  stripe: Stripe
+  shop: object
+  buy(runtime: Client, order: string, cart: object): Promise<unknown>
+  webhook(runtime: Client, request: Request): Promise<Response>
+}
+
+const CART = { sku: 'tea', cents: 900, customer: 'cus_1', card: 'pm_card_visa' }
+const AUTHENTICATED = { card: 'pm_card_authenticationRequired' }
+
+let page: PageExports
+let account: StripeAccount
+const held = new Set<string>()
+
+/** Changes only the secrets and the address of Stripe. */
+async function loadPage(port: number): Promise<PageExports> {
+  const folder = mkdtempSync(join(root, 'dist', 'payments-'))
+  const local = `host: '127.0.0.1', port: ${port}, protocol: 'http', telemetry: false,`
+  const files = blocksOf(readPage('docs/guides/payments.md')).filter(({ title }) => title.endsWith('.ts'))
+  try {
+    const urls = files.map(({ title, code }) => {
+      const source = code
+        .replace('process.env.STRIPE_SECRET_KEY!, {', `'sk_test_local', { ${local}`)
+        .replace('process.env.STRIPE_WEBHOOK_SECRET!', `'${WEBHOOK_SECRET}'`)
+      assert.equal(source.includes('new Stripe('), source.includes(local), 'a client would reach Stripe')
+      const path = join(folder, title.replace(/ts$/, 'js'))
+      writeFileSync(path, transformSync(source, { loader: 'ts' }).code)
+      return pathToFileURL(path).href
+    })
+    return Object.assign({}, ...(await Promise.all(urls.map(url => import(url)))))
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+}
+
+function resetWorld(): void {
+  account = new StripeAccount()
+  held.clear()
+  Object.assign(page.shop, {
+    reserve: () => held.add('stock').size,
+    release: () => held.delete('stock'),
+    ship: () => held.add('parcel').size,
+    recall: () => held.delete('parcel'),
+    alert() {},
+  })
+}
+
+function failShipping(): void {
+  Object.assign(page.shop, { ship: () => Promise.reject(new NonRetryableError('no such address')) })
+}
+
+function options() {
+  return {
+    actors: [page.checkout, page.repayment],
+    logger: { warn() {}, error() {} },
+    activityWaitMs: TIMEOUT_MS,
+  }
+}
+
+/** Buys in a new runtime, and lets the order get as far as it can without time passing. */
+async function purchase(changes: object = {}, daysLater = 0) {
+  const runtime = new VirtualTimeRuntime(options())
+  account.now = () => runtime.clock.now() + daysLater * 86_400_000
+  await page.buy(runtime, 'o-1', { ...CART, ...changes })
+  await runtime.advance(0)
+  const order = runtime.actor(page.checkout, 'o-1')
+  return {
+    runtime,
+    order,
+    status: async () => (await order.getSnapshot())?.status,
+    async deliver(...event: Parameters<typeof signedWebhook>) {
+      const { status } = await page.webhook(runtime, signedWebhook(...event))
+      await runtime.advance(0)
+      return status
+    },
+    [Symbol.asyncDispose]: () => runtime.stop(),
+  }
+}
+
+suite('the guide to payments', () => {
+  let server: Awaited<ReturnType<typeof serveStripe>>
+  before(async () => {
+    server = await serveStripe(() => account)
+    page = await loadPage(server.port)
+  })
+  beforeEach(resetWorld)
+  after(() => server.close())
+
+  test('has a stand-in that replays errors, compares parameters, and forgets keys', async () => {
+    const create = (amount: number) =>
+      page.stripe.paymentIntents.create({ amount, currency: 'usd' }, { idempotencyKey: 'k' })
+    account.faults = { create: '500 with effect' }
+    await assert.rejects(create(900), { statusCode: 500 })
+    account.faults = {}
+    await assert.rejects(create(900), { statusCode: 500 })
+    await assert.rejects(create(901), { type: 'StripeIdempotencyError' })
+    account.now = () => 86_400_000
+    assert.equal((await create(900)).id, 'pi_2')
+  })
+
+  test('charges once despite a double click, lost responses and a crash', async () => {
+    account.faults = { create: 'lost response', confirm: 'lost response' }
+    await using it = await purchase()
+    await page.buy(it.runtime, 'o-1', CART)
+    await assert.rejects(page.buy(it.runtime, 'o-1', { ...CART, cents: 901 }), { code: 'IdConflict' })
+    await it.runtime.advance('2s')
+    await it.runtime.crash()
+    account.faults = {}
+    await it.runtime.advance('1m')
+    assert.equal(await it.order.output(), 'shipped')
+    assert.deepEqual(account.movements, [900])
+  })
+
+  test('ends at a decline without a retry', async () => {
+    await using it = await purchase({ card: 'pm_card_chargeDeclined' })
+    assert.equal(await it.status(), 'done')
+    assert.equal(await it.order.output(), 'declined')
+    assert.deepEqual([account.intents[0]?.status, account.movements, held.size], ['canceled', [], 0])
+  })
+
+  for (const changes of [{ cents: 1 }, { card: 'pm_unknown' }])
+    test(`fails and releases the stock for ${JSON.stringify(changes)}`, async () => {
+      await using it = await purchase(changes)
+      assert.deepEqual([await it.status(), account.movements, held.size], ['error', [], 0])
+    })
+
+  test('takes signed webhooks once, in any order, and also after the end', async () => {
+    await using it = await purchase(AUTHENTICATED)
+    const intent = account.intents[0]!
+    for (const _ of [1, 2]) assert.equal(await it.deliver('payment_intent.payment_failed', intent), 200)
+    account.pay(intent)
+    assert.equal(await it.deliver('payment_intent.succeeded', intent, 'whsec_other'), 400)
+    assert.equal(it.runtime.calls('check').length, 2)
+    for (const id of [intent.id, intent.id, 'another event'])
+      assert.equal(await it.deliver('payment_intent.succeeded', { ...intent, id }), 200)
+    assert.deepEqual([await it.status(), it.runtime.calls('ship').length], ['done', 1])
+  })
+
+  test('ships if the webhook never comes', async () => {
+    await using it = await purchase(AUTHENTICATED)
+    account.pay(account.intents[0]!)
+    await it.runtime.advance('10m')
+    assert.equal(await it.order.output(), 'shipped')
+  })
+
+  test('refunds a payment that comes just before its intent is canceled', async () => {
+    account.onRequest = action => action === 'cancel' && account.pay(account.intents[0]!)
+    await using it = await purchase(AUTHENTICATED)
+    await it.runtime.advance('61m')
+    assert.equal(await it.order.output(), 'expired')
+    assert.deepEqual(account.movements, [900, -900])
+  })
+
+  test('is not charged by a request that arrives after the cancellation', async () => {
+    account.faults = { confirm: 'delayed' }
+    await using it = await purchase()
+    await it.order.cancel('the customer asked')
+    await it.runtime.advance(0)
+    assert.equal(account.delayed[0]!()[0], 400)
+    assert.deepEqual([await it.status(), account.movements], ['stopped', []])
+    assert.equal(await it.deliver('payment_intent.payment_failed', account.intents[0]!), 200)
+  })
+
+  for (const [name, fault, as, wait] of [
+    ['create', '500 without effect', 'newKey', '2s'],
+    ['charge', '500 with effect', 'done', '2d'],
+    ['charge', '500 with effect', 'newKey', '2s'],
+    ['charge', '500 without effect', 'newKey', '2s'],
+    ['refund', '500 with effect', 'done', '2s'],
+    ['refund', '500 with effect', 'newKey', '2s'],
+    ['refund', '500 without effect', 'newKey', '2d'],
+  ] as const)
+    test(`moves money once if ${name} gets a ${fault}, and is settled as ${as} after ${wait}`, async () => {
+      if (name === 'refund') failShipping()
+      account.faults = { [name === 'charge' ? 'confirm' : name]: fault }
+      await using it = await purchase()
+      account.faults = {}
+      // Without the pause, the step would succeed once its key has expired.
+      await it.runtime.advance(wait)
+      assert.equal(await it.status(), 'active')
+      await it.order.settle(name, { as, reason: 'looked it up' })
+      await it.runtime.advance('1s')
+      assert.deepEqual(
+        [await it.status(), account.movements, held.size],
+        name === 'refund' ? ['error', [900, -900], 0] : ['done', [900], 2],
+      )
+    })
+
+  test('does not charge an order again whose journal is lost and whose keys have expired', async () => {
+    await using _lost = await purchase()
+    await using again = await purchase({}, 2)
+    assert.equal(await again.order.output(), 'shipped')
+    await using changed = await purchase({ cents: 901 }, 4)
+    assert.equal(await changed.status(), 'error')
+    await page.stripe.refunds.create({ payment_intent: 'pi_1' })
+    await using refunded = await purchase({}, 6)
+    assert.equal(await refunded.order.output(), 'refunded')
+    assert.deepEqual(account.movements, [900, -900])
+  })
+
+  test('reports a failed refund each day until it is repaid', async () => {
+    failShipping()
+    await using it = await purchase()
+    for (const _ of [1, 2]) assert.equal(await it.deliver('refund.failed', { id: 're_1' }), 200)
+    await it.runtime.advance('1d')
+    await it.runtime.actor(page.repayment, 're_1').send({ type: 'REPAID' })
+    assert.equal(await it.deliver('refund.failed', { id: 're_1' }), 200)
+    await it.runtime.advance('2d')
+    assert.equal(it.runtime.calls('alert').length, 2)
+  })
+
+  test('ships or gives everything back, with a crash, repeat, failure or cancellation anywhere', async () => {
+    const ends = new Set<string>()
+    await explore(() => ({
+      ...options(),
+      async scenario(runtime) {
+        resetWorld()
+        await page.buy(runtime, 'o-1', CART)
+        await runtime.actor(page.checkout, 'o-1').output()
+      },
+      async check(runtime) {
+        const { status } = (await runtime.actor(page.checkout, 'o-1').getSnapshot())!
+        ends.add([status, ...account.movements, ...held].join(' '))
+      },
+    }))
+    assert.deepEqual([...ends].sort(), [
+      'done 900 stock parcel',
+      'error',
+      'error 900 -900',
+      'stopped',
+      'stopped 900 -900',
+    ])
+  })
+})
