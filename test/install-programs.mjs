@@ -1,5 +1,5 @@
 /**
- * `npm run test:install`: installs the programs that `npm run test:all` needs, unless they are there. nats-server, promtool, the ORMs and
+ * `npm run test:install`: installs the programs that `npm run test:all` needs, unless they are there. nats-server, promtool, the ORMs, ESLint and
  * Litestream go into the user's cache. Chromium and PostgreSQL are installed with apt, and only by root; other users get Playwright's Chromium.
  */
 import { execFileSync } from 'node:child_process'
@@ -15,13 +15,14 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { findNatsServer, userCache } from '../dist/runtime/tools/testing/nats-server/find-server.js'
-import { cachedOrms, cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
+import { cachedEslint, cachedOrms, cachedProgram, PROGRAMS } from '../dist/test/support/programs.js'
 
 const INSTALLERS = {
   'nats-server': installNatsServer,
   chromium: () => aptInstall('chromium') || succeeds('playwright-core', ['install', 'chromium']),
   postgres: () => aptInstall('postgresql'),
-  orms: installOrms,
+  orms: () => installPackages('orms', cachedOrms(), generatePrismaClient),
+  eslint: () => installPackages('eslint', cachedEslint()),
   promtool: () => cache('promtool', fetchPromtool),
   litestream: () => cache('litestream', fetchLitestream),
 }
@@ -92,19 +93,24 @@ function fetchLitestream(folder) {
   return isFetched && join(folder, 'env/bin/litestream')
 }
 
-/** Installs the packages of test/orms, and generates Prisma's client. The folder gets its name only when it is complete. */
-function installOrms() {
-  const target = cachedOrms()
+/** Installs the packages that a folder of `test` lists. The target gets its name only when it is complete. */
+function installPackages(name, target, finish = () => true) {
   mkdirSync(dirname(target), { recursive: true })
   const cwd = mkdtempSync(`${target}-`)
-  cpSync(new URL('orms', import.meta.url), cwd, { recursive: true })
-  // Prisma downloads its engine for migrations unless it is given a path. Generating a client does not need that engine.
-  const env = { ...process.env, PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' }
+  cpSync(new URL(name, import.meta.url), cwd, { recursive: true })
   const isInstalled =
-    succeeds('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd }) &&
-    succeeds(process.execPath, ['node_modules/prisma/build/index.js', 'generate', '--no-hints'], { cwd, env })
+    succeeds('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd }) && finish(cwd)
   if (isInstalled) renameSync(cwd, target)
   else rmSync(cwd, { recursive: true, force: true })
+}
+
+function generatePrismaClient(cwd) {
+  // Prisma downloads its engine for migrations unless it is given a path. Generating a client does not need that engine.
+  const env = { ...process.env, PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' }
+  return succeeds(process.execPath, ['node_modules/prisma/build/index.js', 'generate', '--no-hints'], {
+    cwd,
+    env,
+  })
 }
 
 /** Caches the file that `fetch` returns. The file gets its name only when it is complete. */

@@ -71,6 +71,7 @@ const USES_PROGRAM = {
   chromium: /(?<!function )\bfindChromium\(/,
   postgres: /(?<!function )\bfindPostgres\(/,
   orms: /(?<!function )\bfindOrms\(/,
+  eslint: /(?<!function )\bfindEslint\(/,
   litestream: /(?<!function )\bfindLitestream\(/,
   openssl: /\('openssl'/,
   pgrep: /\('pgrep'/,

@@ -12,6 +12,7 @@ export const PROGRAMS: Readonly<Record<string, { find(): unknown; advice: string
   chromium: { find: findChromium, advice: 'set CHROMIUM to the path of a browser' },
   postgres: { find: findPostgres, advice: 'install PostgreSQL and put it on the PATH' },
   orms: { find: findOrms, advice: 'check that npm can install the packages of test/orms' },
+  eslint: { find: findEslint, advice: 'check that npm can install the packages of test/eslint' },
   promtool: { find: findPromtool, advice: 'install Prometheus and put it on the PATH' },
   litestream: { find: findLitestream, advice: 'put version 0.5.10 or later on the PATH' },
 }
@@ -65,6 +66,16 @@ export function cachedOrms(): string {
     readFileSync(join(root, 'test/orms', name)),
   )
   return cachedProgram(`orms-${hash('sha256', Buffer.concat(inputs)).slice(0, 12)}`)
+}
+
+/** The folder in which the packages of test/eslint are installed. */
+export function findEslint(): string | undefined {
+  return [cachedEslint()].find(existsSync)
+}
+
+export function cachedEslint(): string {
+  const lock = readFileSync(join(root, 'test/eslint/package-lock.json'))
+  return cachedProgram(`eslint-${hash('sha256', lock).slice(0, 12)}`)
 }
 
 export function cachedProgram(name: string): string {
