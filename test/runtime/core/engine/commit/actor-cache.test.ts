@@ -75,7 +75,10 @@ test('actors that grow evict others, and one above the whole share of bytes stay
 })
 
 test('the parts that are kept of a large state count toward the bytes', () => {
-  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), { ...limits, activeActorBytesMax: 1_000_000 })
+  const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), {
+    ...limits,
+    activeActorBytesMax: 1_000_000,
+  })
   const state = [Array.from({ length: 1_000 }, (_, id) => ({ id }))]
   const whole = () => encode(state)
   const encoding = encodeAfter(encodeAfter(undefined, state, whole), state, whole)
