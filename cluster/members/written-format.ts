@@ -83,6 +83,7 @@ export class FormatAgreement {
   readonly #deps: FormatDeps
   readonly #warned = new Set<string>()
   #entry: BucketEntry<WrittenFormat> | undefined
+  #written: WrittenFormat | undefined
   #mayWrite = FIRST_FORMAT
   #allRead: number | undefined
   #raiseAtMs = 0
@@ -99,7 +100,7 @@ export class FormatAgreement {
 
   /** The newest that may ever have been written; undefined while that is the first. */
   get written(): WrittenFormat | undefined {
-    return this.#entry?.value
+    return this.#written
   }
 
   /** @throws SetupError `JournalTooNew` when this member does not read everything that may have been written. */
@@ -114,16 +115,21 @@ export class FormatAgreement {
     const { me, format, clock, limits } = this.#deps
     this.#entry = entry
     const read = Math.min(format, ...live.map(member => member.format ?? FIRST_FORMAT))
-    // After the bucket was recreated the format must be written again before it counts.
-    const written = entry === undefined || entry.revision === 0 ? FIRST_FORMAT : entry.value.written
+    // A format that was seen here still counts if the bucket loses it, since the journals may hold data in that format.
+    const stored = entry?.revision === 0 ? undefined : entry?.value
+    if (stored !== undefined && stored.written >= (this.#written?.written ?? FIRST_FORMAT))
+      this.#written = stored
+    const known = this.#written
+    const written = known?.written ?? FIRST_FORMAT
     this.#mayWrite = Math.min(read, written)
     // A member of an older version that is gone may be restarting.
     if (this.#allRead !== undefined && read > this.#allRead)
       this.#raiseAtMs = clock.elapsed() + limits.formatWaitMs
     this.#allRead = read
     this.#warn(live)
-    if (this.#isRaising || entry?.value.heldSince !== undefined) return
-    if (read > written && clock.elapsed() >= this.#raiseAtMs)
+    if (this.#isRaising) return
+    if (known !== undefined && known !== stored) void this.#write({ ...known, ...stored, written }, kv)
+    else if (known?.heldSince === undefined && read > written && clock.elapsed() >= this.#raiseAtMs)
       void this.#write({ written: read, member: me, at: clock.now(), changedAt: entry?.value.changedAt }, kv)
   }
 

@@ -36,6 +36,25 @@ test('a format is written once all live members read it; a member that cannot is
   assert.equal(second.membership.format, 3)
 })
 
+test('a running member keeps its format when the bucket loses or lowers it, and writes it again', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: 1 })
+  const { jsm, js } = await connectionFor(t, fixture.server.url)
+  const { membership } = await fixture.join('current', { format: 8 })
+  await until('format 8 is written', () => membership.format === 8)
+  const formats = new Set([membership.format])
+  membership.onChange(() => formats.add(membership.format))
+  const { membersBucket } = namesOf()
+  const [stream, subject] = [`KV_${membersBucket}`, `$KV.${membersBucket}.${WRITTEN_FORMAT}`]
+  for (const lose of [() => jsm.streams.delete(stream), () => js.publish(subject, '{"written":7}')]) {
+    await lose()
+    await polled(async () => {
+      const message = await jsm.streams.getMessage(stream, { last_by_subj: subject })
+      return message?.json<{ written: number }>().written === 8 || undefined
+    })
+  }
+  assert.deepEqual([...formats], [8])
+})
+
 test('an older member that restarts promptly finds that no newer format was written', async t => {
   const fixture = await OwnersFixture.open(t, { shards: 4 })
   const old = await fixture.join('old', { format: 1 })
