@@ -54,6 +54,7 @@ export {
 } from './members/cluster-identity.js'
 export { ignoresPauses } from './members/cluster-pause.js'
 export { inferShards } from './members/legacy-shards.js'
+export { areApart, assertZone, distance } from './members/location.js'
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
 export {

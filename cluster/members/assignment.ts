@@ -1,15 +1,16 @@
 /**
  * Decides which member should own each shard and which should stand by, by rendezvous hashing (highest random weight): every
  * member gets a score for every shard from a hash of both. Going from the highest score down, a member gets the shard unless it has its
- * share already. Of the other members, the one with the highest score stands by. The same members, in any order, give the same result
- * everywhere, so no member has to be asked. Claiming a shard is the work of owned-shards.ts.
+ * share already. Of the members that are farthest from the owner (location.ts), the one with the highest score stands by. The same members,
+ * in any order, give the same result everywhere, so no member has to be asked. Claiming a shard is the work of owned-shards.ts.
  *
  * Invariants: members of equal weight are within one shard of each other; when a shard's owner leaves, its standby becomes its successor.
  */
 import { createHash } from 'node:crypto'
 import { CURRENT_FORMAT, FORMAT_OF } from '../../actors/model/formats.js'
+import { distance, type Location } from './location.js'
 
-export interface Candidate {
+export interface Candidate extends Location {
   readonly id: string
   /** Share of shards relative to other members; 1 when absent, none when not above 0. */
   readonly weight?: number
@@ -19,11 +20,11 @@ export interface Candidate {
 export interface ShardAssignment {
   readonly owner: string | undefined
   readonly standby: string | undefined
-  /** The member with the highest score, which is one of those two. It takes the shard over when that has lost its owner. */
-  readonly successor: string | undefined
+  /** All members, from the highest score down. They have no locations in a format that ignores those. */
+  readonly ranking: readonly Candidate[]
 }
 
-interface Score {
+interface Score extends Location {
   readonly id: string
   readonly shard: number
   readonly score: number
@@ -31,28 +32,53 @@ interface Score {
 
 /**
  * The assignment of each shard, by its number.
- * @param format that the cluster writes. Members of earlier formats know no shares: the highest score always wins.
+ * @param format that the cluster writes. Members of earlier formats know no zones or no shares, and all must come to the same result.
  */
 export function assign(
   candidates: readonly Candidate[],
   shards: number,
   format: number = CURRENT_FORMAT,
 ): readonly ShardAssignment[] {
-  const members = candidates.map(({ id, weight = 1 }) => ({ id, weight })).filter(({ weight }) => weight > 0)
+  const members = candidates
+    .map(({ id, weight = 1, host, zone }) => ({
+      id,
+      weight,
+      ...(format >= FORMAT_OF.zones && { host, zone }),
+    }))
+    .filter(({ weight }) => weight > 0)
   const rankings = Array.from({ length: shards }, (_, shard) =>
-    members.map(({ id, weight }) => ({ id, shard, score: score(id, shard, weight) })).sort(highestFirst),
+    members
+      .map(member => ({ ...member, shard, score: score(member.id, shard, member.weight) }))
+      .sort(highestFirst),
   )
   const owners = format >= FORMAT_OF.evenShards ? evenOwners(members, rankings) : undefined
   return rankings.map((ranking, shard) => {
-    const successor = ranking[0]?.id
-    const owner = owners?.get(shard) ?? successor
-    return { owner, standby: ranking.find(({ id }) => id !== owner)?.id, successor }
+    const owner = ranking.find(({ id }) => id === owners?.get(shard)) ?? ranking[0]
+    const others = ranking.filter(member => member !== owner)
+    return { owner: owner?.id, standby: owner && farthest(others, owner), ranking }
   })
+}
+
+/**
+ * The member that takes over a shard without an owner.
+ * @param lostAt where its owner ran, if that has died. Its standby was chosen by that, and need not be assigned to the shard any more.
+ */
+export function successorOf(
+  { owner, standby, ranking }: ShardAssignment,
+  lostAt: Location | undefined,
+): string | undefined {
+  if (lostAt !== undefined) return farthest(ranking, lostAt)
+  return ranking.find(({ id }) => id === owner || id === standby)?.id
+}
+
+function farthest(ranking: readonly Candidate[], from: Location): string | undefined {
+  const most = Math.max(...ranking.map(member => distance(member, from)))
+  return ranking.find(member => distance(member, from) === most)?.id
 }
 
 /** Shares are rounded down. Each of the remaining shards goes to a different member. */
 function evenOwners(
-  members: readonly Required<Candidate>[],
+  members: readonly Required<Pick<Candidate, 'id' | 'weight'>>[],
   rankings: readonly Score[][],
 ): Map<number, string> {
   const total = members.reduce((sum, { weight }) => sum + weight, 0)

@@ -10,6 +10,8 @@ export interface MemberInfo {
   readonly since: number
   readonly program: string
   readonly host: string
+  /** Members of one zone may be lost together (location.ts). */
+  readonly zone?: string | undefined
   readonly pid: number
   /** Identifies its data directory, whatever the member is called. Absent: its release does not identify directories. */
   readonly directory?: string

@@ -15,10 +15,11 @@ import type { MemberSession } from '../../actors/model/command.js'
 import { CURRENT_FORMAT, FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { within } from '../../actors/ports/timers.js'
+import { defined } from '../../actors/util/defined.js'
 import { type ClusterConnection, StalledServer } from '../connection/connection.js'
 import type { ClusterOptions } from '../connection/connection-settings.js'
 import type { Names } from '../connection/names.js'
-import { assign, type ShardAssignment } from './assignment.js'
+import { assign, type ShardAssignment, successorOf } from './assignment.js'
 import { ignoresPauses, writeClusterPause } from './cluster-pause.js'
 import { FailureDetector, type LiveMember } from './failure-detector.js'
 import { Heartbeat, type LeaseStats } from './heartbeat.js'
@@ -41,7 +42,7 @@ export interface MembershipDeps {
   readonly limits: Limits
   readonly about: Pick<
     MemberInfo,
-    'id' | 'program' | 'host' | 'pid' | 'versions' | 'previous' | 'directory'
+    'id' | 'program' | 'host' | 'zone' | 'pid' | 'versions' | 'previous' | 'directory'
   > & {
     readonly weight?: number
     readonly format?: number
@@ -119,7 +120,8 @@ export class Membership {
       checkMs: limits.leaseMs / 3,
     })
     const parts = { ...common, failureDetector: this.#failureDetector, table: this.#table, session }
-    this.#ownedShards = new OwnedShards({ ...parts, foundedMs: deps.foundedMs })
+    const location = { host: about.host, zone: about.zone }
+    this.#ownedShards = new OwnedShards({ ...parts, location, foundedMs: deps.foundedMs })
     this.#shardTransfers = new ShardTransfers({
       ...parts,
       ownedShards: this.#ownedShards,
@@ -301,9 +303,10 @@ export class Membership {
 
   /** A shard that has lost its owner goes to the member that stood by, since the assigned owner may have no copy yet. */
   #claimantOf(shard: number): string | undefined {
-    const { owner, successor } = this.#assignment()[shard] ?? {}
+    const assigned = this.#assignment()[shard]!
     const record = this.#table.get(shard)?.value
-    return record === undefined || record.owner === owner ? owner : successor
+    if (record === undefined || record.owner === assigned.owner) return assigned.owner
+    return successorOf(assigned, record.location)
   }
 
   /**
@@ -376,7 +379,7 @@ export class Membership {
   #assigned(): readonly ShardAssignment[] {
     const eligible = this.#failureDetector.members
       .filter(member => member.isEligible)
-      .map(({ record: { id, weight } }) => ({ id, weight }))
+      .map(({ record }) => record)
     return assign(eligible, this.#deps.shards, this.#failureDetector.formats.written?.written ?? FIRST_FORMAT)
   }
 
@@ -475,6 +478,7 @@ export interface MemberView {
   readonly since: number
   readonly program: string
   readonly host: string
+  readonly zone?: string | undefined
   readonly pid: number
   readonly versions: Readonly<Record<string, string>>
   readonly weight: number
@@ -496,6 +500,6 @@ function viewsOf(members: readonly LiveMember[], table: ShardTable, now: number)
       return entry?.owner === id && entry.life === session
     })
     const about = { id, since, program, host, pid, versions, weight, draining, skewed }
-    return { ...about, silentMs: now - observedMs, shards }
+    return { ...about, ...defined({ zone: record.zone }), silentMs: now - observedMs, shards }
   })
 }

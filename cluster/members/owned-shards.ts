@@ -10,6 +10,7 @@ import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { FailureDetector } from './failure-detector.js'
+import type { Location } from './location.js'
 import type { ShardRecord, ShardTable } from './shard-table.js'
 
 /** Attempts to release a shard whose entry keeps changing. */
@@ -17,6 +18,7 @@ const RELEASE_ATTEMPTS_MAX = 8
 
 export interface OwnedShardsDeps {
   readonly me: string
+  readonly location: Location
   readonly clock: Clock
   readonly limits: Limits
   readonly failureDetector: FailureDetector
@@ -90,12 +92,12 @@ export class OwnedShards {
 
   /** Returns the new epoch, or undefined when the shard is not free, another member was faster, or this one may not own shards. */
   async claim(shard: number, epochAbove: number): Promise<number | undefined> {
-    const { me, table, clock } = this.#deps
+    const { me, location, table, clock } = this.#deps
     const session = this.#deps.session()
     if (session === undefined || this.#epochs.has(shard) || !this.isFree(shard)) return undefined
     const entry = table.get(shard)
     const epoch = Math.max(entry?.value.epoch ?? 0, this.#highest.get(shard) ?? 0, epochAbove) + 1
-    const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
+    const record: ShardRecord = { owner: me, life: session, location, epoch, since: clock.now() }
     if (!(await this.#write(shard, () => table.write(shard, record, entry)))) return undefined
     // The lease may have been lost during the write: then the claim belongs to a session that is over.
     if (this.#deps.session() !== session) return undefined
@@ -153,10 +155,10 @@ export class OwnedShards {
   }
 
   #writeAgain(shard: number, epoch: number): void {
-    const { me, table, clock, onWarning } = this.#deps
+    const { me, location, table, clock, onWarning } = this.#deps
     const session = this.#deps.session()
     if (session === undefined || this.#writing.has(shard)) return
-    const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
+    const record: ShardRecord = { owner: me, life: session, location, epoch, since: clock.now() }
     this.#write(shard, () => table.write(shard, record, table.get(shard))).catch((error: unknown) =>
       onWarning(String(error)),
     )

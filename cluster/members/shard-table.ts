@@ -7,6 +7,7 @@
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
 import { isRevisionConflict } from './buckets.js'
+import type { Location } from './location.js'
 import { readObject } from './member-record.js'
 
 export interface ShardRecord {
@@ -14,6 +15,8 @@ export interface ShardRecord {
   readonly owner?: string
   /** The owner's session in which it was claimed. */
   readonly life?: string
+  /** Where the owner runs, which decides its successor once its heartbeat is gone. Earlier releases neither write nor read it. */
+  readonly location?: Location
   readonly epoch: number
   /** When it was claimed or released, ms since 1970 by the writer's clock. */
   readonly since: number

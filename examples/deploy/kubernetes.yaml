@@ -30,6 +30,8 @@ spec:
           env:
             - { name: NATS_URL, value: "nats://nats:4222" }
             - { name: REPLICAS, value: "3" }
+            # Each pod has its own host name, so only this keeps a shard's two copies on different nodes.
+            - { name: ZONE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
           ports:
             - { name: probes, containerPort: 9464 }
           # No CPU limit: a throttled member misses its heartbeats and loses its shards.

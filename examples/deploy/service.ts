@@ -23,6 +23,7 @@ const {
   REPLICA_URL,
   NATS_URL,
   NATS_CREDS,
+  ZONE,
   REPLICAS = '1',
   SHARDS = '16',
   HOST = '127.0.0.1',
@@ -38,7 +39,13 @@ const runtime = await createRuntime({
   metrics: true,
   litestream: REPLICA_URL ? { replica: REPLICA_URL } : undefined,
   cluster: NATS_URL
-    ? { servers: NATS_URL, credentialsFile: NATS_CREDS, replicas: Number(REPLICAS), shards: Number(SHARDS) }
+    ? {
+        servers: NATS_URL,
+        credentialsFile: NATS_CREDS,
+        zone: ZONE,
+        replicas: Number(REPLICAS),
+        shards: Number(SHARDS),
+      }
     : undefined,
   onFailed: () => process.exit(1), // the supervisor starts a new process
 })

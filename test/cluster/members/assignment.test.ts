@@ -1,8 +1,9 @@
 /** Rendezvous hashing: balanced, stable, and the same on every member. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { assign, type Candidate } from '../../../cluster/members/assignment.js'
+import { assign, type Candidate, successorOf } from '../../../cluster/members/assignment.js'
 
 const SHARDS = 256
 const idArb = fc.string({ minLength: 1, maxLength: 40 })
@@ -90,10 +91,78 @@ test('the standby succeeds an owner that fails, and stays assigned to the shard'
   fc.assert(
     fc.property(idsArb(2), ids => {
       const before = assign(named(ids), 16)
-      for (const [shard, { owner, standby, successor }] of assign(named(ids.slice(1)), 16).entries()) {
+      for (const [shard, after] of assign(named(ids.slice(1)), 16).entries()) {
+        const { owner, standby } = after
+        const successor = successorOf(after, undefined)
         if (before[shard]?.owner === ids[0]) assert.equal(successor, before[shard]?.standby)
         assert.ok(successor === owner || successor === standby)
       }
     }),
+  )
+})
+
+const SEEDED = { seed: 8 }
+const placedArb = fc.uniqueArray(
+  fc.record({
+    id: idArb,
+    host: fc.constantFrom('h1', 'h2', 'h3'),
+    zone: fc.constantFrom(undefined, 'z1', 'z2'),
+  }),
+  { selector: ({ id }) => id, minLength: 2, maxLength: 7 },
+)
+const pairsOf = (members: readonly Candidate[], format?: number) =>
+  assign(members, 16, format).map(({ owner, standby }) => [owner, standby])
+
+/** The rule as the manual states it. With equal weights, the highest hash is the highest score. */
+function modelStandby(members: readonly Candidate[], owner: Candidate, shard: number): string {
+  const others = members.filter(member => member !== owner)
+  const choices = [
+    others.filter(({ zone, host }) => (zone && owner.zone ? zone !== owner.zone : host !== owner.host)),
+    others.filter(({ host }) => host !== owner.host),
+    others,
+  ].find(some => some.length > 0)!
+  const hashOf = ({ id }: Candidate) => createHash('sha256').update(`${shard}\n${id}`).digest('hex')
+  return choices.reduce((best, member) => (hashOf(member) > hashOf(best) ? member : best)).id
+}
+
+test('locations change no owner, and the standby is that of the model', () => {
+  fc.assert(
+    fc.property(placedArb, members => {
+      const expected = pairsOf(members, 7).map(([owner], shard) => [
+        owner,
+        modelStandby(members, members.find(({ id }) => id === owner)!, shard),
+      ])
+      assert.deepEqual(pairsOf(members), expected)
+      assert.deepEqual(pairsOf(members.toReversed()), expected)
+    }),
+    SEEDED,
+  )
+})
+
+test('on one host, and before format 8, locations change nothing', () => {
+  fc.assert(
+    fc.property(placedArb, members => {
+      const plain = members.map(({ id }) => ({ id }))
+      assert.deepEqual(pairsOf(members, 7), pairsOf(plain, 7))
+      assert.deepEqual(pairsOf(members.map(({ id }) => ({ id, host: 'h1' }))), pairsOf(plain, 7))
+      assert.deepEqual(
+        assign(members, 16, 7).map(assigned => successorOf(assigned, members[0])),
+        pairsOf(plain, 6).map(([highest]) => highest),
+      )
+    }),
+    SEEDED,
+  )
+})
+
+test('a standby that lives is the successor, whichever members die with the owner', () => {
+  fc.assert(
+    fc.property(placedArb, fc.integer({ min: 1, max: 4 }), (members, deaths) => {
+      const dead = new Map<unknown, Candidate>(members.slice(0, deaths).map(member => [member.id, member]))
+      const after = assign(members.slice(deaths), 16)
+      for (const [shard, [owner, standby]] of pairsOf(members).entries())
+        if (dead.has(owner) && !dead.has(standby))
+          assert.equal(successorOf(after[shard]!, dead.get(owner)), standby)
+    }),
+    SEEDED,
   )
 })

@@ -6,11 +6,13 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import type { Finding } from '../../../../actors/contract/system.js'
 import { limits } from '../../../../actors/limits/limits.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import {
   type AccountUse,
   accountUse,
+  areApart,
   ClusterNotes,
   type ClusterOptions,
   type ClusterTables,
@@ -64,6 +66,7 @@ export async function clusterFindings(
     ...(await blobFindings(cluster, streams, memberCopies)),
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
+    ...zoneFindings(tables),
     ...operatorFindings(tables),
     ...(await backupFindings(cluster)),
     ...heldFindings(memberCopies),
@@ -328,6 +331,26 @@ function memberFindings(
             advice: 'start a second member, which can take over immediately',
           } as const,
         ]),
+  ]
+}
+
+function zoneFindings({ members, shards, format }: ClusterTables): Finding[] {
+  const together = shards.filter(shard => {
+    const [owner, standby] = [shard.owner, shard.standby].map(id => members.find(member => member.id === id))
+    return owner !== undefined && standby !== undefined && !areApart(owner, standby)
+  })
+  if (together.length === 0) return []
+  const remedy =
+    (format?.written ?? 0) < FORMAT_OF.zones
+      ? `standbys are placed in other zones once the cluster writes format ${FORMAT_OF.zones}`
+      : 'run members on a second host, or in a second zone if they name one (--zone, cluster.zone)'
+  return [
+    {
+      about: 'zones',
+      verdict: STORED_NAME.warning,
+      found: `${together.length} of ${shards.length} shards have their owner and their standby on one host or in one zone`,
+      advice: `its loss would lose their histories: ${remedy}`,
+    },
   ]
 }
 

@@ -34,7 +34,7 @@ async function members(flags: ClusterFlags): Promise<void> {
       standby: member => member.standsBy.length,
       'heartbeat ms ago': member => member.silentMs,
       since: member => formatTime(member.since),
-      host: member => member.host,
+      host: ({ host, zone }) => (zone === undefined ? host : `${host} (zone ${zone})`),
       pid: member => String(member.pid),
       versions: member =>
         Object.entries(member.versions)

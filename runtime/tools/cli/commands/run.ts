@@ -41,6 +41,7 @@ interface Flags extends ClusterFlags, AccessFlags {
   readonly path: string
   readonly litestream?: string
   readonly member?: string
+  readonly zone?: string
   readonly shards?: number
   readonly replicas?: number
   readonly blobQuotaBytes?: number
@@ -81,6 +82,11 @@ export function runCommand(): Command {
       .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
       .addOption(memberClusterNameOption())
       .option('--member <id>', "the member's id; default: made once and kept in --path", nonEmpty)
+      .option(
+        '--zone <name>',
+        "the member's machine or zone; standbys are in another. Default: its host",
+        nonEmpty,
+      )
       .option(
         '--shards <n>',
         'for a new cluster: number of shards, which only a restore can change (16)',
@@ -242,8 +248,17 @@ async function memberClusterOptions(flags: Flags, path: string) {
       { path, servers, directoryKind: 'embedded' },
     )
   const { clusterOf } = await import('../sources/cluster.js')
-  const { member, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss } = flags
-  return { ...clusterOf(flags), member, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss }
+  const { member, zone, shards, replicas, blobQuotaBytes, acceptLogLoss, acceptShardLoss } = flags
+  return {
+    ...clusterOf(flags),
+    member,
+    zone,
+    shards,
+    replicas,
+    blobQuotaBytes,
+    acceptLogLoss,
+    acceptShardLoss,
+  }
 }
 
 /** The requested actors, or some of every type. */
