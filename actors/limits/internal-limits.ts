@@ -155,6 +155,10 @@ export const internalLimits = {
   changesWaitMs: 5_000,
   /** Pause before a member retries a shard that has failed. */
   shardRetryMs: 1_000,
+  /** How often a member looks for journals of shards that have moved away, and how long it keeps them after a member has joined. */
+  movedJournalMs: 5_000,
+  /** How long it keeps them after a member has left. */
+  movedJournalAfterLeaveMs: 300_000,
   /** First and longest wait for a command's reply before the command is sent again. */
   clusterAnswerMs: 5_000,
   clusterAnswerMsMax: 20_000,

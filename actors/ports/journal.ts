@@ -162,6 +162,8 @@ export interface Journal extends CommitLog {
   materialize(): void
   /** Writes everything to the files, for processes that read them. */
   flush(): void
+  /** Makes every commit so far survive a power failure, also in a member's copy. Returns false if some could not be written. */
+  sync(): boolean
   close(): void
 }
 

@@ -207,6 +207,10 @@ export class Membership {
     return this.pause
   }
 
+  get isDraining(): boolean {
+    return this.#about.draining
+  }
+
   get hasLeft(): boolean {
     return this.#state === 'left'
   }

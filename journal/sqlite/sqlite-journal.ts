@@ -9,6 +9,7 @@
  * it began.
  */
 
+import { existsSync } from 'node:fs'
 import { isJournalFull, JournalFullError, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
@@ -50,7 +51,7 @@ import { replaceByCopy } from '../compaction/compact-copy.js'
 import type { AroundCompaction } from '../compaction/compaction.js'
 import { Compaction } from '../compaction/compaction.js'
 import { type Connection, translating } from '../files/database.js'
-import { directoryBytes, type JournalFiles } from '../files/directory.js'
+import { directoryBytes, type JournalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import type { FileGuard } from '../files/file-guard.js'
 import { fileSpace } from '../files/file-space.js'
 import type { HighWaterMark } from '../files/high-water.js'
@@ -549,6 +550,16 @@ export class SqliteJournal implements Journal {
 
   flush(): void {
     if (this.#copy?.lag.isNone === false && this.#failure === undefined) this.#run({ kind: 'catch-up' })
+  }
+
+  sync(): boolean {
+    this.flush()
+    const { journal, highWater, directory } = this.#opened.files
+    if (this.#failure !== undefined || this.#copy?.lag.isNone === false || !existsSync(journal)) return false
+    // SQLite syncs the database before it reuses the log. Opening the database here would release its locks.
+    for (const file of [`${journal}-wal`, highWater]) syncFile(file)
+    for (const entry of [journal, directory]) syncDirectory(entry)
+    return true
   }
 
   close(): void {

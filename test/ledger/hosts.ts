@@ -1,7 +1,7 @@
 /** Where a plan runs: on the test runtime, on a data directory, or on a cluster. Only the first has virtual time. */
 
 import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises'
@@ -330,6 +330,17 @@ export class ClusterHost extends Host {
     }
   }
 
+  /** A member in another zone gets a copy of each shard, so the others delete two journals. When it leaves, they need them again. */
+  async visit(meanwhile: () => Promise<unknown>): Promise<void> {
+    const paths = this.#members.map(({ path }) => path)
+    await this.#join(this.code, this.newPath(), 'second')
+    await meanwhile()
+    const journals = () => paths.flatMap(path => readdirSync(path)).filter(name => /^shard-\d+$/.test(name))
+    await until(() => journals().length <= 2 || undefined)
+    this.#members.unshift(this.#members.pop()!)
+    await this.#leave()
+  }
+
   async purgeEvents(): Promise<void> {
     const connection = await connectNats({ servers: this.#server.url })
     await (await jetstreamManager(connection)).streams
@@ -359,7 +370,7 @@ export class ClusterHost extends Host {
     this.code = code
   }
 
-  async #join(code: Code, path: string): Promise<void> {
+  async #join(code: Code, path: string, zone = 'first'): Promise<void> {
     const { options } = this.optionsFor(code)
     const link = await between(this.#server.url)
     try {
@@ -368,7 +379,7 @@ export class ClusterHost extends Host {
         limits: { ...options.limits, leaveMsMax: 1_000, stopMsMax: 1_000 },
         path,
         control: false,
-        cluster: { servers: link.url, shards: 2 },
+        cluster: { servers: link.url, shards: 2, zone },
       })
       this.#members.push({ runtime, link, path })
     } catch (error) {

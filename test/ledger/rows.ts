@@ -515,6 +515,15 @@ const machine = {
       return `a member is cut off, and returns after a client starts ${idOf(actor)}: ${outcome}`
     },
   },
+  secondZone: {
+    // It waits for seconds, so only plans that name it have it.
+    weight: 0,
+    hosts: [],
+    async run(scene, draw) {
+      await (scene.host as ClusterHost).visit(() => sends(scene, draw))
+      return `a request to ${idOf(draw.actor)} while shards move to a second zone; their journals are deleted, and they move back`
+    },
+  },
   eventsExpire: {
     weight: 4,
     hosts: ['cluster'],

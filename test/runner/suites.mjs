@@ -39,6 +39,7 @@ const GROUPS = {
       'real-nats',
       'running-changes',
       'until-takeover',
+      'zones',
     ),
     'test/integration/source/kills.test.ts',
     'test/scenarios/cluster-orders.test.ts',

@@ -486,6 +486,10 @@ export class MemoryJournal implements Journal {
 
   flush(): void {}
 
+  sync(): boolean {
+    return true
+  }
+
   close(): void {}
 
   #waiting(kind: 'timer' | 'retry'): DueActor[] {

@@ -66,7 +66,7 @@ export class RepairFixture {
     id: string,
     settings: Partial<ClusterSettings> = {},
     limits: Partial<Limits> = {},
-    disk: { readonly bytesMax?: number } = {},
+    { host, ...disk }: { readonly bytesMax?: number; readonly host?: string } = {},
   ): Promise<ClusterMember> {
     const path = this.path(id)
     const member = await createMember({
@@ -80,7 +80,7 @@ export class RepairFixture {
         error: (facts, message) => this.errors.push({ facts: { ...facts }, message }),
       },
       about: { perdure: '0.0.1', path, pid: process.pid },
-      holder: thisProcess(),
+      holder: { ...thisProcess(), ...(host !== undefined && { host }) },
       versionsRequired: false,
       mintId: mintCommandId,
       ...disk,

@@ -32,7 +32,7 @@ export interface MemberFile {
   readonly directory: string
   /** The id under which it joins unless one is given. Shards are assigned by id, so a restart keeps them. */
   readonly defaultMember?: string
-  /** The shards of which it has held a journal. */
+  /** The shards of which it has held a journal, except those that it has deleted after a move. */
   readonly copies: readonly number[]
   readonly roster?: Roster
   /** Its copy of the pause and the format hold (cluster/members/operator-settings.ts). */

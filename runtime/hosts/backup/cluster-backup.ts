@@ -129,6 +129,14 @@ export async function backupCluster(to: string, deps: BackupDeps): Promise<Clust
   }
 }
 
+type MemberCopy = LocalShard & { readonly member: string }
+
+function copiesOfShard(members: readonly MemberCopies[], shard: number): MemberCopy[] {
+  return members.flatMap(({ member, copies }) =>
+    copies.filter(copy => copy.shard === shard).map(copy => ({ ...copy, member })),
+  )
+}
+
 class ClusterBackup {
   readonly #directory: string
   /** Holds the copies while they follow the log. */
@@ -214,14 +222,7 @@ class ClusterBackup {
     const hidden = new Set(settings.flatMap(({ redact = [] }) => redact))
     if (hidden.size > 0) this.#redact ??= [...hidden]
     this.#storeId = settings[0]?.storeId ?? this.#storeId
-    await this.#eachShard('copying shards', shard =>
-      this.#copy(
-        shard,
-        members.flatMap(({ member, copies }) =>
-          copies.filter(copy => copy.shard === shard).map(copy => ({ ...copy, member })),
-        ),
-      ),
-    )
+    await this.#eachShard('copying shards', shard => this.#copy(shard, copiesOfShard(members, shard)))
     for (let round = 0; round < ROUNDS_MAX && clock.elapsed() - since > ROUND_MS_MAX; round++) {
       since = clock.elapsed()
       await this.#eachShard('catching up with the log', shard => this.#follow(shard))
@@ -281,7 +282,11 @@ class ClusterBackup {
   }
 
   /** Tries the sources with the longest history first, and standbys before owners. */
-  async #copy(shard: number, copies: readonly (LocalShard & { readonly member: string })[]): Promise<void> {
+  async #copy(
+    shard: number,
+    copies: readonly MemberCopy[],
+    tried: readonly MemberCopy[] = [],
+  ): Promise<void> {
     const { signal } = this.#deps
     const directory = shardDirectory(shard, this.#work)
     const positionMin = Math.max(
@@ -316,6 +321,13 @@ class ClusterBackup {
         if (fromMembers.includes(source)) this.#reasons.set(shard, failures.at(-1)!)
         rmSync(directory, { recursive: true, force: true })
       }
+      if (!fromMembers.includes(source)) continue
+      // The shard may have moved since the members were asked, and its former members have deleted their journals.
+      const known = [...tried, ...copies]
+      const current = copiesOfShard(await this.#memberCopies(), shard)
+      const isNew = (copy: MemberCopy) =>
+        !known.some(old => old.member === copy.member && old.historyFrom === copy.historyFrom)
+      if (current.some(isNew)) return this.#copy(shard, current, known)
     }
     throw new UnavailableError(
       `shard ${shard} cannot be copied: ${failures.join('; ')}. Run 'perdure doctor'`,

@@ -42,6 +42,7 @@ import type { Drained } from './api/member-views.js'
 import { ShardEndpoints, type ShardEndpointsDeps } from './api/shard-endpoints.js'
 import { type SourceNetwork, sourceNetwork } from './api/source-batches.js'
 import type { HistoryKeeper } from './history/history-keeper.js'
+import type { MovedJournals } from './history/moved-journals.js'
 import { MemberCounts, memberHealth } from './member-health.js'
 import type { MemberMetrics } from './member-metrics.js'
 import type { ColdStart } from './repair/cold-start.js'
@@ -82,6 +83,7 @@ export interface ClusterMemberDeps
   readonly coldStart: ColdStart
   readonly keeper: CheckpointKeeper
   readonly historyKeeper: HistoryKeeper
+  readonly movedJournals: MovedJournals
   readonly service: RemoteService
   readonly api: Api
   readonly metrics?: MemberMetrics
@@ -161,6 +163,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       membership.onChange(reconcile),
       recreatedLog.onReady(reconcile),
       this.counts.follow(connection),
+      this.movedJournals.start(),
     )
     this.#reconcile()
     this.#ends.push(purgeCommands(this.#deps, () => this.#shards.values()))
@@ -189,6 +192,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   get historyKeeper(): HistoryKeeper {
     return this.#deps.historyKeeper
+  }
+
+  get movedJournals(): MovedJournals {
+    return this.#deps.movedJournals
   }
 
   /** Shards that this member owns and steps now. */
@@ -452,6 +459,13 @@ export class ClusterMember extends RemoteClient implements Runtime {
       await install()
     }
     return new Promise((resolve, reject) => this.#do(number, () => step().then(resolve, reject)))
+  }
+
+  /** Keeps a shard closed until `work` has ended. Does nothing if the shard is open, broken or about to change. */
+  async whileClosed(number: number, work: () => Promise<void>): Promise<void> {
+    if (this.#isStopping || this.#shards.has(number) || this.#busy.has(number) || this.broken.has(number))
+      return
+    await new Promise((resolve, reject) => this.#do(number, () => work().then(resolve, reject)))
   }
 
   async #drop(number: number): Promise<void> {

@@ -21,3 +21,13 @@ test('and for a consumer group while deploys turn the export of events off and o
   assert.deepEqual(findings, [], lines.join('\n'))
   assert.match(lines.join(), /exportEvents: false: accepted.*exportEvents: true: accepted/)
 })
+
+test('and when shards return to members that have deleted their journals', async () => {
+  const plan = drawPlan(1, 'cluster')
+  const account = plan.actors.find(({ type }) => type === 'account')!
+  const { key } = account
+  const moves = (['send', 'secondZone', 'send'] as const).map(row => ({ row, key, step: key, choice: 0 }))
+  const { lines, findings } = await play({ ...plan, actors: [account], groups: ['account'], moves })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(lines.join(), /their journals are deleted/)
+})

@@ -89,6 +89,10 @@ export class JournalTransfers {
     }
   }
 
+  isSending(shard: number): boolean {
+    return [...this.#transfers.values()].some(transfer => transfer.shard === shard)
+  }
+
   /** Ends the transfers of a shard, and deletes their copies. */
   async endAll(shard: number): Promise<void> {
     await Promise.all(

@@ -11,6 +11,7 @@ import { defined } from '../../../../actors/util/defined.js'
 import type { Membership } from '../../../../cluster/index.js'
 import type { HeldSummary } from '../../../core/engine/index.js'
 import type { StorageHealth } from '../../../core/util/storage-health.js'
+import type { JournalExtent } from '../history/journal-extent.js'
 import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
 import type { MemberShard } from '../shards/member-shard.js'
 
@@ -59,8 +60,9 @@ export interface BackupSettings {
   readonly redact?: readonly string[] | undefined
 }
 
-/** Reply to the verbs `shards`, `drain`, `blobs` and `digest`. */
+/** Reply to the verbs `shards`, `drain`, `blobs`, `confirm` and `digest`. */
 export type MemberReply =
+  | { readonly ok: true; readonly isConfirmed: boolean }
   | { readonly ok: true; readonly blobs: readonly HeldBlob[] }
   | { readonly ok: true; readonly digest: CopyDigest }
   | {
@@ -79,6 +81,7 @@ interface ViewedMember {
   readonly membership: Membership
   readonly broken: ReadonlyMap<number, unknown>
   readonly historyKeeper: { isFetching(shard: MemberShard): boolean }
+  readonly movedJournals: { confirm(other: JournalExtent): boolean }
   shard(number: number): MemberShard | undefined
   /** Hands all shards over to other members and takes no new ones. Waits for that at most `leaveMsMax`. It stays a member. */
   drain(): Promise<Drained>
@@ -119,6 +122,8 @@ async function replyTo(
     }
   }
   if (verb === 'drain') return { ok: true, ...(await member.drain()) }
+  if (verb === 'confirm')
+    return { ok: true, isConfirmed: member.movedJournals.confirm(decodeReceived(body) as JournalExtent) }
   if (verb === 'blobs') {
     const owned = Array.from({ length: shards }, (_, shard) => member.shard(shard)?.shard ?? []).flat()
     return {
@@ -127,7 +132,10 @@ async function replyTo(
     }
   }
   if (verb !== 'digest')
-    return { ok: false, message: `expected the verb shards, drain, blobs or digest, found '${verb}'` }
+    return {
+      ok: false,
+      message: `expected the verb shards, drain, blobs, confirm or digest, found '${verb}'`,
+    }
   const { shard, ...range } = decodeReceived(body) as DigestRequest
   const journal = member.shard(shard)?.journal
   if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)

@@ -68,6 +68,16 @@ export class MemberDirectory {
     this.#write({ ...this.#file, settings })
   }
 
+  /** Lists the journals that are here now. @throws SetupError `DirectoryUnwritable` */
+  recordCopies(): void {
+    this.#record(this.#file.roster)
+  }
+
+  /** Call it before a journal is deleted on purpose. @throws SetupError `DirectoryUnwritable` */
+  forgetCopy(shard: number): void {
+    this.#write({ ...this.#file, copies: this.#file.copies.filter(copy => copy !== shard) })
+  }
+
   /** Records changes of the cluster until the member has stopped. */
   follow(member: FollowedMember, deps: FollowDeps): Endpoint {
     const { clock, limits, logger } = deps

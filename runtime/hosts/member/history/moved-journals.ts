@@ -1,0 +1,185 @@
+/**
+ * Deletes the journals of shards that have moved to other members. This member tells the shard's owner and standby what its journal holds, and
+ * each confirms that it has all of that on its disk. Without both confirmations the journal stays. Journals that were set aside always stay.
+ *
+ * Invariants: a member confirms only a journal that is open, and keeps its own closed from its request until the deletion. So two members
+ * never count each other, however their views of the cluster differ. A journal is whole or gone, whenever the process is killed.
+ */
+
+import { mkdirSync, renameSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { encode, toErrorValue } from '../../../../actors/codec/codec.js'
+import { FORMAT_OF } from '../../../../actors/model/formats.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
+import { repeat } from '../../../../actors/ports/timers.js'
+import {
+  type ClusterClient,
+  type ClusterLayout,
+  distance,
+  type Membership,
+} from '../../../../cluster/index.js'
+import { syncDirectory } from '../../../../journal/index.js'
+import { shardsIn } from '../../../core/shard/directory-mode.js'
+import type { JournalTransfers } from '../api/journal-transfer.js'
+import { requestMember } from '../api/member-replies.js'
+import type { MemberDirectory } from '../repair/member-directory.js'
+import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
+import { hasJournal, openToRead, type ShardDirectoryDeps, shardDirectory } from '../shards/shard-directory.js'
+import { covers, extentOf, type JournalExtent } from './journal-extent.js'
+
+/** A journal that has to stay is tried less and less often, but at least once in this many rounds. */
+const ROUNDS_BETWEEN_TRIES_MAX = 64
+
+interface MovedJournalsDeps extends ShardDirectoryDeps {
+  readonly layout: ClusterLayout
+  readonly client: ClusterClient
+  readonly membership: Membership
+  readonly directory: Pick<MemberDirectory, 'forgetCopy' | 'recordCopies'>
+  readonly keeper: Pick<CheckpointKeeper, 'inTurn'>
+  readonly transfers: Pick<JournalTransfers, 'isSending'>
+  member(): {
+    readonly isStopping: boolean
+    shard(number: number): { readonly journal: Journal | undefined } | undefined
+    whileClosed(shard: number, work: () => Promise<void>): Promise<void>
+  }
+}
+
+export class MovedJournals {
+  readonly #deps: MovedJournalsDeps
+  /** A journal is moved here before its files are deleted. */
+  readonly #trash: { readonly path: string }
+  /** For each shard, the number of rounds in a row in which its journal was not needed here. */
+  #rounds = new Map<number, number>()
+  #activeMembers: readonly string[] = []
+  /** Nothing is deleted before this time on the monotonic clock. */
+  #settledAt = 0
+
+  constructor(deps: MovedJournalsDeps) {
+    this.#deps = deps
+    this.#trash = { path: join(deps.path, 'deleting') }
+  }
+
+  /** Returns a function that stops it. */
+  start(): () => void {
+    const { membership, clock, limits } = this.#deps
+    this.#noteMembers()
+    const stopListening = membership.onChange(() => this.#noteMembers())
+    const cancel = repeat(clock, limits.movedJournalMs, () =>
+      this.#round().catch((error: unknown) => this.#warn(error)),
+    )
+    return () => {
+      stopListening()
+      cancel()
+    }
+  }
+
+  /** Answers a member that wants to delete its journal: whether this one keeps the shard, and has synced all that the other has. */
+  confirm(other: JournalExtent): boolean {
+    const { membership, directory, layout } = this.#deps
+    const journal = this.#deps.member().shard(other.shard)?.journal
+    if (
+      journal === undefined ||
+      !this.#isActive() ||
+      !membership.assignedTo(other.shard).includes(membership.id)
+    )
+      return false
+    if (!covers(journal, other, layout.incarnation)) return false
+    directory.recordCopies()
+    return journal.sync()
+  }
+
+  /** Also deletes what a killed process has left. */
+  emptyTrash(): Promise<void> {
+    return rm(this.#trash.path, { recursive: true, force: true })
+  }
+
+  /** A member that has left is usually restarting, and then the shards move back. */
+  #noteMembers(): void {
+    const { membership, clock, limits } = this.#deps
+    const active = membership
+      .members()
+      .filter(({ draining, skewed }) => !draining && !skewed)
+      .map(({ id, since }) => `${id} ${since}`)
+      .sort()
+    if (String(active) === String(this.#activeMembers)) return
+    const hasShrunk = active.length < this.#activeMembers.length
+    this.#settledAt = clock.elapsed() + (hasShrunk ? limits.movedJournalAfterLeaveMs : limits.movedJournalMs)
+    this.#activeMembers = active
+    this.#rounds.clear()
+  }
+
+  async #round(): Promise<void> {
+    const { path, keeper } = this.#deps
+    await this.emptyTrash()
+    if (!this.#isActive()) return
+    const moved = shardsIn(path).filter(shard => this.#holdersOf(shard) !== undefined)
+    this.#rounds = new Map(moved.map(shard => [shard, (this.#rounds.get(shard) ?? 0) + 1]))
+    for (const [shard, rounds] of this.#rounds) {
+      if (!Number.isInteger(Math.log2(rounds)) && rounds % ROUNDS_BETWEEN_TRIES_MAX !== 0) continue
+      // A checkpoint in progress may be reading the journal. An erasure takes a turn too, and so waits until the files are gone.
+      const deletion = keeper.inTurn(async () => {
+        await this.#deps.member().whileClosed(shard, () => this.#trashIfConfirmed(shard))
+        await this.emptyTrash()
+      })
+      await deletion.catch((error: unknown) => this.#warn(error, shard))
+    }
+  }
+
+  async #trashIfConfirmed(shard: number): Promise<void> {
+    const holders = this.#holdersOf(shard)
+    if (holders === undefined) return
+    const members = this.#activeMembers
+    const body = encode(this.#extentOf(shard))
+    const replies = await Promise.all(
+      // A member that does not reply has not confirmed, and is asked again later.
+      holders.map(id => requestMember(this.#deps, id, 'confirm', { body }).catch(() => undefined)),
+    )
+    if (!replies.every(reply => reply !== undefined && 'isConfirmed' in reply && reply.isConfirmed)) return
+    if (members !== this.#activeMembers || String(this.#holdersOf(shard)) !== String(holders)) return
+    const own = shardDirectory(shard, this.#deps)
+    mkdirSync(this.#trash.path, { recursive: true, mode: 0o700 })
+    // In this order: a journal that is not listed is listed again, but a listed one that is missing counts as lost.
+    this.#deps.directory.forgetCopy(shard)
+    renameSync(own, shardDirectory(shard, this.#trash))
+    syncDirectory(own)
+  }
+
+  /** Returns the two members that must confirm, or undefined if the journal must stay whatever they say. */
+  #holdersOf(shard: number): readonly string[] | undefined {
+    const { membership, transfers, clock } = this.#deps
+    if (this.#deps.member().shard(shard) !== undefined || transfers.isSending(shard)) return undefined
+    if (!this.#isActive() || membership.format < FORMAT_OF.zones || clock.elapsed() < this.#settledAt)
+      return undefined
+    const members = membership.members()
+    const assigned = membership.assignedTo(shard)
+    const [owner, standby] = assigned.map(id => members.find(member => member.id === id))
+    if (owner === undefined || standby === undefined || assigned.includes(membership.id)) return undefined
+    // Until the move has ended, this member may be the successor of the present owner.
+    if (membership.owner(shard)?.member !== owner.id) return undefined
+    // The assignment ignores a zone whose members are all draining or skewed.
+    if (members.some(member => distance(owner, member) > distance(owner, standby))) return undefined
+    return hasJournal(shard, this.#deps) ? assigned : undefined
+  }
+
+  #isActive(): boolean {
+    const { membership } = this.#deps
+    return membership.isValid() && !membership.isDraining && !this.#deps.member().isStopping
+  }
+
+  #extentOf(shard: number): JournalExtent {
+    const journal = openToRead(shard, this.#deps)
+    try {
+      return extentOf(shard, journal)
+    } finally {
+      journal.close()
+    }
+  }
+
+  #warn(error: unknown, shard?: number): void {
+    this.#deps.logger.warn(
+      { shard, error: toErrorValue(error) },
+      'could not delete the journal of a shard that has moved away; it will be tried again',
+    )
+  }
+}

@@ -1,0 +1,274 @@
+/** Members on two hosts: each host has every history, and a journal is deleted only when two other members have all of it. */
+import assert from 'node:assert/strict'
+import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { Kvm } from '@nats-io/kv'
+import { type Limits, limitsWith } from '../../../actors/limits/limits.js'
+import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
+import { shardOf } from '../../../cluster/connection/names.js'
+import { assign } from '../../../cluster/members/assignment.js'
+import { type ClusterAccess, openCluster } from '../../../runtime/api/nats/connect-cluster.js'
+import { thisProcess } from '../../../runtime/compose.js'
+import { readMemberFile, shardsIn } from '../../../runtime/core/shard/directory-mode.js'
+import { mintCommandId } from '../../../runtime/core/util/command-id.js'
+import { SystemClock } from '../../../runtime/core/util/system-clock.js'
+import { backupCluster } from '../../../runtime/hosts/backup/cluster-backup.js'
+import { copiesOf } from '../../../runtime/hosts/member/api/member-replies.js'
+import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
+import { clusterFindings } from '../../../runtime/hosts/member/doctor/cluster-findings.js'
+import { extentOf } from '../../../runtime/hosts/member/history/journal-extent.js'
+import { strict } from '../../support/http-fixture.js'
+import { add, RepairFixture } from '../../support/repair-fixture.js'
+import { inspectionLimits, NEVER_MS, TIMEOUT_MS } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const SHARDS = [0, 1, 2, 3]
+/** The first letter of a member's id is its host. */
+const MEMBERS = ['a1', 'b1', 'a2', 'b2']
+const LIMITS = { movedJournalMs: 50, movedJournalAfterLeaveMs: NEVER_MS, leaveMsMax: TIMEOUT_MS }
+const clock = new SystemClock()
+const limits = limitsWith(inspectionLimits)
+const keyIn = (shard: number, prefix = 'old') =>
+  [...'abcdefgh'].map(end => prefix + end).find(key => shardOf(`strict/${key}`, SHARDS.length) === shard)!
+
+class Hosts {
+  readonly members = new Map<string, ClusterMember>()
+  fixture!: RepairFixture
+  access!: ClusterAccess
+
+  /** Starts those members. The log no longer has the entries of the old actors, so only journals do. */
+  static async open(t: TestContext, ids: readonly string[]): Promise<Hosts> {
+    const hosts = new Hosts()
+    t.after(() => Promise.all([hosts.access.close(), hosts.stopTogether()]))
+    hosts.fixture = await RepairFixture.open(t, [strict])
+    const first = await hosts.start('a1', {
+      checkpointCheckMs: 50,
+      checkpointEntriesMin: 5,
+      checkpointEntriesPerActor: 1,
+    })
+    hosts.access = await openCluster({
+      cluster: { servers: hosts.fixture.server.url },
+      clock,
+      limits,
+      mintId: mintCommandId,
+    })
+    const floors = new LogFloors(hosts.access.connection, hosts.access.layout)
+    const purge = async (shard: number) => {
+      await add(first, keyIn(shard), 3)
+      const journal = first.shard(shard)!.journal!
+      // A checkpoint includes the entries that are not materialized.
+      journal.materialize()
+      await until(() => journal.backlog().segments === 0 || undefined)
+      const { position } = journal
+      await until(async () => {
+        await add(first, keyIn(shard, 'filler'), 3)
+        return ((await floors.get(shard))?.position ?? 0) > position || undefined
+      })
+    }
+    await Promise.all(SHARDS.map(purge))
+    await first.stop()
+    for (const id of ids) await hosts.start(id)
+    await hosts.settled()
+    return hosts
+  }
+
+  async start(id: string, more: Partial<Limits> = {}, zone?: string): Promise<ClusterMember> {
+    const member = await this.fixture.start(
+      id,
+      { shards: SHARDS.length, zone },
+      { ...LIMITS, ...more },
+      { host: id[0] },
+    )
+    this.members.set(id, member)
+    return member
+  }
+
+  stopTogether(): Promise<unknown> {
+    return Promise.all([...this.members.values()].map(member => member.stop()))
+  }
+
+  /** They hand nothing over, and their disks are gone. Removing their keys spares the wait for their leases. */
+  async lose(ids: readonly string[]): Promise<void> {
+    const bucket = await new Kvm(this.access.connection.js).open(this.access.layout.names.membersBucket)
+    for (const id of ids) this.members.get(id)!.fail(new Error('the machine is lost'))
+    await Promise.all(ids.map(id => this.fixture.stop(id)))
+    for (const id of ids) {
+      this.members.delete(id)
+      rmSync(this.fixture.path(id), { recursive: true })
+      await bucket.purge(id)
+    }
+  }
+
+  /** Waits until every member runs exactly the shards that are assigned to it, with whole histories. */
+  settled(): Promise<true> {
+    const isSettled = ({ membership, owned, shards }: ClusterMember) => {
+      const { own, standby } = membership.wanted()
+      return (
+        membership.members().length === this.members.size &&
+        String(owned.toSorted()) === String([...own]) &&
+        String(shards.map(({ number }) => number).sort()) === String([...own, ...standby].sort()) &&
+        shards.every(({ journal }) => journal?.historyFrom === 1 && journal.position > 0)
+      )
+    }
+    return until(
+      () => [...this.members.values()].every(isSettled) || undefined,
+      () => JSON.stringify(this.fixture.warnings.slice(-9)),
+    )
+  }
+
+  journals(): string[] {
+    return [...this.members.keys()].flatMap(id =>
+      shardsIn(this.fixture.path(id)).map(shard => `${shard} on ${id}`),
+    )
+  }
+
+  deleted(): Promise<true> {
+    return until(
+      () => this.journals().length === 2 * SHARDS.length || undefined,
+      () => String(this.journals()),
+    )
+  }
+
+  async assertWhole(): Promise<void> {
+    await this.settled()
+    const [member] = this.members.values()
+    for (const shard of SHARDS) {
+      const seqs = []
+      for await (const { seq } of member!.actor(strict, keyIn(shard)).history()) seqs.push(seq)
+      assert.deepEqual(seqs, [1, 2, 3, 4])
+    }
+  }
+
+  /** A member cannot send a journal while a file is in the place of its copies. Returns a function that removes the files. */
+  blockTransfers(): () => void {
+    const files = [...this.members.keys()].map(id => join(this.fixture.path(id), 'transfers'))
+    const remove = () => {
+      for (const file of files) rmSync(file, { recursive: true, force: true })
+    }
+    remove()
+    for (const file of files) writeFileSync(file, '')
+    return remove
+  }
+
+  async zoneWarning(): Promise<string | undefined> {
+    const findings = await clusterFindings(
+      { ...this.access, clock },
+      { cluster: { servers: this.fixture.server.url } },
+    )
+    return findings.find(({ about }) => about === 'zones')?.found
+  }
+}
+
+for (const host of ['a', 'b'])
+  test(`every history is whole when host ${host} is lost with its disks, after a move and during one`, async t => {
+    const lost = MEMBERS.filter(id => id[0] === host)
+    const hosts = await Hosts.open(t, ['a1', 'b1'])
+    const unblock = hosts.blockTransfers()
+    const arrivals = [await hosts.start('a2'), await hosts.start('b2')]
+    await until(
+      () =>
+        arrivals.every(({ shards }) => shards.some(({ journal }) => journal!.historyFrom > 1)) || undefined,
+    )
+    await hosts.lose(lost)
+    unblock()
+    await hosts.assertWhole()
+    assert.match(
+      (await hosts.zoneWarning())!,
+      /^4 of 4 shards have their owner and their standby on one host/,
+    )
+
+    for (const id of lost) await hosts.start(id)
+    await hosts.settled()
+    await hosts.deleted()
+    assert.equal(await hosts.zoneWarning(), undefined)
+    await hosts.lose(lost)
+    await hosts.assertWhole()
+  })
+
+test("a killed member's shards go to their standbys, and stopping members deletes nothing", async t => {
+  const hosts = await Hosts.open(t, MEMBERS)
+  await hosts.deleted()
+  const placed = MEMBERS.map(id => ({ id, host: id[0] }))
+  const [withZones, without] = [assign(placed, SHARDS.length), assign(placed, SHARDS.length, 7)]
+  const shard = SHARDS.find(shard => withZones[shard]!.standby !== without[shard]!.standby)!
+  const { owner, standby } = withZones[shard]!
+  const successor = hosts.members.get(standby!)!
+  const before = successor.counts.takenFromDead
+  await hosts.lose([owner!])
+  await hosts.assertWhole()
+  assert.equal(successor.counts.takenFromDead, before + 1)
+
+  const journals = hosts.journals()
+  for (const id of hosts.members.keys()) await hosts.fixture.stop(id)
+  assert.deepEqual(
+    journals.filter(journal => !hosts.journals().includes(journal)),
+    [],
+  )
+})
+
+test('a deleted journal leaves cluster.json, one that was set aside stays, and a backup follows the move', async t => {
+  const hosts = await Hosts.open(t, ['a1'])
+  const { fixture, access } = hosts
+  const path = fixture.path('a1')
+  const reports = [await copiesOf(access, ['a1'])]
+  await fixture.stop('a1')
+  // The second is what a process leaves that is killed during a deletion.
+  for (const shard of SHARDS)
+    for (const copy of [`shard-${shard}.set-aside-1`, `deleting/shard-${shard}`])
+      cpSync(join(path, `shard-${shard}`), join(path, copy), { recursive: true })
+  await assert.rejects(hosts.start('a1', {}, ''), /cluster.zone: expected a string that is not empty/)
+  for (const id of ['a1', 'a2', 'a3']) await hosts.start(id, {}, id === 'a3' ? 'east' : 'west')
+  await hosts.assertWhole()
+  await hosts.deleted()
+  await until(() => !existsSync(join(path, 'deleting')) || undefined)
+  assert.deepEqual(shardsIn(fixture.path('a3')), SHARDS)
+  assert.notDeepEqual(shardsIn(path), SHARDS)
+  assert.deepEqual(readMemberFile(path)!.copies.toSorted(), shardsIn(path))
+  assert.equal((await fixture.aside('a1')).length, SHARDS.length)
+
+  const { warnings } = await backupCluster(fixture.path('backup'), {
+    ...access,
+    clock,
+    limits,
+    holder: { ...thisProcess(), since: 0 },
+    signal: t.signal,
+    onProgress: () => {},
+    warn: what => assert.fail(what),
+    copies: async () => reports.pop() ?? copiesOf(access, [...hosts.members.keys()]),
+  })
+  assert.deepEqual(warnings, [])
+})
+
+test('a journal stays until both other members confirm it, which they do only for what they have and keep', async t => {
+  const hosts = await Hosts.open(t, ['a1', 'a2'])
+  const member = hosts.members.get('a1')!
+  const extent = extentOf(0, member.shard(0)!.journal!)
+  const end = extent.logPosition!
+  assert.equal(member.movedJournals.confirm(extent), true)
+  for (const change of [
+    { historyFrom: extent.historyFrom - 1 },
+    { position: extent.position + 1000 },
+    { logPosition: { ...end, sequence: end.sequence + 1000 } },
+    { logPosition: { ...end, incarnation: end.incarnation + 1 } },
+    { logPosition: undefined },
+    { lastEntry: 'of another history' },
+  ])
+    assert.equal(member.movedJournals.confirm({ ...extent, ...change }), false, JSON.stringify(change))
+
+  const unblock = hosts.blockTransfers()
+  const third = await hosts.start('b1')
+  const refusals = t.mock.method(third.movedJournals, 'confirm', () => false)
+  unblock()
+  const isAskedAgain = (shard: number) =>
+    refusals.mock.calls.filter(call => call.arguments[0]?.shard === shard).length > 1
+  await until(() => SHARDS.every(isAskedAgain) || undefined)
+  assert.equal(hosts.journals().length, 3 * SHARDS.length)
+  refusals.mock.restore()
+  await hosts.deleted()
+
+  assert.equal(third.movedJournals.confirm(extent), true)
+  const drained = third.drain()
+  assert.equal(third.movedJournals.confirm(extent), false)
+  await drained
+})
