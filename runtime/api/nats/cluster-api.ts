@@ -43,6 +43,7 @@ import { letterId, summariesOfAllShards } from './cluster-summaries.js'
 import { waitVerbs } from './cluster-waits.js'
 import { changesFromFeeds, openFeed } from './feeds.js'
 import { forkFailure, historyByPages, noAuditRecords } from './legacy.js'
+import { mergedPage } from './merged-page.js'
 import { DESCRIBE, ShardRequests } from './shard-requests.js'
 
 export interface ClusterApi extends Transport {
@@ -167,22 +168,7 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
   return {
     describe: () => requests.of(0, 'describe', DESCRIBE),
     stats: async () => sumStats(await requests.ofAll<Stats>('stats', {})),
-    /** The page is the first part of all shards' pages, merged. */
-    list: async (request = {}) => {
-      const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
-      const pages = await requests.pagesOfAll<ListedView>('list', request, limit, last =>
-        rowPositionOf(last, request),
-      )
-      const order = orderOf(request, request.after)
-      if (order !== undefined) {
-        const all = pages.flat().map(view => ({ ...view, address: view.id, view }))
-        return order.page(all, limit).map(({ view }) => view)
-      }
-      return pages
-        .flat()
-        .sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
-        .slice(0, limit)
-    },
+    list: (request = {}) => listOfAll(request, requests, client.shards, pageRowsMax),
     count: async (request = {}) =>
       Math.min(sum(await requests.ofAll<number>('count', request)), request.upTo ?? Number.POSITIVE_INFINITY),
     /** Ordered by shard, then by age. */
@@ -220,6 +206,23 @@ function ofAllShards(requests: ShardRequests, client: ClusterClient, { pageRowsM
       )
     },
   }
+}
+
+function listOfAll(
+  request: Input<'list'>,
+  requests: ShardRequests,
+  shards: number,
+  pageRowsMax: number,
+): Promise<ListedView[]> {
+  const read = (shard: number, limit: number): Promise<ListedView[]> =>
+    requests.pageOf<ListedView>(shard, 'list', request, limit, last => rowPositionOf(last, request))
+  const sort = (views: ListedView[]): ListedView[] => {
+    const order = orderOf(request, request.after)
+    if (order === undefined) return views.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
+    const all = views.map(view => ({ ...view, address: view.id, view }))
+    return order.page(all, all.length).map(({ view }) => view)
+  }
+  return mergedPage({ shards, read, sort }, Math.min(request.limit ?? pageRowsMax, pageRowsMax))
 }
 
 /** All shards are asked about one actor too, since a restore moves the records of an erased one. */

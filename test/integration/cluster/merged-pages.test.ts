@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
+import { rowPositionOf } from '../../../actors/model/list.js'
 import { clusterApi } from '../../../runtime/api/nats/cluster-api.js'
 import { mintCommandId } from '../../../runtime/core/util/command-id.js'
 import { makeDeadLetter } from '../../support/dead-letter.js'
@@ -40,4 +41,24 @@ test("a page has no gaps although the members' pageRowsMax is lower than the cli
   for (const key of KEYS) await member.actor(person, key).erase()
   const ids = (await api.audit({})).map(({ id }) => id)
   assert.deepEqual([ids.length, new Set(ids).size], [KEYS.length, KEYS.length])
+})
+
+test('pages follow each other in every order although one shard has most actors', async t => {
+  const cluster = await OperatedCluster.open(t, [person])
+  const member = await cluster.member('a', { shards: 4 })
+  const { client } = await cluster.accessTo(cluster.server.url, testLimits)
+  const api = clusterApi(client, { limits: limitsWith(testLimits), mintId: mintCommandId })
+  const keys = Array.from({ length: 300 }, (_, n) => `k${n}`).filter(
+    (key, n) => client.shardOf(`person/${key}`) === 0 || n % 29 === 0,
+  )
+  await Promise.all(keys.map((key, n) => member.actor(person, key).send({ type: 'NOTE', text: `${n % 7}` })))
+  for (const ordering of [{}, { orderBy: '-text' }, { order: 'newest' }, { order: 'longest' }] as const) {
+    const query = { type: 'person', ...ordering }
+    const all = await api.list(query)
+    assert.equal(all.length, keys.length)
+    for (let from = 0; from < all.length; from += 40) {
+      const after = from === 0 ? undefined : rowPositionOf(all[from - 1]!, query)
+      assert.deepEqual(await api.list({ ...query, after, limit: 40 }), all.slice(from, from + 40))
+    }
+  }
 })

@@ -93,7 +93,8 @@ function listed(
   asked: Input<'list'>,
   { limit, why }: Pick<Flags, 'limit' | 'why'>,
 ): AsyncGenerator<Row> {
-  const page = (request: Input<'list'>) => (why ? explainedPage(api, request) : api.list(request))
+  const page = (request: Input<'list'>) =>
+    why ? explainedPage(api, request) : api.list({ ...request, limit })
   return pagesOf<Row>(pageReader<Row>(asked, new SystemClock(), page), limit)
 }
 
