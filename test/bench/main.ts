@@ -9,8 +9,10 @@ import { join, resolve } from 'node:path'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import type { Bench, BenchOptions, Line } from './bench.js'
 import { childrenBench } from './children.js'
+import { cellsBench } from './cluster/cells.js'
 import { clusterBench } from './cluster/cluster.js'
 import { coldBench } from './cluster/cold.js'
+import { roundTripsBench } from './cluster/round-trips.js'
 import { sizingBench } from './cluster/sizing.js'
 import { conversationBench } from './conversation.js'
 import { decisionBench } from './decision.js'
@@ -62,6 +64,8 @@ const benches: readonly Bench[] = [
   clusterBench,
   coldBench,
   sizingBench,
+  roundTripsBench,
+  cellsBench,
   peersBench,
 ]
 
@@ -81,7 +85,7 @@ const program = new Command('bench')
   )
   .option(
     '--actors <n>',
-    'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000)',
+    'actors that are there (idle, search: 1000000), children of one parent (children), orders of which a tenth is live (cold: 1000000, order, cluster: 0), orders that are measured (sizing: 10000, cells: 2000)',
     positive,
   )
   .option('--entries <n>', 'entries of one actor (history, ids), events (source)', positive, 1_000_000)
