@@ -14,5 +14,7 @@ export type {
   AgentScope,
   AgentSettings,
   AnswerMetadata,
+  ToolResponse,
   ToolScope,
+  WaitingCall,
 } from './types.js'

@@ -11,7 +11,7 @@ import { number } from '../invoke/activity-policy.js'
 import { tagged } from '../invoke/source-tag.js'
 import type { Call, CallLogic } from '../workflow/types.js'
 
-interface CallsOptions {
+export interface CallsOptions {
   /** How long to wait for the reply before it fails with `Timeout`. Default: without a limit. */
   readonly timeoutMs?: Duration
 }
@@ -19,7 +19,7 @@ interface CallsOptions {
 const CALLS_OPTIONS = new OptionNames<CallsOptions>('calls', { timeoutMs: true })
 
 /**
- * Logic that calls a workflow. Invoked with `{ key, event }`, it sends the event to the workflow with that key, once. Its output is
+ * Creates logic that calls a workflow. Invoked with `{ key, event }`, it sends the event to the workflow with that key, once. Its output is
  * what that workflow passes to `reply`, and it fails as `handle.call` does.
  * @throws SetupError `InvalidDefinition` for another kind of actor.
  * @example
