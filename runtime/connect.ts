@@ -19,7 +19,7 @@ import { type Location, noteStarted } from './core/util/hot-reload.js'
 import { SystemClock } from './core/util/system-clock.js'
 import { builtInDefinitions } from './features/built-in.js'
 
-/** Selects the runtime: by a local data directory, or by the servers of a cluster. */
+/** Give either `path` for a local data directory, or `servers` and the other NATS options for a cluster. */
 export type ConnectOptions = ConnectCommon & (ConnectPath | ConnectServers)
 
 interface ConnectPath {

@@ -31,10 +31,13 @@ interface ErrorFields {
 
 /** A request was refused or failed. It was not partly applied. */
 export class PerdureError extends Error {
+  /** Says what went wrong. */
   readonly code: RequestErrorCode
+  /** Whether the same request may succeed later. */
   readonly retryable: boolean
   /** The actor concerned: `order/o-1`. */
   readonly actorId?: string
+  /** Further facts, which depend on the code. */
   readonly details?: Readonly<Record<string, unknown>>
 
   constructor(code: RequestErrorCode, message: string, fields: ErrorFields = {}) {
@@ -586,7 +589,9 @@ export type SetupErrorCode = (typeof setupErrorCodes)[number]
 
 /** A start, a definition or a journal was refused. Thrown before any command is accepted. */
 export class SetupError extends Error {
+  /** Says what went wrong. */
   readonly code: SetupErrorCode
+  /** Further facts, which depend on the code. */
   readonly details: Readonly<Record<string, unknown>>
 
   constructor(

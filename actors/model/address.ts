@@ -15,7 +15,9 @@ export type InstanceId = string
 
 /** Type and key of a root actor, as users give them. */
 export interface ActorId {
+  /** The actor's type, such as `order`. */
   readonly type: string
+  /** The actor's key, such as `o-1`. */
   readonly key: string
 }
 

@@ -77,22 +77,25 @@ export interface Loss {
  */
 export interface JournalEntry {
   readonly address: Address
+  /** Its number in the actor's history. */
   readonly seq: number
+  /** Its position among all entries of the shard. */
   readonly position: number
   /** When the owner applied it, in ms since 1970; never less than in the actor's entry before. */
   readonly at: number
+  /** The command that the actor handled. */
   readonly command: Command
-  /** `held` means that the record stores the command for later. It gets another entry when it is stepped. */
+  /** `held` means that the command is stored for later. It gets another entry when it is handled. */
   readonly outcome: 'applied' | 'unhandled' | 'failed' | 'held'
-  /** The error that failed the step or ended the actor. A replay does not compare its stack. */
+  /** The error that failed the transition or ended the actor. A replay does not compare its stack. */
   readonly error?: TracedErrorValue
-  /** The new state value, if the step changed it. It is used for display. */
+  /** The new state value, if the transition changed it. It is used for display. */
   readonly value?: unknown
   /** Hash of its effects and, on a sample of entries, of the state after it (runtime/core/engine/step/entry.ts). */
   readonly digest?: string
   /** The newest format that the step used (formats.ts). It is omitted for the first format. */
   readonly format?: number
-  /** Changes of its code that a workflow has adopted in this step. */
+  /** Changes of its code that a workflow has adopted in this transition. */
   readonly patches?: readonly string[]
   /** The retries and deadlines that the step read, where they differ from those with which its version first ran. */
   readonly policies?: Policies
@@ -104,7 +107,7 @@ export interface JournalEntry {
   readonly keyHashes?: string
   /** Set if a workflow continued as new on another version in this step. */
   readonly upgrade?: RestartUpgrade
-  /** The events that a workflow had not received when this step ended it. Past 64 KiB only types are kept. */
+  /** The events that a workflow had not received when this transition ended it. Past 64 KiB only types are kept. */
   readonly unreceived?: readonly ActorEvent[]
   /** The edition by which the step ran. It is omitted for edition 1, and if the step did not depend on it. */
   readonly edition?: Edition

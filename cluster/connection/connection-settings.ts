@@ -19,6 +19,7 @@ export const NATS_PING_MS = 5_000
 /** Bytes of a message that are reserved for its subject and headers. */
 export const HEADER_RESERVE_BYTES = 4 * 1024
 
+/** How to connect to a cluster's NATS servers. */
 export interface ClusterOptions {
   /** NATS servers as `nats://host:port` (or `tls://`, `ws://`, `wss://`), in an array or separated by commas. `user:password@` or `token@` may precede the host. */
   readonly servers: string | readonly string[]
@@ -28,8 +29,11 @@ export interface ClusterOptions {
   readonly domain?: string
   /** A name for the subjects on which this process gets replies, so that permissions can keep other clients from reading them. */
   readonly inbox?: string
+  /** The name of a NATS user. */
   readonly user?: string
+  /** That user's password. */
   readonly password?: string
+  /** A token, for servers that authenticate by token. */
   readonly token?: string
   /** Path of a `.creds` file. */
   readonly credentialsFile?: string

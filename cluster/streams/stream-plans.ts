@@ -43,7 +43,9 @@ export interface Durability {
 
 /** Chosen when a cluster is created. */
 export interface StreamShape {
+  /** The number of shards of a new cluster. Only a restore can change it. Default: 16. */
   readonly shards: number
+  /** The number of servers that store each message of a new cluster. Default: 1. */
   readonly replicas: number
   /** Bytes of commands that may wait; above that, senders get an error. */
   readonly commandBytesMax: number

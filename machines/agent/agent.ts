@@ -62,7 +62,7 @@ import { activeWith, NEW_AGENT, type Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings, ScopedSettings } from './types.js'
 
 /**
- * An agent as a persistent actor. Started with a `prompt`, it ends with its answer; started by a message, it is a conversation.
+ * Defines an agent as a persistent actor. Started with a `prompt`, it ends with its answer; started by a message, it is a conversation.
  * Each model call and each tool call is an activity whose result is recorded once. A tool gets the same `toolCallId` at every
  * attempt, and can use it as an idempotency key.
  * @throws SetupError `InvalidDefinition`
@@ -83,7 +83,7 @@ export function defineAgent<
   settings: ScopedSettings<Tools, Output, CallOptions>,
 ): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>>
 /**
- * For settings whose tools are a type parameter.
+ * The type of the tools may also be a type parameter.
  * @example
  * const support = defineAgent({
  *   type: 'support',

@@ -4,6 +4,7 @@ import { type FlexibleSchema, jsonSchema, type Tool, type ToolSet } from 'ai'
 import { OptionNames } from '../../actors/options/option-names.js'
 
 export interface EventTool<Fields = object> {
+  /** Tells the model what the event does. */
   readonly description?: string
   /** The fields of the event besides `type`. Default: none. */
   readonly inputSchema?: FlexibleSchema<Fields>

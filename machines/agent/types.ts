@@ -25,8 +25,9 @@ import type { DefinitionOptions } from '../define/define-actor.js'
 import type { WorkflowLogic } from '../workflow/types.js'
 
 export interface AgentInput<CallOptions = never> {
+  /** The task, as a text or as messages. */
   prompt: string | ModelMessage[]
-  /** For `prepareCall`. */
+  /** The call options that `prepareCall` gets. */
   options?: CallOptions
 }
 
@@ -41,7 +42,7 @@ export type AgentEvent<CallOptions = never> =
       replaces?: string
       /** If calls wait for a person, they are denied and their answer ends. Default: the message waits too. */
       interrupts?: boolean
-      /** Applied first, in the same step. */
+      /** Approvals and tool outputs that are applied before the message, in the same transition. */
       responses?: ToolResponse[]
     }
   | ToolResponse
@@ -63,7 +64,7 @@ export type ToolResponse =
 
 /** What `prepareCall`, `prepareStep`, `summarize` and tools get in addition to the SDK's options. */
 export interface AgentScope extends Pick<ActivityCall, 'actor' | 'services' | 'log'> {
-  /** Of the message that is being answered. It may come from a browser. */
+  /** The metadata of the message that is being answered. It may come from a browser. */
   readonly metadata: unknown
 }
 
@@ -76,9 +77,13 @@ export interface ToolScope extends AgentScope {
 
 /** A tool call that waits for an approval or an output. */
 export interface WaitingCall<Name extends string = string> {
+  /** The id to give in `TOOL_APPROVAL` or `TOOL_OUTPUT`. */
   toolCallId: string
+  /** The tool's name under `tools`. */
   toolName: Name
+  /** The input that the model chose. */
   input: unknown
+  /** What the call waits for. */
   for: 'approval' | 'output'
   /** Why it needs approval, as `toolApproval` says. */
   reason?: string
@@ -88,17 +93,17 @@ export interface WaitingCall<Name extends string = string> {
 
 /** What `messageMetadata` gets for an assistant's message. */
 export interface AnswerMetadata {
-  /** The id of the model that wrote its last step. */
+  /** The id of the model that answered the last model call. */
   model: string
   provider: string
-  /** Of all its steps; without failed attempts, summaries and sub-agents. */
+  /** The tokens of all its model calls, without failed attempts, summaries and sub-agents. */
   usage: LanguageModelUsage
 }
 
 export type AgentContext<Tools extends ToolSet = ToolSet> = {
   /** The newest messages, up to 64 KiB, with references in place of large files. `chatMessages` reads all, with their files. */
   messages: UIMessage<unknown, UIDataTypes, InferUITools<Tools>>[]
-  /** Includes those of sub-agents. While there are any, the agent has the tag `waiting`. */
+  /** The tool calls that wait for an approval or an output, also in sub-agents. While there are any, the agent has the tag `waiting`. */
   waiting: WaitingCall<keyof Tools & string>[]
   /** All tokens that providers have reported, for failed attempts and sub-agents too. */
   usage: LanguageModelUsage
@@ -107,8 +112,11 @@ export type AgentContext<Tools extends ToolSet = ToolSet> = {
 }
 
 export interface AgentOutput<Output, Call = TypedToolCall<ToolSet>> {
+  /** The text of the answer. */
   text: string
+  /** The answer in the form that the setting `output` asks for. */
   output: Output
+  /** The tokens that were used. */
   usage: LanguageModelUsage
   /**
    * `stop` for a complete answer. `length`: the token limit cut it off. `content-filter`: the model refused. `tool-calls`: `stopWhen`
@@ -119,6 +127,7 @@ export interface AgentOutput<Output, Call = TypedToolCall<ToolSet>> {
   toolCalls?: Call[]
 }
 
+/** The type of an agent's logic, which is that of a workflow. */
 export type AgentLogic<Tools extends ToolSet, Output, CallOptions = never> = WorkflowLogic<
   AgentInput<CallOptions> | undefined,
   AgentOutput<Output, TypedToolCall<Tools>>,
@@ -142,6 +151,7 @@ export interface OwnSettings<Tools extends ToolSet>
     | 'snapshotEvery'
     | 'unhandled'
   > {
+  /** The actor type, the first half of every id. */
   type: string
   /** For tools without `execute`: the agent, workflow or machine that is started with the tool's input. */
   actors?: { readonly [Name in keyof Tools]?: AnyDefinition }
@@ -163,7 +173,7 @@ export interface OwnSettings<Tools extends ToolSet>
   stream?: boolean
   /** A conversation ends when no message has come for that long after an answer. Default: never. */
   idleMs?: Duration
-  /** Maximum size of a message, and of one step with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
+  /** Maximum size of a message, and of one model call's response with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
   messageBytesMax?: number
   /** Maximum size of a file, which does not count towards `messageBytesMax`. Default: 20 MiB. */
   fileBytesMax?: number
@@ -176,7 +186,7 @@ type SdkSettings<Tools extends ToolSet, Output extends OutputInterface, CallOpti
   Output
 >
 
-/** The settings of `ToolLoopAgent`, and those that Perdure adds. */
+/** All settings of the AI SDK's `ToolLoopAgent`, such as `model`, `instructions` and `tools`, and those that Perdure adds. */
 export type AgentSettings<
   Tools extends ToolSet,
   Output extends OutputInterface,

@@ -12,6 +12,7 @@ export type Selectors<Logic extends AnyActorLogic> = Record<
 
 /** A definition that may declare search attributes. */
 export interface Searchable<Found> {
+  /** Computes the attributes that `list` and `count` can search. */
   readonly attributes?: (snapshot: never) => Found
 }
 
@@ -27,6 +28,7 @@ export interface ActorDefinition<
     Searchable<Found> {
   /** The machine as given; for a store, equivalent XState logic that runs under `createActor`. */
   readonly machine: Logic
+  /** The selectors, as they were given. */
   readonly selectors: Named
   /** Only a type: what the `input` schema returns. */
   readonly '~parsed'?: { readonly input: ParsedInput }

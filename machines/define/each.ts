@@ -51,7 +51,7 @@ const EACH_OPTIONS = new OptionNames<EachOptions>('each', { concurrency: true })
 type ChildOf<Given> = Given extends AnyDefinition ? Given['machine'] : Given
 
 /**
- * Logic that runs an activity, an ask, plain promise logic, a machine or a workflow for every item of its input, an array.
+ * Creates logic that runs an activity, an ask, plain promise logic, a machine or a workflow for every item of its input, an array.
  * Its output has one settled result for each item, in their order. For a machine or a workflow, each item is the input of a child.
  * @throws SetupError `InvalidDefinition` for other logic or a bad concurrency.
  * @example

@@ -23,6 +23,7 @@ import { tagged } from './source-tag.js'
 
 /** The arguments of an activity's function. */
 export interface ActivityArguments<Input, Live extends EventObject = EventObject> {
+  /** The input that the actor gave to this call. */
   input: Input
   /** The actor that invoked it. */
   actor: ActorIdentity
@@ -34,7 +35,7 @@ export interface ActivityArguments<Input, Live extends EventObject = EventObject
   services: Services
   /** Aborted when the invocation is stopped, its deadline passes, or the runtime stops. */
   signal: AbortSignal
-  /** Starts at 1. An attempt that is repeated after a crash has the next number. */
+  /** The number of this attempt, from 1. An attempt that is repeated after a crash has the next number. */
   attempt: number
   /** Unique to the invocation, and stable across its attempts. */
   idempotencyKey: string
@@ -105,7 +106,7 @@ export function callOutsideRuntime(
 }
 
 /**
- * Promise logic for work that may fail, hang or be interrupted by a crash.
+ * Defines an activity: promise logic for work that may fail, hang or be interrupted by a crash.
  * @throws SetupError `InvalidDefinition` for invalid options.
  * @example
  * const charge = activity(

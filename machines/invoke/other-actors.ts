@@ -28,9 +28,11 @@ import { tagged } from './source-tag.js'
 
 /** The input of an ask. */
 export interface Question<Event> {
+  /** The key of the actor to ask. */
   key: string
+  /** The event to send to it. */
   event: Event
-  /** For a selector that takes an argument. */
+  /** The argument of the selector, if it takes one. */
   argument?: unknown
 }
 
@@ -49,7 +51,7 @@ export interface AskOptions {
 const ASK_OPTIONS = new OptionNames<AskOptions>('asks', { timeoutMs: true })
 
 /**
- * Logic that asks another actor. Invoked with `{ key, event }`, it sends the event to the actor with that key. Its output is
+ * Creates logic that asks another actor. Invoked with `{ key, event }`, it sends the event to the actor with that key. Its output is
  * what the selector returns for the state after the event.
  * @throws SetupError `InvalidDefinition` when the definition has no such selector.
  * @example
@@ -91,6 +93,7 @@ export function asks(
 
 /** The input for starting an actor. */
 export type Start<Input> = {
+  /** The key of the actor to start. */
   key: string
   /**
    * What happens to the actor when its result is no longer needed. `wait`, the default, cancels it, and a workflow
@@ -123,7 +126,7 @@ const START_OPTIONS = new OptionNames<StartOptions>(
 )
 
 /**
- * Promise logic that starts an actor and waits for its end, or with `{ wait: false }` for its start. If the actor already exists, it fails with `AlreadyExists`.
+ * Creates logic that starts an actor and waits for its end, or with `{ wait: false }` for its start. If the actor already exists, it fails with `AlreadyExists`.
  * @example
  * const actors = { bill: starts(invoice), billInBackground: starts(invoice, { wait: false }) }
  */

@@ -17,14 +17,14 @@ import type { Logger } from '../../actors/model/logger.js'
 import type { Duration } from '../../actors/options/duration.js'
 import type { AnyDefinition, LogicOf } from '../common/definition-types.js'
 
-/** The request of a step to the code that runs the body. */
+/** What a `Step` yields to the runtime. Your code never reads it. */
 export interface StepRequest {
   readonly kind: string
 }
 
 /**
- * Work whose result is recorded. `yield*` starts it, returns its result and throws its error. An activity or an inline step may run
- * again after a failure or a crash, so pass on its idempotency key. A generator function of steps makes a step too.
+ * The type of a step, and of all else that a workflow can wait for. `yield*` starts it, returns its result and throws its error. An activity or an inline step may run
+ * again after a failure or a crash, so pass on its idempotency key. A call of a generator function has this type too.
  */
 export type Step<Result> = Generator<StepRequest, Result, unknown>
 
@@ -54,6 +54,7 @@ type StepOf<Logic> = Logic extends { readonly calledLogic: infer Called extends 
     ? (input?: InputFrom<Logic>) => Step<OutputFrom<Logic>>
     : (input: InputFrom<Logic>) => Step<OutputFrom<Logic>>
 
+/** The options of `receive`. */
 export interface ReceiveOptions<Event> {
   /** Takes only an event for which this is true; others stay in the mailbox. It may read variables, and must change nothing. */
   readonly where?: (event: Event) => boolean | undefined
@@ -68,24 +69,25 @@ export interface NoEvent extends EventObject {
   type: never
 }
 
+/** The options of `all` and `allSettled`. */
 export interface JoinOptions {
   /** Maximum number of steps that run at once; unlimited by default. */
   concurrency?: number
 }
 
 export interface WorkflowTools<Input, Event extends EventObject, Context, Emitted extends EventObject> {
-  /** The results of all steps, in their order. The first failure is thrown, and the other steps are stopped. */
+  /** Runs an array of steps or waits together, and returns their results in order. The first failure is thrown, and the other steps are stopped. */
   all<const Steps extends readonly Awaitable<unknown>[]>(
     steps: Steps,
     options?: JoinOptions,
   ): Step<{ -readonly [Index in keyof Steps]: ResultOf<Steps[Index]> }>
-  /** The results and errors of all steps, after all have ended. */
+  /** Runs an array of steps or waits together, and returns their results and errors after all have ended. */
   allSettled<const Steps extends readonly Awaitable<unknown>[]>(
     steps: Steps,
     options?: JoinOptions,
   ): Step<{ -readonly [Index in keyof Steps]: PromiseSettledResult<ResultOf<Steps[Index]>> }>
   /**
-   * The first step to end, by its name. The others are stopped: their signals are aborted and their results ignored.
+   * Takes an object of steps or waits, and returns the name and result of the first to end. The others are stopped: their signals are aborted and their results ignored.
    * Effects that they already had outside remain, unless they are undone by a `saga`. For a task of `begin`, only the wait is stopped,
    * and the task goes on.
    */
@@ -94,12 +96,12 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   ): Step<{ [Name in keyof Steps]: { first: Name; value: ResultOf<Steps[Name]> } }[keyof Steps]>
   /** Waits for a duration or until a date, for years if necessary. */
   sleep(until: Duration | Date): Step<void>
-  /** The next event of that type, or of one of several types. Events that arrived earlier were kept. */
+  /** Waits for the next event of that type, or of one of several types. Events that arrived earlier were kept. */
   receive<Type extends Event['type']>(
     type: Type | readonly Type[],
     options?: ReceiveOptions<Extract<Event, { type: Type }>> & { timeoutMs?: never; until?: never },
   ): Step<Extract<Event, { type: Type }>>
-  /** Undefined when no event arrives in time. */
+  /** With `timeoutMs` or `until`, it returns undefined when no event arrives in time. */
   receive<Type extends Event['type']>(
     type: Type | readonly Type[],
     options: ReceiveOptions<Extract<Event, { type: Type }>>,
@@ -109,7 +111,7 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
    * kept. It first waits for shields and for attempts with `onStop: 'wait'`, and stops the tasks of `begin`.
    */
   continueAsNew(input: Input): Step<never>
-  /** The state that clients see as `getSnapshot().context`. Change it in place: it is committed with the next step. */
+  /** The state that clients see as `getSnapshot().context`. Change it in place: it is committed when the code reaches its next step or wait. */
   readonly context: Context
   /** The key of the workflow's id. */
   readonly key: string
@@ -138,7 +140,9 @@ export type ReplyFrom<Logic, Type> = Logic extends {
 
 /** The input of a call to another workflow. */
 export interface Call<Event, Input = unknown> {
+  /** The key of the workflow to call. */
   key: string
+  /** The event to send to it. */
   event: Event
   /** The input with which the workflow is started if it does not exist. */
   start?: Input
@@ -167,7 +171,7 @@ interface ShadowableTools<Event extends EventObject, Replies> {
   reject(event: Event, error: unknown): void
   /** Why the workflow was cancelled, for its `finally` blocks. Undefined unless it was. */
   cancelReason(): string | undefined
-  /** Logs with the workflow's id, once the step is committed. A replay logs nothing. */
+  /** Logs with the workflow's id, once the transition is committed. A replay logs nothing. */
   readonly log: Logger
 }
 
@@ -182,8 +186,8 @@ interface ForHelpers<Event extends EventObject> {
 type AnyInput = NonNullable<unknown> | null | undefined | void
 
 /**
- * The functions for the body: one for each of its actors, and those that combine steps. A helper names only the actors that it uses:
- * `Steps<{ charge: typeof charge }>` accepts the steps of every workflow that has `charge`.
+ * The first argument of `run`. It has a function for each name under `actors`, and these tools. A helper names only the actors that it uses:
+ * `Steps<{ charge: typeof charge }>` accepts the tools of every workflow that has `charge`.
  */
 export type WorkflowSteps<
   Actors extends WorkflowActors = Record<never, never>,
@@ -196,7 +200,7 @@ export type WorkflowSteps<
   WorkflowTools<Input, Event, Context, Emitted | NoEvent> &
   Omit<ShadowableTools<Event | NoEvent, Replies>, keyof Actors>
 
-/** The type of a workflow's logic for XState: a machine whose states are the steps that it can wait for. */
+/** The type of a workflow's logic for XState: a machine whose states are its steps and waits. */
 export type WorkflowLogic<
   Input,
   Output,

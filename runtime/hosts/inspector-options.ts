@@ -36,11 +36,15 @@ export interface InspectOptions {
   readonly sanitizeEvent?: (event: ActorEvent, address: Address) => ActorEvent
 }
 
+/** Selects actors for the inspector. */
 export interface InspectQuery {
+  /** The type of the actors. */
   readonly type: string
   /** A state's path `a.b`; also matches states below it. An actor that has matched once remains visible. */
   readonly state?: string
+  /** A tag that the state must have. */
   readonly tag?: string
+  /** The status that the actor must have. */
   readonly status?: ActorStatus
 }
 

@@ -49,7 +49,7 @@ export interface WebClient<Actors extends WebDefinitions> {
   reconnect(): void
 }
 
-/** A snapshot without `can`, which needs the actor's code. */
+/** A `DurableSnapshot` without `can` and `getMeta`, which need the actor's code. */
 export type WebSnapshot<L extends AnyActorLogic | AnyDefinition> = Omit<DurableSnapshot<L>, 'can' | 'getMeta'>
 
 type WebUntil<L extends AnyActorLogic> = Extract<Until<L>, string> | ((snapshot: WebSnapshot<L>) => boolean)
@@ -79,6 +79,7 @@ export interface Live<Data> {
 export interface WebHandle<L extends AnyActorLogic, S>
   extends Pick<ActorHandle<L, S>, 'id' | 'call' | 'select' | 'events'> {
   /**
+   * Starts the actor, unless it exists.
    * @example
    * const { created } = await handle.start({ amount: 900 })
    */
@@ -87,6 +88,7 @@ export interface WebHandle<L extends AnyActorLogic, S>
     options?: Wait & { id?: string; until?: WebUntil<L> },
   ): Promise<WebApplied<L> & { created: boolean }>
   /**
+   * Sends an event, and resolves when it is durable and applied.
    * `start: undefined` starts nothing: call `start` for an actor without an input.
    * @example
    * await handle.send({ type: 'APPROVE', by: 'ann' }, { id: 'click-7' })
@@ -96,6 +98,7 @@ export interface WebHandle<L extends AnyActorLogic, S>
     options?: Wait & { id?: string; start?: InputFrom<L>; delayMs?: Duration },
   ): Promise<Receipt & { readonly handled: boolean }>
   /**
+   * Sends an event, and resolves with the state after it.
    * @example
    * const { snapshot } = await handle.ask({ type: 'APPROVE', by: 'ann' }, { until: 'paid' })
    */
@@ -104,22 +107,26 @@ export interface WebHandle<L extends AnyActorLogic, S>
     options?: Wait & { id?: string; start?: InputFrom<L>; until?: WebUntil<L> },
   ): Promise<WebApplied<L>>
   /**
+   * Reads the current state, or the one after entry `atSeq`.
    * @example
    * const snapshot = await handle.getSnapshot()
    */
   getSnapshot(options?: { atSeq?: number }): Promise<WebSnapshot<L> | undefined>
   /**
+   * Waits for the first state that matches.
    * @example
    * const { context } = await handle.waitFor('paid', { timeoutMs: '5s' })
    */
   waitFor(until: WebUntil<L>, options?: Wait): Promise<WebSnapshot<L>>
   /**
+   * Waits until the actor is done, and returns its output.
    * There is no timeout unless one is given.
    * @example
    * const result = await handle.output({ timeoutMs: '30s' })
    */
   output(options?: Wait): Promise<OutputFrom<L>>
   /**
+   * Yields each state after entry `afterSeq`, until the signal aborts.
    * @example
    * for await (const { value } of handle.changes({ signal })) console.log(value)
    */

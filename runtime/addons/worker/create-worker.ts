@@ -37,9 +37,11 @@ import { SystemClock } from '../../core/util/system-clock.js'
 import { QueueWorker, type WorkerApi } from './queue-worker.js'
 import type { WorkerUrl } from './url-api.js'
 
+/** Give one of `path` for a local data directory, `servers` for a cluster, or `url` for the HTTP API. */
 export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & WorkerSettings
 
 interface WorkerSettings extends ActivityHooks {
+  /** The queue from which it takes attempts. */
   readonly queue: string
   /** Shown with the attempts that it runs. Default: the host's name and the process id. */
   readonly workerName?: string
@@ -53,8 +55,9 @@ interface WorkerSettings extends ActivityHooks {
   readonly leaseMs?: Duration
   /** How long `stop` lets attempts run before it aborts their signals. Default: 5 s. */
   readonly graceMs?: Duration
+  /** Overrides for the default limits. */
   readonly limits?: LimitOptions
-  /** Default: JSON lines on stderr. */
+  /** A pino-compatible logger. Default: JSON lines on stderr. */
   readonly logger?: HostLogger
   /** Run attempts in OpenTelemetry spans that continue their actors' traces, with their baggage. As for `createRuntime`. */
   readonly tracing?: boolean | Tracer
@@ -83,10 +86,11 @@ const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
   { ignored: { onActorError: 'give it to createRuntime, which reports the failures of workers too' } },
 )
 
+/** A running worker. The end of an `await using` block stops it. */
 export interface Worker extends AsyncDisposable {
   /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
   stop(): Promise<void>
-  /** The same, with another `graceMs` than the worker's. */
+  /** `options.graceMs` replaces the worker's own `graceMs`. */
   stop(options: StopOptions): Promise<void>
 }
 

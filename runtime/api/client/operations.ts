@@ -32,6 +32,7 @@ export interface PauseOptions {
 
 /** A command that could not be applied. */
 export interface DeadLetter {
+  /** Identifies it for `get`, `retry` and `drop`. */
   readonly id: string
   /** The actor that it was for: `order/o-1`. */
   readonly address: string
@@ -39,7 +40,9 @@ export interface DeadLetter {
   readonly at: number
   /** The type of the event; `$start`, `$result` or `$timer` for other commands. */
   readonly event: string
+  /** The command as it was stored. */
   readonly command: unknown
+  /** Why it could not be applied. */
   readonly error: ErrorValue
 }
 
@@ -47,7 +50,7 @@ export interface DeadLetter {
 export interface DeadLetters {
   /** All dead letters, oldest first; in a cluster, shard by shard. Those that are made during the iteration may be included. */
   list(): AsyncIterable<DeadLetter>
-  /** Undefined if there is none with that id. */
+  /** Returns the dead letter with that id, or undefined if there is none. */
   get(id: string): Promise<DeadLetter | undefined>
   /**
    * Applies the command again and removes the dead letter, in one commit.

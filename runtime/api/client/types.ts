@@ -11,6 +11,7 @@ import type { ConsumerGroup, ConsumerGroupOptions } from '../../features/consume
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../../features/schedules/client.js'
 import type { AttemptHandle, Backup, DeadLetters, PauseOptions } from './operations.js'
 
+/** What `connect` returns. Every runtime is also a client. It works with `await using`. */
 export interface Client extends AsyncDisposable {
   /**
    * A handle on the actor with that key, whether or not it exists.
@@ -100,6 +101,7 @@ export interface Client extends AsyncDisposable {
   close(): Promise<void>
 }
 
+/** What `createRuntime` returns: a client that also runs the actors. */
 export interface Runtime extends Client {
   /** Address of the inspector, if there is one. */
   readonly inspectUrl?: string | undefined
@@ -110,7 +112,7 @@ export interface Runtime extends Client {
   metrics(): Promise<string>
   /** Lets activities with `once` finish for 5 s and aborts the others, finishes accepted commands, and closes the journal. */
   stop(): Promise<void>
-  /** Lets all running activities finish for `graceMs` first. No further attempts begin meanwhile. */
+  /** With `graceMs`, it first lets all running activities finish for that long. No further attempts begin meanwhile. */
   stop(options: StopOptions): Promise<void>
 }
 

@@ -20,6 +20,7 @@ import { BUILT_IN_TYPES } from '../../features/requests.js'
 export interface Permission {
   /** A verb of the HTTP API, such as `get`, `send` or `terminate`; or `blob`, `metrics`, `openapi` or `caller`. */
   readonly verb: string
+  /** The role that the verb needs. */
   readonly role: Role
   /** The type of the actors. Absent: the request is about all types, or about no actor. */
   readonly type?: string

@@ -234,7 +234,7 @@ function histogramsIn(registry: Registry) {
     ...labelNames: Label[]
   ) => new Histogram({ name, help, buckets, labelNames, registers: [registry] })
   return {
-    step: histogram('perdure_step_seconds', 'Time to step the commands of one commit', SECONDS),
+    step: histogram('perdure_step_seconds', 'Time to compute the transitions of one commit', SECONDS),
     commit: histogram('perdure_commit_seconds', 'Time until a commit was durable', SECONDS),
     commitCommands: histogram(
       'perdure_commit_commands',

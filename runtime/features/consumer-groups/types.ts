@@ -20,6 +20,7 @@ export interface ConsumerGroup<Event> {
    */
   consume(handler: (delivery: EventDelivery<Event>) => unknown, options?: ConsumerOptions): Consumer
   /**
+   * Counts the events that the group has handled, and those that are pending.
    * @throws PerdureError `NotFound` once the group is removed
    * @example
    * console.log(await group.status())
@@ -44,12 +45,15 @@ export interface ConsumerOptions {
   readonly leaseMs?: Duration
 }
 
+/** What a consumer's handler gets. */
 export interface EventDelivery<Event> {
+  /** The event that was published. */
   readonly event: Event
   /** Key of the actor that published it. */
   readonly key: string
-  /** Number of the entry that published it, and its time in ms since 1970. */
+  /** The number of the history entry that published it. */
   readonly seq: number
+  /** The time of that entry, in ms since 1970. */
   readonly at: number
   /** Starts at 1. An attempt whose consumer crashed is counted too. */
   readonly attempt: number
@@ -59,6 +63,7 @@ export interface EventDelivery<Event> {
   readonly signal: AbortSignal
 }
 
+/** A running consumer. The end of an `await using` block stops it. */
 export interface Consumer extends AsyncDisposable {
   /** Waits for running handlers, at most `limits.stopMsMax`, and returns all other events to the group. */
   stop(): Promise<void>
@@ -67,7 +72,9 @@ export interface Consumer extends AsyncDisposable {
 }
 
 export interface ConsumerGroupStatus {
+  /** Events that consumers have handled. */
   readonly handled: number
+  /** Events that became dead letters. */
   readonly deadLettered: number
   /** Events that were read and are not acknowledged. Those that no consumer has read yet are not counted. */
   readonly pending: number

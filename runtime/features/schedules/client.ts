@@ -337,6 +337,7 @@ export interface ScheduleOptions<L extends AnyActorLogic> {
   readonly cron: string
   /** An IANA name such as `Europe/Berlin`. Default: UTC. */
   readonly timeZone?: string
+  /** The definition of the actors to start. */
   readonly start: ActorDefinition<L, unknown>
   /** The input of each actor. The schedule adds `at`, the time of the tick in milliseconds since 1970. */
   readonly input: Omit<InputFrom<L>, 'at'>
@@ -350,13 +351,17 @@ export interface ListedSchedule extends Required<Omit<ScheduleOptions<AnyActorLo
   readonly id: string
   /** The type of the actors that it starts. */
   readonly type: string
+  /** The time of the next tick. */
   readonly next: Date | undefined
   /** The reason, while it is paused. */
   readonly paused: string | undefined
-  /** Numbers of ticks, and the error of the last one that failed. */
+  /** The number of ticks that started an actor. */
   readonly started: number
+  /** The number of ticks that were skipped. */
   readonly skipped: number
+  /** The number of ticks that failed. */
   readonly failed: number
+  /** The error of the last tick that failed. */
   readonly failure: string | undefined
 }
 

@@ -61,6 +61,7 @@ export interface TestCall<Input = unknown> {
 }
 
 export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
+  /** The actor definitions to run. */
   readonly actors: readonly AnyDefinition[]
   /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
@@ -68,17 +69,18 @@ export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
   readonly skipTime?: boolean
   /** Real time for which the clock stands still for each running attempt. After that, the attempt can time out. Default: 3 s. */
   readonly activityWaitMs?: Duration
+  /** Overrides for the default limits. */
   readonly limits?: LimitOptions
   /**
    * Replacement functions by the name of an activity or a step. Retries and deadlines still apply. An unknown name is
    * refused. If it may be that of a step, `stop` warns of it instead.
    */
   readonly activities?: ActivityReplacements
-  /** As for `createRuntime`, but a test may leave out those that it does not use. */
+  /** What activities get as `services`. A test may leave out those that it does not use. */
   readonly services?: Partial<Services>
-  /** As for `createRuntime`. */
+  /** Limits of queues, as for `createRuntime`. */
   readonly queues?: QueueSettings
-  /** As for `createRuntime`. */
+  /** A pino-compatible logger, as for `createRuntime`. */
   readonly logger?: HostLogger
 }
 
@@ -112,6 +114,7 @@ const ACTIVITY_WAIT_MS = 3_000
 const ACTIVITY_WAITS_MAX = 10
 
 /**
+ * Starts a runtime for tests, whose time is virtual.
  * @example
  * await using runtime = await createTestRuntime({ actors: [order] })
  * await runtime.actor(order, 'o-1').start({ amount: 900 })

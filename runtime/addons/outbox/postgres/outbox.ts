@@ -64,11 +64,13 @@ export interface PostgresOutbox extends Outbox {
 /** Like the methods of an actor's handle, but each resolves once its row is written, with the id of its command. */
 export interface OutboxHandle<L extends AnyActorLogic> {
   /**
+   * Writes a row that starts the actor.
    * @example
    * await outbox.in(transaction).actor(order, 'o-1').start({ amount: 900 })
    */
   start(input: InputFrom<L>, options?: { id?: string }): Promise<{ id: string }>
   /**
+   * Writes a row that sends an event.
    * A delay counts from the delivery.
    * @example
    * await outbox.in(transaction).actor(order, 'o-1').send({ type: 'APPROVE', by: 'ann' })
@@ -78,6 +80,7 @@ export interface OutboxHandle<L extends AnyActorLogic> {
     options?: { id?: string; start?: InputFrom<L>; delayMs?: Duration },
   ): Promise<{ id: string }>
   /**
+   * Writes a row that cancels the actor.
    * @example
    * await outbox.in(transaction).actor(order, 'o-1').cancel('the customer withdrew')
    */

@@ -18,7 +18,7 @@ export function retryCommand(): Command {
   const command = new Command('retry')
     .summary('continue a retrying, suspended or failed actor')
     .description(
-      'Retry an actor and its children now. Failed activities begin their next attempt, a suspended actor tries its step again, ' +
+      'Retry an actor and its children now. Failed activities begin their next attempt, a suspended actor handles its command again, ' +
         'and a failed actor resumes where it failed, under the same idempotency keys. Exits with 1 if there is nothing to retry.',
     )
     .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)

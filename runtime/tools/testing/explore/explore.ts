@@ -32,7 +32,7 @@ const BE_DETERMINISTIC =
 
 /**
  * Runs a scenario, and then again with one disturbance at each point: a crash at each commit, each attempt run twice, each activity
- * failing for good, a cancellation at each step. Resolves with the disturbances that it has tried.
+ * failing for good, a cancellation at each transition. Resolves with the disturbances that it has tried.
  * @param setup called for each run, so that every run has an outside world of its own.
  * @throws ExploreError for the first run that fails, and for a scenario that is not deterministic, never ends or does nothing.
  * @example

@@ -14,7 +14,7 @@ export interface Exploration extends Omit<TestRuntimeOptions, 'skipTime'> {
 }
 
 export interface ExploredRun {
-  /** Undefined in an undisturbed run. */
+  /** What went wrong in this run, or undefined if it was not disturbed. */
   readonly disturbance: Disturbance | undefined
   /** The `PerdureError` that has ended the scenario early, because the disturbance made an activity fail or canceled an actor. */
   readonly error: Error | undefined
@@ -27,7 +27,7 @@ export interface Disturbance {
   readonly label: string
   /** Such as "trip/t-1 was canceled during `book`". */
   readonly description: string
-  /** The address of the actor that is canceled, or else of the one that takes the step. */
+  /** The address of the actor that is canceled, or else of the one that handles the command. */
   readonly actor: string
   /** The activity whose attempt is disturbed, if any. */
   readonly activity?: string
