@@ -30,11 +30,11 @@ export default defineConfig({
   },
 })
 
-/** Labels a code block with its file name, if it has one, instead of its language. */
+/** Labels a code block with its file name, or as an example, instead of its language. */
 function showFileNames({ renderer: { rules } }) {
   const { fence } = rules
   rules.fence = (tokens, index, ...rest) => {
-    const name = / ([\w./-]+\.\w+)$/.exec(tokens[index].info)?.[1]
+    const name = / ([\w./-]+\.\w+|example)$/.exec(tokens[index].info)?.[1]
     return fence(tokens, index, ...rest).replace(/(?<=<span class="lang">)\w*/, language => name ?? language)
   }
 }

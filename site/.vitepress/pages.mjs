@@ -37,7 +37,7 @@ export function sidebar() {
     collapsed: false,
     items: [...section.matchAll(/^\| \[(.+?)\]\((.+?)\.md\)/gm)].map(([, text, page]) => ({
       text,
-      link: `/${page}`,
+      link: `/${placeOf(posix.join('docs', `${page}.md`)).replace(/\.md$/, '')}`,
     })),
   }))
 }
