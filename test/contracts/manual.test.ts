@@ -214,7 +214,7 @@ function modulesOf(page: Page): Module[] {
   const origins = new Map(namesOf(SCOPE).declared.map(name => [name, scope]))
   return blocksOf(page)
     .filter(({ language }) => language === 'ts' || language === 'typescript')
-    .filter(({ title }) => title !== 'example') // copied from a doc comment
+    .filter(({ title }) => title !== 'example' && title !== 'signature') // generated from the declarations
     .map(({ title, code, line }) => {
       const isFile = title.endsWith('.ts')
       const file = isFile ? title : `line-${line}.ts`

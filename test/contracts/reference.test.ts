@@ -1,7 +1,7 @@
 /** The generated parts of the reference say what the source says. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readPage } from '../support/manual.js'
+import { blocksOf, readPage } from '../support/manual.js'
 import { generatedPages } from '../support/reference/pages.js'
 
 test('the reference is current', () => {
@@ -16,4 +16,29 @@ test('the reference is current', () => {
 
 test('the API shows no name that the bundler has numbered', () => {
   assert.deepEqual(readPage('docs/reference/api.md').text.match(/\w+\$\d+/g), null)
+})
+
+test('the API shows no computed type', () => {
+  const page = readPage('docs/reference/api.md')
+  const signatures = blocksOf(page).flatMap(({ title, code }) => (title === 'signature' ? code : []))
+  const cells = page.text.match(/(?<=^\| `\w+\??` \| ).+?(?= \| )/gm) ?? []
+  assert.ok(signatures.length > 50 && cells.length > 50, 'the types are found')
+  const computed = [...signatures, ...cells].filter(type =>
+    /\b(keyof|typeof|infer|extends)\b|From</.test(type),
+  )
+  assert.deepEqual(
+    computed,
+    [],
+    `give these a plain form in test/support/reference/plain-types.ts:\n${computed.join('\n')}`,
+  )
+})
+
+test('the API lists inherited options with their defaults, and leaves out omitted ones', () => {
+  const sections = readPage('docs/reference/api.md').text.split(/^### /m)
+  const section = (name: string) => sections.find(text => text.startsWith(`\`${name}\``)) ?? assert.fail(name)
+  assert.match(section('defineMachine'), /^\| `executor\?` .*Default/m)
+  assert.match(section('RuntimeOptions'), /^\| `authorize\?` /m)
+  assert.match(section('StepOptions'), /^\| `attemptMs\?` .*Default/m)
+  assert.doesNotMatch(section('StepOptions'), /^\| `queue\?` /m)
+  assert.doesNotMatch(section('Exploration'), /^\| `skipTime\?` /m)
 })

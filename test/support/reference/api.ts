@@ -1,31 +1,17 @@
-/** The package's exports with their comments, from the type declarations that the build bundles. */
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { root } from '../manual.js'
-import { child, children, nameOf, parseSource, type Source, type SyntaxNode, walk } from '../syntax.js'
-import { code, commentText, exampleIn, item, paragraphs, sentence } from './markdown.js'
+/** The sections of the API reference: each export with its signature, its comment, its example and its members. */
+import { child, children } from '../syntax.js'
+import { type Declaration, Declarations, type Member, typeOf } from './declarations.js'
+import { code, commentParagraphs, exampleIn, paragraphs, table } from './markdown.js'
+import { plainType } from './plain-types.js'
 
-const BUNDLE = join(root, 'dist/bundle')
-const ENTRY_POINTS = [
-  'index.d.ts',
-  'client.d.ts',
-  'react.d.ts',
-  'testing.d.ts',
-  'agents.d.ts',
-  'postgres.d.ts',
-  'nats.d.ts',
-]
-const MEMBER = /^(TSPropertySignature|TSMethodSignature|PropertyDefinition)$/
 const HANDLE = /^(\w+Handle|Schedule|ConsumerGroup)$/
-/** The fields that lead from a declaration to its members and to the types that it includes. */
-const PARTS = ['body', 'extends', 'typeAnnotation', 'types', 'members']
-
-interface Declaration {
-  readonly source: Source
-  readonly node: SyntaxNode
-  readonly comment: string
-  readonly example: string | undefined
-}
+/** A type that includes one of these links to it, instead of repeating its members. */
+const LINKED = ['DefinitionOptions', 'Runtime', 'Client', 'ActorHandle']
+/** The comments of these types say more than their declarations. */
+const OPAQUE = /^(\w+Logic|LimitOptions|Duration|OutboxTransaction|Step|StepRequest|NoEvent|Task)$/
+/** Only a replay reads these. */
+const INTERNAL = /^JournalEntry\.(policies|generation|capacity|keyHashes|upgrade|edition)$/
+const LINE_CHARS_MAX = 90
 
 export interface Example {
   /** `sleep` or `ActorHandle.send` */
@@ -34,143 +20,165 @@ export interface Example {
 }
 
 export class ApiReference {
-  /** A function has one declaration for each overload. */
-  readonly #declarations = new Map<string, Declaration[]>()
-  /** The exported names, each with the name of its declaration. */
-  readonly #exports = new Map<string, string>()
+  readonly #all = new Declarations()
   readonly #shown = new Set<string>()
 
-  constructor() {
-    for (const file of readdirSync(BUNDLE).filter(name => name.endsWith('.d.ts'))) {
-      const source = parseSource(file, readFileSync(join(BUNDLE, file), 'utf8'))
-      for (const statement of children(source.program, 'body')) this.#read(source, statement)
-    }
-  }
-
   sections(names: readonly string[]): string {
-    return paragraphs(...names.map(name => this.#section(name)))
+    for (const name of names) this.#shown.add(name)
+    return paragraphs(...names.flatMap(name => [`### ${code(name)}`, this.#section(name)]))
   }
 
   /** The exports that no earlier call has shown, so that a new one is never missing. */
   remaining(): string {
-    return this.sections([...this.#exports.keys()].filter(name => !this.#shown.has(name)).sort())
+    return this.sections([...this.#all.exports.keys()].filter(name => !this.#shown.has(name)).sort())
   }
 
   /** All examples of exports. A signature of a function or of a handle's method is listed even if it has none. */
   examples(): Example[] {
-    const exported = new Set(this.#exports.values())
-    return [...this.#declarations].flatMap(([name, declarations]) =>
-      declarations.flatMap(({ source, node, example }): Example[] => {
-        if (HANDLE.test(name))
-          return partsOf(node)
-            .filter(part => part.type === 'TSMethodSignature')
-            .map(method => ({
-              name: `${name}.${nameOf(child(method, 'key'))}`,
-              code: exampleIn(rawCommentBefore(source, method)),
-            }))
-        const isFunction = node.type === 'TSDeclareFunction' || node.type === 'VariableDeclarator'
-        return exported.has(name) && (isFunction || example !== undefined) ? [{ name, code: example }] : []
-      }),
-    )
-  }
-
-  #read(source: Source, statement: SyntaxNode): void {
-    const isExported = statement.type === 'ExportNamedDeclaration' && ENTRY_POINTS.includes(source.path)
-    if (isExported)
-      for (const one of children(statement, 'specifiers'))
-        this.#exports.set(nameOf(child(one, 'exported'))!, nameOf(child(one, 'local'))!)
-    const declared = child(statement, 'declaration') ?? statement
-    const node = children(declared, 'declarations')[0] ?? declared
-    const name = nameOf(child(node, 'id'))
-    if (name === undefined) return
-    if (isExported) this.#exports.set(name, name)
-    const comment = rawCommentBefore(source, statement)
-    const declaration = { source, node, comment: commentText(comment), example: exampleIn(comment) }
-    this.#declarations.set(name, [...(this.#declarations.get(name) ?? []), declaration])
+    return [...new Set([...this.#all.exports.values()].flat())].flatMap(({ name, source, node, comment }) => {
+      const isFunction = node.type === 'TSDeclareFunction' || node.type === 'VariableDeclarator'
+      const ofMethods = this.#all
+        .membersOf(source, node)
+        .filter(isMethod)
+        .map(method => ({ name: `${name}.${method.name}`, code: exampleIn(method.comment) }))
+        .filter(example => HANDLE.test(name) || example.code !== undefined)
+      return isFunction || exampleIn(comment) ? [{ name, code: exampleIn(comment) }, ...ofMethods] : ofMethods
+    })
   }
 
   #section(name: string): string {
-    this.#shown.add(name)
-    const heading = `### ${code(name)}`
-    const original = this.#exports.get(name) ?? name
-    if (original !== name) return paragraphs(heading, `Another name for ${code(original)}.`)
-    const declarations = this.#declarations.get(name)
+    const declarations = this.#all.exports.get(name)
     if (declarations === undefined)
-      throw new Error(
-        `the package's types do not declare '${name}': if it was renamed, rename it in the marker in docs/reference/api.md`,
+      throw new Error(`the package does not export '${name}': correct the marker in docs/reference/api.md`)
+    const { name: original, source, node } = declarations[0]!
+    if (original.split('$')[0] !== name) return `Another name for ${link(original)}.`
+    if (node.type === 'TSDeclareFunction') return this.#function(name, declarations)
+    const about = aboutOf(declarations)
+    if (OPAQUE.test(name)) return about
+    const alias = child(node, 'typeAnnotation')
+    const members = this.#all.membersOf(source, node)
+    if (alias === undefined || (alias.type !== 'TSUnionType' && members.length > 0))
+      return paragraphs(about, this.#members(name, members))
+    const alternatives = children(alias, 'types').map(one => plainType(this.#all, source, one))
+    const type = plainType(this.#all, source, alias)
+    const isList = type.length > LINE_CHARS_MAX && alternatives.length > 0
+    return paragraphs(
+      about,
+      block('signature', `type ${name} =${isList ? ['', ...alternatives].join('\n  | ') : ` ${type}`}`),
+      this.#table(
+        'Property',
+        members.filter(({ comment, from }) => comment && !from),
+      ),
+    )
+  }
+
+  #function(name: string, overloads: readonly Declaration[]): string {
+    const signatures = [...new Set(overloads.map(one => this.#signature(name, one)))].join('\n')
+    // Options whose type has no name of its own are listed with their function.
+    const options = overloads.flatMap(({ source, node }) =>
+      children(node, 'params').flatMap(parameter => {
+        const members = this.#all.membersOf(source, parameter)
+        if (plainType(this.#all, source, parameter).endsWith(': Options')) return members
+        return members.filter(member => member.comment && !('from' in member))
+      }),
+    )
+    return paragraphs(
+      block('signature', signatures),
+      aboutOf(overloads),
+      this.#table('Option', options),
+      includedIn(options),
+      this.#linksIn(signatures),
+    )
+  }
+
+  #signature(name: string, { source, node }: Declaration, arrow = ':'): string {
+    const parameters = children(node, 'params').map(one => plainType(this.#all, source, one))
+    const end = `)${arrow} ${plainType(this.#all, source, typeOf(node)!)}`
+    const line = `${name}(${parameters.join(', ')}${end}`
+    if (line.length <= LINE_CHARS_MAX || name === '') return line
+    return `${name}(\n${parameters.map(one => `  ${one},\n`).join('')}${end}`
+  }
+
+  #members(name: string, members: readonly Member[]): string {
+    const listed = members.filter(isListed)
+    if (/(Options|Settings|Exploration)$/.test(name))
+      return paragraphs(includedIn(members), this.#table('Option', listed))
+    if (name.endsWith('Logger')) return this.#table('Method', listed)
+    const methods = byName(listed.filter(isMethod))
+    const index = methods.map(([method]) => `[${code(method)}](#${(name + method).toLowerCase()})`)
+    const properties = listed.filter(member => !isMethod(member))
+    return paragraphs(
+      includedIn(members),
+      this.#table('Property', properties),
+      methods.length > 4 && `Methods: ${index.join(', ')}.`,
+      ...methods.flatMap(([method, overloads]) => [
+        `#### ${code(`${name}.${method}`)}`,
+        this.#function(method, overloads),
+      ]),
+    )
+  }
+
+  /** Required members come first. */
+  #table(title: string, members: readonly Member[]): string {
+    const sorted = members.toSorted((a, b) => Number(a.isOptional) - Number(b.isOptional))
+    const rows = byName(sorted.filter(isListed)).map(([name, same]) => {
+      const member = same[0]!
+      const full = isMethod(member)
+        ? this.#signature('', member, ' =>')
+        : plainType(this.#all, member.source, typeOf(member.node)!)
+      const type = member.isOptional ? full.replace(/(?<!=>.*) \| undefined$/, '') : full
+      const text = commentParagraphs(
+        [...same, ...members].find(one => one.name === name && one.comment)?.comment ?? '',
       )
-    const comments = declarations.map(({ comment }) => sentence(comment))
-    if (!this.#exports.has(name)) comments.unshift('*Not exported.*')
-    const examples = new Set(declarations.flatMap(({ example }) => example ?? []))
-    if (examples.size > 0) comments.push(`\`\`\`ts example\n${paragraphs(...examples)}\n\`\`\``)
-    if (declarations[0]!.node.type !== 'TSDeclareFunction')
-      return paragraphs(heading, ...comments, ...declarations.map(shapeOf))
-    const signatures = declarations.map(({ source, node }) => signatureOf(source, node))
-    return paragraphs(heading, `\`\`\`text\n${signatures.join('\n')}\n\`\`\``, ...comments)
+      const isLink = this.#all.exports.has(type)
+      return [
+        code(member.isOptional ? `${name}?` : name),
+        isLink ? link(type) : code(type),
+        paragraphs(text, !isLink && this.#linksIn(type)).replace(/\bDefault:/g, '**$&**'),
+      ].map(cell => cell.replaceAll('|', '\\|').replace(/\n+/g, ' '))
+    })
+    return rows.length === 0 ? '' : table([title, 'Type', 'Description'], rows)
+  }
+
+  /** Markdown has no links within code, so they follow it. */
+  #linksIn(text: string): string {
+    const names = [...new Set(text.match(/\b[A-Z]\w+/g))].filter(name => this.#all.exports.has(name))
+    return names.length === 0 ? '' : `See ${names.map(link).join(', ')}.`
   }
 }
 
-/** The members of a type. One without members is shown as it is written. */
-function shapeOf({ source, node }: Declaration): string {
-  const alias = child(node, 'typeAnnotation')
-  const parts = partsOf(node)
-  // A property under a symbol of the package is internal.
-  const members = parts.filter(
-    part => MEMBER.test(part.type) && !(isComputed(part) && child(part, 'key')?.type === 'Identifier'),
-  )
-  if (alias?.type === 'TSUnionType')
-    return `One of:\n\n${children(alias, 'types')
-      .map(one => item(code(textOf(source, one))))
-      .join('\n')}`
-  if (alias !== undefined && members.length === 0) return `\`\`\`text\n${textOf(source, alias)}\n\`\`\``
-  const included = parts.filter(part => !MEMBER.test(part.type)).map(part => code(textOf(source, part)))
+function aboutOf(declarations: readonly Declaration[]): string {
+  const examples = new Set(declarations.flatMap(({ comment }) => exampleIn(comment) ?? []))
   return paragraphs(
-    included.length > 0 && `Includes ${included.join(' and ')}.`,
-    members.map(member => item(code(signatureOf(source, member)), commentBefore(source, member))).join('\n'),
+    ...new Set(declarations.map(({ comment }) => commentParagraphs(comment))),
+    examples.size > 0 && block('example', paragraphs(...examples)),
   )
 }
 
-function isComputed(node: SyntaxNode): boolean {
-  return Reflect.get(node, 'computed') === true
+function includedIn(members: readonly Member[]): string {
+  const names = LINKED.filter(name => members.some(({ from }) => from === name))
+  return names.length === 0 ? '' : `It also has the members of ${names.map(link).join(' and ')}.`
 }
 
-function partsOf(node: SyntaxNode): SyntaxNode[] {
-  if (node.type === 'MethodDefinition' || node.type === 'VariableDeclarator') return []
-  if (!/Declaration$|Body$|^TS(IntersectionType|TypeLiteral)$/.test(node.type)) return [node]
-  return PARTS.flatMap(field => child(node, field) ?? children(node, field)).flatMap(partsOf)
+function byName(members: readonly Member[]): [string, Member[]][] {
+  const names = new Set(members.map(({ name }) => name))
+  return [...names].map(name => [name, members.filter(member => member.name === name)])
 }
 
-/** Without type parameters, which are inferred and would make up most of the text. */
-function signatureOf(source: Source, node: SyntaxNode): string {
-  const name = child(node, 'id') ?? child(node, 'key')!
-  const opening = isComputed(node) ? '[' : ''
-  return opening + textOf(source, name) + textOf(source, node, (child(node, 'typeParameters') ?? name).end)
+function isListed({ from = '', name }: Member): boolean {
+  return !LINKED.includes(from) && !INTERNAL.test(`${from}.${name}`)
 }
 
-/** On one line, without long lists of type arguments, and without the numbers that the bundler adds to names that occur twice. */
-function textOf(source: Source, node: SyntaxNode, from = node.start): string {
-  let start = from
-  let text = ''
-  walk(node, part => {
-    const isLong = part.type === 'TSTypeParameterInstantiation' && children(part, 'params').length > 2
-    if (!isLong || part.start < start) return
-    text += source.text.slice(start, part.start)
-    start = part.end
-  })
-  return (text + source.text.slice(start, node.end))
-    .replace(/\/\*[\s\S]*?\*\/|-?\breadonly |\b\$\d+/g, '')
-    .replace(/\s+/g, ' ')
-    .replace(/;(?= }|$)/g, '')
-    .trim()
+function isMethod({ node }: Member): boolean {
+  return node.type === 'TSMethodSignature'
 }
 
-/** The doc comment directly before a node; empty if there is none. */
-export function commentBefore(source: Source, node: SyntaxNode): string {
-  return commentText(rawCommentBefore(source, node))
+function link(name: string): string {
+  // The heading of the function with the same name comes first, and takes the plain anchor.
+  const suffix = /^(Step|StreamSource|PostgresOutbox|ToolScope)$/.test(name) ? '-1' : ''
+  return `[${code(name)}](#${name.toLowerCase()}${suffix})`
 }
 
-function rawCommentBefore(source: Source, node: SyntaxNode): string {
-  const comment = source.comments.findLast(({ end }) => end <= node.start)
-  const isAttached = comment?.type === 'Block' && source.text.slice(comment.end, node.start).trim() === ''
-  return isAttached ? comment.value : ''
+function block(title: string, text: string): string {
+  return `\`\`\`ts ${title}\n${text}\n\`\`\``
 }

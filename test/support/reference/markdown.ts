@@ -9,16 +9,23 @@ export function exampleIn(comment: string): string | undefined {
     .trim()
 }
 
-/** A comment's text as one paragraph, without its example. */
-export function commentText(comment: string): string {
-  return comment
+/** A comment without its example. Each tag and each item of a list begins a paragraph. */
+export function commentParagraphs(comment: string): string {
+  const parts = comment
     .replace(EXAMPLE, '')
-    .replace(/^\s*\*+/gm, '')
-    .replace(/@param (\S+)/g, '`$1`:')
-    .replace(/@throws (\w+Error)/g, 'Throws `$1`')
-    .replace(/(?<![`\w])@(\w)/g, (_, first: string) => first.toUpperCase())
-    .replace(/\s+/g, ' ')
-    .trim()
+    .replace(/^ *\*+ ?/gm, '')
+    .split(/\n\n|\n(?=- )|\s(?=@(?:param|throws|returns|deprecated) )/)
+    .map(part =>
+      part
+        .replace(/\s+/g, ' ')
+        .trim()
+        .replace(/^@param (\S+)/, '- `$1`:')
+        .replace(/(?<=^@throws (?:.*; )?)\w+Error/g, '`$&`')
+        .replace(/(?<=^@throws .*Error`) (?=`)/g, ' with the code ')
+        .replace(/^@deprecated/, '**Deprecated.**')
+        .replace(/^@(\w)(\w+)/, (_, first: string, rest: string) => `**${first.toUpperCase()}${rest}**`),
+    )
+  return paragraphs(...parts.map(sentence))
 }
 
 /** With a capital and a full stop. Angle brackets outside of code are escaped, since Markdown would take them for HTML. */

@@ -13,8 +13,8 @@ import { EngineMetrics } from '../../../runtime/core/observe/engine-metrics.js'
 import { exitCodeOf } from '../../../runtime/tools/cli/output/exit-codes.js'
 import { root } from '../manual.js'
 import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../syntax.js'
-import { commentBefore } from './api.js'
-import { code, item, table } from './markdown.js'
+import { commentBefore } from './declarations.js'
+import { code, commentParagraphs, item, table } from './markdown.js'
 
 type Units = readonly (readonly [size: number, name: string])[]
 const BYTES: Units = [
@@ -38,7 +38,7 @@ export function limits(): string {
     )
     end = property.end
     const name = nameOf(child(property, 'key')) as keyof typeof documentedLimits
-    const comment = commentBefore(source, property)
+    const comment = commentParagraphs(commentBefore(source, property))
     if (comment === '') throw new Error(`the limit '${name}' has no comment in ${source.path}`)
     const line = item(`${code(name)} (${amountOf(name, documentedLimits[name])})`, comment)
     return heading === undefined ? line : `\n## ${heading.value.trim()}\n\n${line}`
