@@ -12,8 +12,7 @@ export function sentenceOf(wait: Wait): string {
 }
 
 function suspendedBy(errorName: string | undefined): string {
-  if (errorName === 'Poisonous') return ' by repeated crashes of its process'
-  // A plain `Error` may also stand for a missing version, or for an edit that does not fit.
+  // A plain `Error` may also stand for a missing version, an edit that does not fit, or repeated crashes.
   return errorName === 'Error' ? '' : ` by a bug (${errorName})`
 }
 

@@ -7,7 +7,6 @@ import { sentenceOf } from '../../../../runtime/core/views/wait-sentence.js'
 for (const [name, sentence] of [
   ['TypeError', 'is suspended by a bug (TypeError) until then'],
   ['RecordFull', 'is suspended by its full record until then'],
-  ['Poisonous', 'is suspended by repeated crashes of its process until then'],
   [missingVersion('order', '1').name, 'is suspended until then'],
 ] as const)
   test(`a suspension with ${name}`, () => {
