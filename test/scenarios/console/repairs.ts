@@ -99,7 +99,6 @@ export async function repairTasks(t: TestContext, fixture: Fixture): Promise<voi
   })
   await t.test('retry a suspended order', async t => {
     await runtime.actor(order, 'buggy').start()
-    await until(async () => (await runtime.count(order, { quarantined: true })) === 1 || undefined)
     const tab = await open(t, 'problems?kind=suspended')
     await tab.shows('Wait until the cause is fixed')
     await tab.click('order/buggy')
