@@ -76,7 +76,10 @@ test('the shortest stack frame does not count', () => {
 })
 
 test('the hash of an invocation is that of its effect, whatever was hashed or changed before', () => {
-  const name = fc.oneof(fc.constantFrom('charge', 'charge#2', 'at a.js:1:2'), fc.string({ unit: anyCharacter }))
+  const name = fc.oneof(
+    fc.constantFrom('charge', 'charge#2', 'at a.js:1:2'),
+    fc.string({ unit: anyCharacter }),
+  )
   fc.assert(
     fc.property(name, name, anyValue, anyValue, (id, src, value, other) => {
       const check = (input: unknown) =>
