@@ -10,9 +10,9 @@ import { promisify } from 'node:util'
 import { temporaryDirectory } from '../../support/journal-files.js'
 
 const BOUNDS = {
-  workflow: { calls: 9_200, bytes: 80_000 },
+  workflow: { calls: 8_700, bytes: 80_000 },
   event: { calls: 1_225, bytes: 14_000 },
-  order: { calls: 30_200, bytes: 242_000 },
+  order: { calls: 30_000, bytes: 242_000 },
 }
 
 const program = fileURLToPath(new URL('program.js', import.meta.url))
