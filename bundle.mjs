@@ -18,7 +18,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundleConsole, licensesOf, PAGE_FILES } from './bundle-console.mjs'
@@ -117,6 +117,11 @@ function isFresh() {
 function under(path) {
   if (!statSync(path).isDirectory()) return []
   return readdirSync(path, { recursive: true }).map(name => join(path, name))
+}
+
+/** With slashes, also on Windows. */
+function fromRoot(path) {
+  return relative('.', path).replaceAll(sep, '/')
 }
 
 async function bundle() {
@@ -228,11 +233,11 @@ function replaceModules({ onLoad, onResolve }) {
   }))
 
   onLoad({ filter: /program\.ts$/ }, ({ path }) => {
-    const name = THREADS[relative('.', path)]
+    const name = THREADS[fromRoot(path)]
     if (name === undefined) return undefined
     const source = readFileSync(path, 'utf8')
     const [url, file] = /new URL\('(.+)\.js', import\.meta\.url\)/.exec(source)
-    const entry = relative('.', join(dirname(path), `${file}.ts`))
+    const entry = fromRoot(join(dirname(path), `${file}.ts`))
     const place = `\`\${import.meta.url}\`.replace(/[^/]*$/, '${name}')`
     const contents = `import text from '${name}?${entry}'\n${source.replace(url, `text + ${place}`)}`
     return { contents, loader: 'ts' }
