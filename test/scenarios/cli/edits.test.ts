@@ -60,7 +60,7 @@ test('verify --waiting fails only for actors that cannot continue, and names the
   await until(() => warnings.find(line => line.includes('has not begun')))
   assert.match(
     (await perdure(path, 'upgrade', 'order/a/approval', '--begin')).stdout,
-    /has nothing left to begin/,
+    /^order\/a\/approval has now begun any missed work\n/,
   )
   await until(() => calls.count === 1 || undefined)
   assert.equal((await perdure(path, 'batch', 'upgrade', 'order', '--begin')).code, 0)

@@ -97,7 +97,7 @@ export function upgradeCommand(): Command {
     .addOption(reasonOption())
     .option(...BEGIN)
     .action((actor: Address, flags: Flags & { readonly begin?: true }) =>
-      run(flags, flags.begin ? 'has nothing left to begin' : 'has the newest version', (api, id) =>
+      run(flags, flags.begin ? 'has now begun any missed work' : 'has the newest version', (api, id) =>
         api.upgrade({ address: actor, id, reason: flags.reason, ...(flags.begin && { begin: true }) }),
       ),
     )
