@@ -10,8 +10,8 @@ import { promisify } from 'node:util'
 import { temporaryDirectory } from '../../support/journal-files.js'
 
 const BOUNDS = {
-  workflow: { calls: 8_700, bytes: 80_000 },
-  event: { calls: 1_225, bytes: 14_000 },
+  workflow: { calls: 8_700, bytes: 77_500 },
+  event: { calls: 1_225, bytes: 13_900 },
   order: { calls: 30_000, bytes: 242_000 },
 }
 
