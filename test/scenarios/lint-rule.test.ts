@@ -34,6 +34,9 @@ defineWorkflow({ type: 'forgetful', actors: { mail: activity(async () => {}) }, 
   log.info('done')
 } })`
 
+/** Most of the time goes into the types of machines and of the harness, so only the files with a generator or a workflow are checked. */
+const MAY_YIELD = /\byield\b|function\s*\*|\*\w+\(|\b(defineWorkflow|Steps?|step|saga|undo)[(<]/
+
 function saveFiles(page: string, folder: string): void {
   mkdirSync(folder, { recursive: true })
   for (const { title, code } of blocksOf(readPage(page)))
@@ -54,14 +57,17 @@ test('the lint rule finds each forgotten yield*, and none in the examples', t =>
   const checkout = readFileSync(join(cwd, 'checkout.ts'), 'utf8')
   writeFileSync(join(cwd, 'edited.ts'), checkout.replace("yield* step('reserve'", "step('reserve'"))
 
-  const eslint = ['node_modules/eslint/bin/eslint.js', '--format', 'json']
+  const examples = readdirSync(join(cwd, 'examples'), { recursive: true, encoding: 'utf8' })
+    .map(path => join('examples', path))
+    .filter(path => path.endsWith('.ts') && MAY_YIELD.test(readFileSync(join(cwd, path), 'utf8')))
+
+  const eslint = ['node_modules/eslint/bin/eslint.js', '--format', 'json', '*.ts', 'payments', ...examples]
   const { status, stdout, stderr } = spawnSync(process.execPath, eslint, { cwd, encoding: 'utf8' })
   assert.equal(status, 1, stderr)
   const results = new Map(
     (JSON.parse(stdout) as Result[]).map(one => [relative(cwd, one.filePath), one.messages]),
   )
-  for (const path of readdirSync(join(cwd, 'examples'), { recursive: true, encoding: 'utf8' }))
-    if (path.endsWith('.ts')) assert.ok(results.has(join('examples', path)), `${path} was not checked`)
+  for (const path of examples) assert.ok(results.has(path), `${path} was not checked`)
 
   const expected = (path: string, code: string, mark: string) =>
     code.split('\n').flatMap((line, index) => (line.includes(mark) ? `${path}:${index + 1} Add yield*` : []))
