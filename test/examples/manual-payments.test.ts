@@ -31,7 +31,7 @@ let page: PageExports
 let account: StripeAccount
 const held = new Set<string>()
 
-/** Changes only the secrets and the address of Stripe. */
+/** Changes only the secrets, the address of Stripe, and the timeout, which a busy machine could exceed. */
 async function loadPage(port: number): Promise<PageExports> {
   const folder = mkdtempSync(join(root, 'dist', 'payments-'))
   const local = `host: '127.0.0.1', port: ${port}, protocol: 'http', telemetry: false,`
@@ -40,6 +40,7 @@ async function loadPage(port: number): Promise<PageExports> {
     const urls = files.map(({ title, code }) => {
       const source = code
         .replace('process.env.STRIPE_SECRET_KEY!, {', `'sk_test_local', { ${local}`)
+        .replace('timeout: 20_000', `timeout: ${TIMEOUT_MS}`)
         .replace('process.env.STRIPE_WEBHOOK_SECRET!', `'${WEBHOOK_SECRET}'`)
       assert.equal(source.includes('new Stripe('), source.includes(local), 'a client would reach Stripe')
       const path = join(folder, title.replace(/ts$/, 'js'))
