@@ -3,7 +3,8 @@
  * it, so a caller makes the code that began it fail now. If the run goes on, the task's calls without a reply are rejected. If the run
  * ends, they fail with it, and a retry can resume them.
  *
- * Other calls are left alone, even while the workflow is idle: the rest of its code may serve them later.
+ * Other calls are left alone, even while the workflow is idle: the rest of its code may serve them later. That includes the calls
+ * for a task that has failed before its first `receive`, since their types are not known.
  *
  * Deterministic: that is decided when all branches wait, and recorded as an outcome, since a replay does not know the mailbox.
  */
