@@ -40,23 +40,23 @@ interface PoolKind {
   firstStack?: string | undefined
 }
 
-const ADVICE = 'use crypto.randomUUID() in steps, or make the id in an activity'
+const ADVICE = 'use crypto.randomUUID() in an actor, or make the id in a step or an activity'
 const bytePools: PoolKind = {
   warning:
-    'a step has filled a large buffer with random bytes. If that is the pool of a library such as nanoid, its ids differ in a replay: ' +
-    `${ADVICE}. Outside of steps the buffer has real random bytes`,
+    'an actor has filled a large buffer with random bytes. If that is the pool of a library such as nanoid, its ids differ in a replay: ' +
+    `${ADVICE}. Outside of actors the buffer has real random bytes`,
   count: 0,
 }
 const fractionPools: PoolKind = {
   warning:
-    `a step has called Math.random ${POOL_BYTES_MIN} times or more. If a library keeps these values in a pool, ` +
-    `its ids repeat after a replay, also outside of steps: ${ADVICE}`,
+    `an actor has called Math.random ${POOL_BYTES_MIN} times or more. If a library keeps these values in a pool, ` +
+    `its ids repeat after a replay, also outside of actors: ${ADVICE}`,
   count: 0,
 }
 const unknownCallers: PoolKind = {
   warning:
-    'a step has filled a Buffer with random bytes from a file that was deleted, replaced or transformed, or cannot be read. ' +
-    `If that is nanoid 6, its ids may repeat after a replay, also outside of steps: ${ADVICE}`,
+    'an actor has filled a Buffer with random bytes from a file that was deleted, replaced or transformed, or cannot be read. ' +
+    `If that is nanoid 6, its ids may repeat after a replay, also outside of actors: ${ADVICE}`,
   count: 0,
 }
 const kinds = [bytePools, fractionPools, unknownCallers]

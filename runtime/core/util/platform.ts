@@ -18,7 +18,7 @@ export function assertSupportedPlatform(logger: HostLogger): void {
   if (frozen !== '')
     throw new SetupError(
       'Unsupported',
-      `a runtime replaces some built-in functions during a step, but this process has frozen ${frozen}: ` +
+      `a runtime replaces some built-in functions during a transition, but this process has frozen ${frozen}: ` +
         'start it without --frozen-intrinsics or the code that freezes them, or run the runtime in another process and connect to it',
     )
   if (Object.isFrozen(Error.prototype))
@@ -37,11 +37,11 @@ export function assertSupportedPlatform(logger: HostLogger): void {
   if (prototypes !== '')
     logger.warn(
       { prototypes },
-      'this process has frozen built-in prototypes, so date.constructor === Date is false in a step: libraries such as dequal then find all dates equal',
+      'this process has frozen built-in prototypes, so date.constructor === Date is false in a transition: libraries such as dequal then find all dates equal',
     )
   if (Object.isFrozen(Object.getPrototypeOf(function* () {}).prototype))
     logger.warn(
       {},
-      'this process has frozen the prototype of generators, so a step that stops a workflow or a task fails',
+      'this process has frozen the prototype of generators, so a transition that stops a workflow or a task fails',
     )
 }

@@ -290,7 +290,7 @@ function Timer({ address, timer: { event, dueAt, to } }: { address: string; time
         </>
       )}
       {dueAt === undefined ? (
-        'has fired, and its step has failed'
+        'has fired, and its transition has failed'
       ) : (
         <>
           fires <Countdown to={dueAt} />

@@ -90,7 +90,7 @@ function Load({ system, load: { since, periodMs, samples } }: { system: System; 
         </Card>
         <Card
           title="Commit latency"
-          actions={<span class="muted small">from a step until it is durable</span>}
+          actions={<span class="muted small">from a transition until it is durable</span>}
         >
           {measuring || (
             <Plot
