@@ -59,4 +59,14 @@ export async function settleTasks(t: TestContext, { browser, isCluster }: Fixtur
       await tab.shows(done)
       for (const actor of actors) await assert.rejects(actor.output(), /the account is closed/)
     })
+
+  await t.test('the columns of problems with different buttons line up', async t => {
+    await pausedPayout(runtime, 'p-5')
+    const tab = await Tab.open(t, context, url)
+    await tab.page.getByRole('button', { name: 'Settle all' }).waitFor()
+    const lefts = await tab.page.evaluate<number[]>(
+      "[...document.querySelectorAll('.problem-facts')].map(facts => facts.offsetLeft)",
+    )
+    assert.deepEqual(lefts, [lefts[0], lefts[0]])
+  })
 }
