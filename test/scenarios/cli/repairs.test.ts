@@ -67,14 +67,15 @@ test('dead letters are counted, retried and dropped by type, error and time', as
   assert.deepEqual(await json('dead', 'list'), [])
 })
 
-test('history and problems show the bug of a suspended actor once, without its stack', async t => {
+test('history and problems show the bug of a suspended actor once, and why leads to all of it', async t => {
+  const message = `a typo${', and more'.repeat(40)}: correct it`
   const job = defineWorkflow({
     type: 'job',
     version: '1',
     types: { events: {} as { type: 'GO' } },
     *run({ receive }) {
       yield* receive('GO')
-      throw new TypeError('a typo')
+      throw new TypeError(message)
     },
   })
   const { path, start } = directory(t, job)
@@ -85,6 +86,9 @@ test('history and problems show the bug of a suspended actor once, without its s
     const { stdout } = await perdure(path, ...args)
     assert.equal(stdout.match(/a typo/g)?.length, 1, stdout)
   }
+  await runtime.actor(job, 'a').send({ type: 'GO' })
+  assert.match((await perdure(path, 'why', 'job/a')).stderr, /'perdure get job\/a' shows more/)
+  assert.match((await perdure(path, 'get', 'job/a')).stdout, /correct it, since .*; 1 command is held/)
 })
 
 test('an actor is quarantined and released while no runtime runs', async t => {

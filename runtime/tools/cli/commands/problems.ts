@@ -134,7 +134,13 @@ async function listProblems(flags: Flags): Promise<void> {
 }
 
 function causeText({ name, message = '(various messages)', detail }: ProblemView): string {
-  return `${name}: ${message}${detail === undefined || message.endsWith(`: ${detail}`) ? '' : ` (${detail})`}`
+  return `${name}: ${message}${detail === undefined || repeats(message, detail) ? '' : ` (${detail})`}`
+}
+
+/** Both are cut to the same length, so a long message that quotes its cause lacks the end of it. */
+function repeats(message: string, detail: string): boolean {
+  const long = /^\w+: (.{150,})/.exec(message)?.[1]
+  return message.endsWith(`: ${detail}`) || (long !== undefined && detail.startsWith(long))
 }
 
 async function showProblem(id: string, flags: Flags): Promise<void> {

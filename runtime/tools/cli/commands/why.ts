@@ -31,6 +31,6 @@ async function why(actor: Address, flags: SourceFlags): Promise<void> {
   if (flags.json) return printJson(view)
   printLine(view.sentence)
   printSettleCommand(view)
-  if (view.actor !== actor) printError(`'perdure get ${view.actor}' shows more`)
+  if (view.actor !== actor || view.kind === 'suspended') printError(`'perdure get ${view.actor}' shows more`)
   if (view.isPartial) printError('not all of its children and linked actors were read')
 }

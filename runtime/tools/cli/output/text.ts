@@ -15,6 +15,7 @@ import type { WhyView } from '../../../../actors/contract/waits.js'
 import { explained } from '../../../../actors/errors/wire-error.js'
 import type { Caller } from '../../../../actors/model/caller.js'
 import { OUTCOME_LEGEND, STUCK_MS, settleCommandLine } from '../../../../actors/model/settlement.js'
+import { plural } from '../../../core/util/plural.js'
 import { stateLeaves } from '../../../core/views/views.js'
 import { formatFields, printJson, printLine } from './output.js'
 
@@ -74,7 +75,10 @@ export function printSettleCommand({ actor, call }: WhyView): void {
 }
 
 function quarantineText({ reason, since, held, error }: QuarantineView): string {
-  return `${reason}, since ${formatTime(since)}; ${held} commands are held until it is ${error ? 'fixed' : 'released'}`
+  // The reason of a suspension is only the beginning of its error, whose end may have the remedy.
+  const whole = error && `${error.name}: ${error.message}`
+  const cause = whole?.startsWith(reason) ? whole : reason
+  return `${cause}, since ${formatTime(since)}; ${plural(held, 'command is', 'commands are')} held until it is ${error ? 'fixed' : 'released'}`
 }
 
 /** Prints one line for each item, and the number of those left out. */
