@@ -123,6 +123,28 @@ test('messages inherit the time of their cause, also in the journal', async t =>
   )
 })
 
+test('a message that follows a step has the time of its result, and misses an earlier deadline', async t => {
+  const checkout = defineWorkflow({
+    type: 'checkout',
+    types,
+    actors: { check: activity(async () => true) },
+    *run({ receive, check, sendTo }) {
+      yield* receive('PAID')
+      sendTo(ref('auction', 'before'), { type: 'PAID' })
+      yield* check()
+      sendTo(ref('auction', 'after'), { type: 'PAID' })
+    },
+  })
+  const { rt, report, stored, bidsOf } = await fixture(t, [checkout])
+  for (const key of ['before', 'after']) await rt.actor(auction, key).start(HOUR_MS)
+  await rt.actor(checkout, 'c').start()
+  await crashFor(rt, 2 * HOUR_MS)
+  await stored('checkout/c', 1)
+  await rt.actor(checkout, 'c').output()
+  await report('read')
+  assert.deepEqual([await bidsOf('before'), await bidsOf('after')], [1, 0])
+})
+
 test('new short timers and schedules are on time, and the others fire at the bound', async t => {
   const job = defineWorkflow({
     type: 'job',

@@ -8,6 +8,7 @@ import { findingsOf } from '../../../../../runtime/api/verbs/system/findings.js'
 import {
   type ActorErrorReport,
   activity,
+  asks,
   calls,
   createRuntime,
   defineMachine,
@@ -455,4 +456,37 @@ test('if a bug has run a finally block, why and the log say that the fix does no
   assert.equal(logger.logged.filter(line => line.includes('stays suspended')).length, 1)
   assert.equal(await deploy('patched'), 'has ended')
   assert.deepEqual(effects, ['lock', 'unlock', 'lock', 'ship', 'unlock'])
+})
+
+test('an ask of a suspended actor times out and still takes effect, unless its timeout outlasts the fix', async t => {
+  let isBroken = true
+  const seat = defineWorkflow({
+    type: 'seat',
+    types: { events: {} as typeof PAID },
+    context: { sales: 0 },
+    selectors: { sales: ({ context }) => context.sales },
+    *run({ receive, context }) {
+      while (yield* receive('PAID')) {
+        if (isBroken) throw new TypeError('a typo')
+        context.sales++
+      }
+    },
+  })
+  const buyer = defineWorkflow({
+    type: 'buyer',
+    actors: { hasty: asks(seat, 'sales'), patient: asks(seat, 'sales', { timeoutMs: '7d' }) },
+    *run({ key, hasty, patient }) {
+      return yield* (key === 'hasty' ? hasty : patient)({ key: 's', event: PAID })
+    },
+  })
+  const rt = new VirtualTimeRuntime({ actors: [seat, buyer], logger: listeningLogger() })
+  t.after(() => rt.stop())
+  await rt.actor(seat, 's').start()
+  await rt.actor(seat, 's').send(PAID)
+  for (const key of ['hasty', 'patient']) await rt.actor(buyer, key).start()
+  await rt.advance('1d')
+  await assert.rejects(rt.actor(buyer, 'hasty').output(), /no answer within 30000 ms/)
+  isBroken = false
+  await rt.actor(seat, 's').retry()
+  assert.equal(await rt.actor(buyer, 'patient').output(), 3)
 })
