@@ -42,6 +42,7 @@ const DEFAULT_POLICY = editionPolicy()
  *
  * @example
  * const receipt = yield* step('charge', ({ idempotencyKey }) => payments.charge(cents, idempotencyKey), {
+ *   input: cents,
  *   retry: { pauseAfterMs: '23h' },
  * })
  */
