@@ -1,7 +1,7 @@
 /**
  * Wraps a machine's logic for tests and development: a step fails if user code changes its arguments in place, and the
- * error names the line. In production such changes are discarded instead (runtime/core/engine/step/actor-instance.ts), since
- * detecting them costs a walk over each state.
+ * error names the line. In production such changes are stored with the next state, or discarded if the step makes none
+ * (runtime/core/engine/step/actor-instance.ts), since detecting them costs a walk over each state.
  */
 
 import { freezeDeep } from '../../actors/codec/codec.js'

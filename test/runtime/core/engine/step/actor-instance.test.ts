@@ -125,3 +125,23 @@ test('returned snapshots do not change, and each listener gets its own copy of a
   await actor.ask({ type: 'TELL', item, list: [] })
   assert.deepEqual(heard, [5, 5])
 })
+
+test('two fields that hold the same object have equal copies after a restart', async () => {
+  const picker = defineMachine({
+    version: '1',
+    machine: setup({ types: { context: {} as { items: object[]; selected: object } } }).createMachine({
+      id: 'picker',
+      context: { items: [item], selected: item },
+      on: {
+        REMOVE: {
+          actions: assign({ items: ({ context }) => context.items.filter(one => one !== context.selected) }),
+        },
+      },
+    }),
+  })
+  await using runtime = new VirtualTimeRuntime({ actors: [picker] })
+  await runtime.actor(picker, 'p').start()
+  await runtime.crash()
+  const { snapshot } = await runtime.actor(picker, 'p').ask({ type: 'REMOVE' })
+  assert.deepEqual(snapshot.context, { items: [item], selected: item })
+})
