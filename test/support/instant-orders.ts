@@ -8,7 +8,7 @@ import {
   riskProfileActor,
 } from '../../examples/orders/actors/order-actors.js'
 import { instantServices } from '../../examples/orders/harness/instant-services.js'
-import type { Purchase } from '../../examples/orders/harness/verdict-time.js'
+import type { Purchase } from '../../examples/orders/harness/purchases.js'
 import type * as Perdure from '../../runtime/index.js'
 import { defineMachine } from '../../runtime/index.js'
 

@@ -1,6 +1,5 @@
 /** Work without Perdure's runtime, to compare it with: what a team might write by hand on the same SQLite and the same disk. */
 import assert from 'node:assert/strict'
-import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import Database from 'better-sqlite3'
@@ -61,7 +60,7 @@ class GroupCommit {
 /** One synced insert of a row. */
 export async function bareInserts({ path }: Setting): Promise<Work> {
   const store = new GroupCommit(path)
-  const row = randomBytes(ROW_BYTES / 2).toString('hex')
+  const row = 'x'.repeat(ROW_BYTES)
   return {
     run() {
       store.append(row)

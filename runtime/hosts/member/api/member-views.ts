@@ -11,8 +11,8 @@ import { defined } from '../../../../actors/util/defined.js'
 import type { Membership } from '../../../../cluster/index.js'
 import type { HeldSummary } from '../../../core/engine/index.js'
 import type { StorageHealth } from '../../../core/util/storage-health.js'
-import type { JournalExtent } from '../history/journal-extent.js'
 import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
+import type { JournalExtent } from '../shards/journal-extent.js'
 import type { MemberShard } from '../shards/member-shard.js'
 
 /** Blobs of all shards together that the doctor looks up. */

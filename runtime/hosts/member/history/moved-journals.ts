@@ -25,8 +25,8 @@ import type { JournalTransfers } from '../api/journal-transfer.js'
 import { requestMember } from '../api/member-replies.js'
 import type { MemberDirectory } from '../repair/member-directory.js'
 import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
+import { covers, extentOf, type JournalExtent } from '../shards/journal-extent.js'
 import { hasJournal, openToRead, type ShardDirectoryDeps, shardDirectory } from '../shards/shard-directory.js'
-import { covers, extentOf, type JournalExtent } from './journal-extent.js'
 
 /** A journal that has to stay is tried less and less often, but at least once in this many rounds. */
 const ROUNDS_BETWEEN_TRIES_MAX = 64
