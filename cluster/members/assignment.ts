@@ -61,7 +61,7 @@ export function assign(
 
 /**
  * The member that takes over a shard without an owner.
- * @param lostAt where its owner ran, if that has died. Its standby was chosen by that, and need not be assigned to the shard any more.
+ * @param lostAt where its owner ran, if that has died or left. Its standby was chosen by that, and need not be assigned to the shard any more.
  */
 export function successorOf(
   { owner, standby, ranking }: ShardAssignment,

@@ -356,7 +356,10 @@ export class Membership {
    * @throws UnavailableError when no server replied; the table is corrected as soon as one does.
    */
   async release(shard: number, how: Released = {}): Promise<void> {
-    await this.#ownedShards.release(shard, how)
+    const { draining, skewed, host, zone } = this.#about
+    // Without this member the shard may be assigned to one that has no copy yet, so the standby succeeds it as after a crash.
+    const isSucceeded = (draining || skewed) && this.assignedTo(shard).some(member => member !== this.id)
+    await this.#ownedShards.release(shard, isSucceeded ? { ...how, location: { host, zone } } : how)
   }
 
   /** Reports that this member has caught up with a shard. If it should own the shard, it asks the current owner for it. */

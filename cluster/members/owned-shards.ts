@@ -32,7 +32,7 @@ export interface OwnedShardsDeps {
 }
 
 /** To which member, and in which condition, a shard is released. */
-export type Released = Pick<ShardRecord, 'to' | 'isInOrder' | 'wasKilled'>
+export type Released = Pick<ShardRecord, 'to' | 'isInOrder' | 'wasKilled' | 'location'>
 
 export class OwnedShards {
   readonly #deps: OwnedShardsDeps

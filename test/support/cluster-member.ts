@@ -20,6 +20,7 @@ import { TIMEOUT_MS, testLimits } from './timeouts.js'
 
 export interface OwnerSetting {
   readonly id: string
+  readonly host?: string
   readonly cluster: ClusterOptions
   /** Connection options for the heartbeats, if they take a different route. */
   readonly heartbeats?: ClusterOptions
@@ -67,7 +68,7 @@ export class ShardOwner {
       about: {
         id,
         program: 'test',
-        host: 'here',
+        host: setting.host ?? 'here',
         pid: process.pid,
         versions: {},
         ...(format === undefined ? {} : { format }),

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
+import { FORMAT_OF } from '../../../actors/model/formats.js'
 import { ChildProgram } from '../../support/child-program.js'
 import {
   OwnersFixture,
@@ -15,7 +16,7 @@ import {
   tenuresOf,
   until,
 } from '../../support/cluster-member.js'
-import { stopwatch } from '../../support/timeouts.js'
+import { memberLimits, stopwatch } from '../../support/timeouts.js'
 
 const PROGRAM = new URL('../../support/member-child.js', import.meta.url)
 const SHARDS = 16
@@ -80,6 +81,27 @@ test('the shards of a killed member are taken over, and never have two owners', 
     `kill -9 to all shards owned by the survivor: ${tookMs.join(', ')} ms (term ${limits.leaseMs} ms)`,
   )
   tenuresOf([...samples, ...fixture.samples])
+})
+
+test('shards that a stopping member could not hand over go to their standbys on the other host', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: memberLimits })
+  const { owners } = fixture
+  const leaving = await fixture.join('a1', { host: 'a' })
+  for (const id of ['a2', 'b1', 'b2']) await fixture.join(id, { host: id[0]! })
+  const isSettled = ({ membership, owned }: ShardOwner) =>
+    membership.format >= FORMAT_OF.zones &&
+    membership.members().length === owners.length &&
+    [...membership.wanted().own].every(shard => owned.includes(shard))
+  await until('all own their shards', () => owners.every(isSettled))
+  const shards = leaving.owned
+  const standbys = shards.map(shard => leaving.membership.assignedTo(shard)[1])
+  // Nothing is handed over, as while the next owners fetch long histories.
+  for (const { membership } of owners) t.mock.method(membership, 'handOvers', () => [])
+  await leaving.leave(0)
+  const successors = () =>
+    shards.map(shard => owners.find(({ owned }) => owned.includes(shard))?.membership.id)
+  await until('all are taken over', () => !successors().includes(undefined))
+  assert.deepEqual(successors(), standbys)
 })
 
 test('a frozen member knows on thawing, before anything runs, that it is invalid; it rejoins', async t => {
