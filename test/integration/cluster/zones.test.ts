@@ -8,6 +8,8 @@ import { type Limits, limitsWith } from '../../../actors/limits/limits.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { shardOf } from '../../../cluster/connection/names.js'
 import { assign } from '../../../cluster/members/assignment.js'
+import { OperatorSettings, WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
+import { holdFormat } from '../../../cluster/members/written-format.js'
 import { type ClusterAccess, openCluster } from '../../../runtime/api/nats/connect-cluster.js'
 import { thisProcess } from '../../../runtime/compose.js'
 import { readMemberFile, shardsIn } from '../../../runtime/core/shard/directory-mode.js'
@@ -205,6 +207,30 @@ test("a killed member's shards go to their standbys, and stopping members delete
     journals.filter(journal => !hosts.journals().includes(journal)),
     [],
   )
+})
+
+test('a member deletes nothing before format 8, or while it drains', async t => {
+  const hosts = await Hosts.open(t, [])
+  const cluster = { connection: hosts.access.connection, names: hosts.access.layout.names }
+  await new OperatorSettings(cluster).change(WRITTEN_FORMAT, 1, known => ({ ...known, written: 7 }))
+  await holdFormat(cluster, true, 2)
+  const member = await hosts.start('a1', { movedJournalAfterLeaveMs: 1 })
+  for (const id of ['b1', 'a3']) await hosts.start(id)
+  // Each round begins with this call.
+  const rounds = t.mock.method(member.movedJournals, 'emptyTrash').mock
+  const assertAllStay = async () => {
+    rounds.resetCalls()
+    await until(() => rounds.callCount() > 8 || undefined)
+    assert.deepEqual(shardsIn(hosts.fixture.path('a1')), SHARDS)
+  }
+  await hosts.settled()
+  assert.ok(member.shards.length < SHARDS.length)
+  await assertAllStay()
+
+  await member.drain()
+  await holdFormat(cluster, false, 3)
+  await until(() => (member.membership.format >= 8 && member.shards.length === 0) || undefined)
+  await assertAllStay()
 })
 
 test('a deleted journal leaves cluster.json, one that was set aside stays, and a backup follows the move', async t => {
