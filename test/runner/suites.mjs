@@ -42,6 +42,7 @@ const GROUPS = {
       'zones',
     ),
     'test/integration/source/kills.test.ts',
+    'test/scenarios/cells.test.ts',
     'test/scenarios/cluster-orders.test.ts',
   ],
   servers: ['test/integration/', 'test/scenarios/'],

@@ -1,0 +1,138 @@
+/** The real orders go through the cells of `examples/cells`, while each member is killed twice and the feeder begins again. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { shardOf } from '../../cluster/connection/names.js'
+import { order } from '../../examples/cells/cell.js'
+import { type CustomerEvent, feed, withCustomers } from '../../examples/cells/feeder.js'
+import { LocalCells } from '../../examples/cells/local-cells.js'
+import { cellOf, mappingFor, nameOf, rawSubjectOf } from '../../examples/cells/routing.js'
+import { riskProfile } from '../../examples/orders/actors/definitions.js'
+import { FileSource, GeneratedSource } from '../../examples/orders/harness/order-source.js'
+import type { Client } from '../../runtime/index.js'
+import { isSoak } from '../support/effort.js'
+import { connectionTo, serverFor } from '../support/nats/nats-fixture.js'
+import { lettersOf } from '../support/outbox-actors.js'
+import { testLimits } from '../support/timeouts.js'
+import { ended, until } from '../support/until.js'
+
+const REAL = join(process.cwd(), '../shared/data/orders.events.ndjson')
+const MEMBER = new URL('../support/cell-member.js', import.meta.url)
+const all = await withCustomers(existsSync(REAL) ? new FileSource(REAL) : new GeneratedSource(2_000, 1))
+const ids = new Set([...new Set(all.map(({ orderId }) => orderId))].filter((_, n) => isSoak || n % 13 === 0))
+const events = all.filter(({ orderId }) => ids.has(orderId))
+
+for (const count of [1, 3, 5])
+  test(`with kills, each order takes effect once, in its customer's cell of ${count}`, async t => {
+    await using cells = new LocalCells()
+    await cells.start(count, testLimits, MEMBER)
+    await feed(cells.nats, events.slice(0, events.length / 2))
+    await feed(cells.nats, events)
+    await cells.settled()
+    for (const [cell, client] of cells.clients.entries()) {
+      const own = events.filter(({ customer }) => cells.clientOf(customer) === client)
+      const orders = groupedBy('orderId', own)
+      const charges: string[] = []
+      await inParallel(orders, async (id, sent) => charges.push(...(await checkedCharges(client, id, sent))))
+      await assertProfiles(client, own)
+      assert.equal(await client.count(order), orders.size)
+      assert.deepEqual(await lettersOf(client), [])
+
+      const noted = (kind: string) => readFileSync(join(cells.directory, `${nameOf(cell)}.${kind}`), 'utf8')
+      const requests = noted('charges').trim().split('\n')
+      assert.equal(noted('lives').length, 3)
+      assert.ok(requests.length >= charges.length + 2, 'each kill repeats a request')
+      assert.deepEqual([...new Set(requests)].sort(), charges.sort())
+      t.diagnostic(
+        `${nameOf(cell)}: ${orders.size} orders, ${charges.length} charges, ${requests.length} requests`,
+      )
+    }
+  })
+
+test('a reader finds the cell that NATS chooses, whatever the id of the customer', async t => {
+  const server = await serverFor(t, { config: mappingFor(5) })
+  const nc = await connectionTo(t, server.url)
+  const mapped = nc.subscribe('orders.cell.*.*')[Symbol.asyncIterator]()
+  for (const customer of ['ann@example.com', 'a b', '*', '>', 'João', '100%', 'a\r\nb']) {
+    nc.publish(rawSubjectOf(customer))
+    const { value } = await ended(mapped.next())
+    assert.equal(value.subject.split('.')[2], String(cellOf(customer, 5)), customer)
+  }
+})
+
+test('an even number of cells is refused, since it would leave shards without customers', () => {
+  const customers = [...groupedBy('customer', all).keys()]
+  const shardsUsed = (cells: number) =>
+    new Set(customers.filter(key => cellOf(key, cells) === 0).map(key => shardOf(`risk-profile/${key}`, 16)))
+      .size
+  assert.deepEqual([1, 2, 3, 5, 6].map(shardsUsed), [16, 8, 16, 16, 8])
+  for (const cells of [2, 0, -1, 1.5, Number.NaN]) assert.throws(() => mappingFor(cells), /an odd number/)
+})
+
+test('one command feeds three cells, and reads an order by its customer', async () => {
+  const program = fileURLToPath(new URL('../../examples/cells/main.js', import.meta.url))
+  const { stdout } = await promisify(execFile)(process.execPath, [program])
+  const counts = stdout.match(/(?<=^cell-\d: )\d+/gm)!.map(Number)
+  assert.deepEqual([counts.length, counts.reduce((sum, count) => sum + count)], [3, 300])
+  assert.match(stdout, /state: .*'delivered'/)
+})
+
+/** Asserts that the order got its events once and in order, and returns the charges that it recorded. */
+async function checkedCharges(client: Client, id: string, sent: readonly CustomerEvent[]): Promise<string[]> {
+  const actor = client.actor(order, id)
+  // After a kill, commands are stored before they are handled.
+  const received = await until(async () => {
+    const found: unknown[] = []
+    for await (const { command } of actor.history()) if (command.kind === 'message') found.push(command.event)
+    return found.length >= sent.length ? found : undefined
+  })
+  const brief = (event: unknown) => `${Object(event).type} ${Object(event).at}`
+  assert.deepEqual(
+    received.map(brief),
+    sent.map(({ event }) => brief(event)),
+    id,
+  )
+  const { context } = await actor.waitFor(state => !state.hasTag('working'))
+  assert.equal(context.failure, undefined, id)
+  if (context.outcome === 'delivered')
+    assert.deepEqual(
+      context.charges.map(({ amount }) => amount),
+      context.purchase!.instruments.map(({ amount }) => amount),
+      id,
+    )
+  return context.charges.map(({ key, amount }) => `${key} ${amount}`)
+}
+
+/** Each order has told its customer's risk profile of its purchase once. */
+async function assertProfiles(client: Client, own: readonly CustomerEvent[]): Promise<void> {
+  await inParallel(groupedBy('customer', own), async (customer, sent) => {
+    const told: unknown[] = []
+    for await (const { command } of client.actor(riskProfile, customer).history())
+      if (command.kind === 'message') told.push(command.event.orderId)
+    assert.deepEqual(told.sort(), [...groupedBy('orderId', sent).keys()].sort(), customer)
+  })
+}
+
+async function inParallel<Value>(
+  map: Map<string, Value>,
+  check: (key: string, value: Value) => Promise<unknown>,
+): Promise<void> {
+  const remaining = map.entries()
+  const reader = async () => {
+    for (const [key, value] of remaining) await check(key, value)
+  }
+  await Promise.all(Array.from({ length: 32 }, reader))
+}
+
+function groupedBy(
+  field: 'orderId' | 'customer',
+  list: readonly CustomerEvent[],
+): Map<string, CustomerEvent[]> {
+  const groups = new Map<string, CustomerEvent[]>()
+  for (const event of list) groups.set(event[field], [...(groups.get(event[field]) ?? []), event])
+  return groups
+}

@@ -1,0 +1,23 @@
+/**
+ * A member of `examples/cells` that appends each request for a charge to a file. In its first two lives it kills itself between a
+ * charge and its result.
+ */
+import { appendFileSync, readFileSync } from 'node:fs'
+import { joinCell, type MemberOptions } from '../../examples/cells/cell.js'
+import { instantServices } from '../../examples/orders/harness/instant-services.js'
+
+const options: MemberOptions = JSON.parse(process.argv[2]!)
+appendFileSync(`${options.path}.lives`, '.')
+const life = readFileSync(`${options.path}.lives`).length
+let charges = 0
+
+process.on('disconnect', () => process.exit())
+await joinCell(options, {
+  ...instantServices,
+  charge(request, signal) {
+    appendFileSync(`${options.path}.charges`, `${request.key} ${request.amount}\n`)
+    if (life <= 2 && ++charges === 5) process.kill(process.pid, 'SIGKILL')
+    return instantServices.charge(request, signal)
+  },
+})
+process.send!('ready')
