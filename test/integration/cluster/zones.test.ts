@@ -4,6 +4,7 @@ import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Kvm } from '@nats-io/kv'
+import type { Finding } from '../../../actors/contract/system.js'
 import { type Limits, limitsWith } from '../../../actors/limits/limits.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { shardOf } from '../../../cluster/connection/names.js'
@@ -154,11 +155,15 @@ class Hosts {
   }
 
   async zoneWarning(): Promise<string | undefined> {
+    return (await this.finding('zones'))?.found
+  }
+
+  async finding(subject: string): Promise<Finding | undefined> {
     const findings = await clusterFindings(
       { ...this.access, clock },
       { cluster: { servers: this.fixture.server.url } },
     )
-    return findings.find(({ about }) => about === 'zones')?.found
+    return findings.find(({ about }) => about === subject)
   }
 }
 
@@ -187,6 +192,18 @@ for (const host of ['a', 'b'])
     await hosts.lose(lost)
     await hosts.assertWhole()
   })
+
+test('the doctor lists the zones, and warns of a member without one', async t => {
+  const hosts = await Hosts.open(t, ['a1'])
+  assert.equal(await hosts.finding('zone names'), undefined)
+  await hosts.fixture.stop('a1')
+  await hosts.start('a1', {}, 'west')
+  await hosts.start('b1', {}, 'West')
+  assert.equal((await hosts.finding('zone names'))?.verdict, 'good')
+  await hosts.start('c1')
+  const { verdict, found } = (await hosts.finding('zone names'))!
+  assert.deepEqual([verdict, found], ['poor', "'West': b1; 'west': a1; none: c1"])
+})
 
 test("a killed member's shards go to their standbys, and stopping members deletes nothing", async t => {
   const hosts = await Hosts.open(t, MEMBERS)

@@ -66,6 +66,7 @@ export async function clusterFindings(
     ...(await blobFindings(cluster, streams, memberCopies)),
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
+    ...zoneNameFindings(tables.members),
     ...zoneFindings(tables),
     ...operatorFindings(tables),
     ...(await backupFindings(cluster)),
@@ -332,6 +333,24 @@ function memberFindings(
           } as const,
         ]),
   ]
+}
+
+/** A forgotten or misspelled zone makes members seem apart that are not. Only the operator can recognize a misspelling, so all names are shown. */
+function zoneNameFindings(members: ClusterTables['members']): Finding[] {
+  const zones = [...new Set(members.flatMap(({ zone }) => zone ?? []))].sort()
+  if (zones.length === 0) return []
+  const idsIn = (name: string | undefined) =>
+    members
+      .filter(({ zone }) => zone === name)
+      .map(({ id }) => id)
+      .join(', ')
+  const about = 'zone names'
+  const found = zones.map(zone => `'${zone}': ${idsIn(zone)}`).join('; ')
+  const unnamed = idsIn(undefined)
+  if (unnamed === '') return [{ about, verdict: 'good', found }]
+  const advice =
+    'name a zone on every member (--zone, cluster.zone), or both copies of a shard may be in one zone'
+  return [{ about, verdict: STORED_NAME.warning, found: `${found}; none: ${unnamed}`, advice }]
 }
 
 function zoneFindings({ members, shards, format }: ClusterTables): Finding[] {
