@@ -16,6 +16,7 @@ try {
   const events = await withCustomers(source)
 
   await using cells = new LocalCells()
+  console.error('starting NATS and the cells…')
   await cells.start(count)
   await feed(cells.nats, events)
   console.log(`published ${events.length} events of ${source.title}`)

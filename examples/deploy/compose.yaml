@@ -9,6 +9,7 @@ x-member: &member
   environment:
     NATS_URL: nats://nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
     REPLICAS: "3"
+    ZONE: this-machine # otherwise each container counts as a host of its own
   depends_on: [nats-1, nats-2, nats-3]
   restart: always
   stop_grace_period: 35s
