@@ -1,4 +1,5 @@
 /** A redacted field reaches a worker with its real value, also after a crash, and no viewer. */
+import { until } from '../support/until.js'
 import type { Scene } from './scene.js'
 
 interface Task {
@@ -15,14 +16,26 @@ export async function chargeCard(scene: Scene, meanwhile: () => Promise<unknown>
   const route = `/actors/charge/${key}`
   const shown = [await http(`${route}/start`, { input: { card } })]
   await meanwhile()
-  let task: Task | undefined
-  for (let polls = 0; task === undefined && polls < 60; polls++)
-    [task] = (await http<{ tasks: Task[] }>('/queues/cards/poll', { timeoutMs: 1_000 })).tasks
-  if (task === undefined) throw new Error(`no worker gets the attempt of ${key}`)
-  await http('/activities/report', { reports: [{ token: task.token, type: 'done', output: task.input }] })
+  const task = await host.awaited(work(scene))
   const output = await host.awaited(host.client.actor(host.definitions.charge, key).output())
   if (Object(output).card !== card) findings.push(`promise 1: ${key} has charged ${JSON.stringify(output)}`)
   for (const view of ['', '/history', '/timeline', '/why']) shown.push(await http(route + view))
   if (JSON.stringify(shown).includes(card)) findings.push(`a viewer can read the redacted card of ${key}`)
   return `a worker charges the redacted card of ${task.actor}`
+}
+
+/** Does one task. The move of a shard may lose a poll with its task, or a report, so it takes a lease and repeats both. */
+function work(scene: Scene): Promise<Task> {
+  type Reply = { results: { error?: { message: string; retryable?: boolean } }[] }
+  const poll = { timeoutMs: 1_000, leaseMs: 30_000 }
+  let task: Task | undefined
+  return until(async () => {
+    task ??= (await scene.http<{ tasks: Task[] }>('/queues/cards/poll', poll)).tasks[0]
+    if (task === undefined) throw new Error('no worker gets the attempt')
+    const reports = [{ token: task.token, type: 'done', output: task.input }]
+    const { error } = (await scene.http<Reply>('/activities/report', { reports })).results[0]!
+    if (error?.retryable) throw new Error(error.message)
+    // Any other refusal may mean that the first report has arrived. The caller checks the output.
+    return task
+  })
 }
