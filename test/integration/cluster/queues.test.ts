@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { LeasedTask } from '../../../actors/contract/queues.js'
 import { activity, connect, createWorker } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
+import { owningAll } from '../../support/deployments.js'
 import { gate, listeningLogger } from '../../support/engine-fixture.js'
 import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 import { RawNats } from '../../support/raw-nats.js'
@@ -26,7 +27,8 @@ async function fixture(
   const members = await Promise.all(
     names.map(member => runningMember(t, [job], { ...cluster, shards, member }, 'elsewhere')),
   )
-  await until(() => members.every(member => member.owned.length > 0) || undefined)
+  // A move may lose a poll with its tasks, whose leases would outlast the test.
+  await owningAll(...members)
   const client = await connect({ ...cluster, actors: [job], limits: testLimits })
   t.after(() => client.close())
   return { cluster, members, client }
