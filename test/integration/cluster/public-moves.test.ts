@@ -6,6 +6,7 @@ import { strict } from '../../support/http-fixture.js'
 import { connectionTo } from '../../support/nats/nats-fixture.js'
 import { requested } from '../../support/public-wire.js'
 import { runningMember } from '../../support/running-member.js'
+import { until } from '../../support/until.js'
 
 let server: NatsServer
 before(async () => {
@@ -21,25 +22,32 @@ test('no request fails or is applied twice while one member leaves and another j
   const nc = await connectionTo(t, server.url)
   let isOver = false
   const keys = Array.from({ length: 6 }, (_, n) => `s-${n}`)
-  const clients = keys.map(async key => {
-    let sum = 0
+  const sums = keys.map(() => 0)
+  const clients = keys.map(async (key, index) => {
     while (!isOver) {
       const { body } = await requested(nc, `moves.ask.strict.${key}`, { type: 'ADD', n: 1 })
       assert.equal(body.ok, true, JSON.stringify(body))
       assert.equal(body.duplicate, false)
       const { context, seq } = body.snapshot as { context: { n: number }; seq: number }
-      assert.equal(context.n, ++sum, key)
+      assert.equal(context.n, ++sums[index]!, key)
       const seen = await requested(nc, `moves.get.strict.${key}`, undefined, { 'Perdure-After': String(seq) })
       assert.equal((seen.body.snapshot as { seq: number } | undefined)?.seq, seq, JSON.stringify(seen.body))
     }
-    return sum
   })
   const all = Promise.all(clients)
+  // One request may wait through both changes, so each client must get a reply before, between and after them.
+  const allAnswered = () => {
+    const earlier = [...sums]
+    return Promise.race([all, until(() => sums.every((sum, index) => sum > earlier[index]!) || undefined)])
+  }
+  await allAnswered()
   await Promise.race([all, leaving.stop()])
+  await allAnswered()
   const coming = await runningMember(t, [strict], { ...cluster, member: 'm3' })
   while (coming.owned.length === 0) await Promise.race([all, new Promise(resolve => setTimeout(resolve, 20))])
+  await allAnswered()
   isOver = true
-  const sums = await all
+  await all
   assert.ok(
     sums.every(sum => sum > 2),
     `each was asked all the while: ${sums}`,
