@@ -66,3 +66,18 @@ test('the refusal of a client in a context or an input names `services`', async 
     await assert.rejects(site.actor('l').start(context), /'services'/)
   }
 })
+
+test('a value that cannot be stored is named by its path in the context or the output', async t => {
+  const site = new Deploys(t)
+  const unstorable = () => ({ items: [{ total() {} }] })
+  for (const [config, path] of [
+    [{ context: unstorable }, / context\.items\[0\]\.total is a function/],
+    [
+      { initial: 'done', states: { done: { type: 'final' } }, output: unstorable },
+      / output\.items\[0\]\.total is a function/,
+    ],
+  ] as const) {
+    await site.deploy(defineMachine({ machine: createMachine({ id: 'order', ...(config as object) }) }))
+    await assert.rejects(site.send('k'), path)
+  }
+})

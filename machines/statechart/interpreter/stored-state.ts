@@ -40,7 +40,18 @@ export function encodeSnapshot(snapshot: OpenSnapshot): Uint8Array {
     : undefined
   const around = many && encodeAround(snapshot, many.count)
   if (around !== undefined) return withItems(around, many!.items)
-  return codec.encode(storedOf(snapshot))
+  return encodeStored(storedOf(snapshot))
+}
+
+/** @throws UnserialisableError with a path as the machine's code knows it, such as `context.items[0]` */
+export function encodeStored(stored: readonly [value: unknown, context: unknown, rest?: object]): Uint8Array {
+  try {
+    return codec.encode(stored)
+  } catch (error) {
+    // This fails at the same value, and names its field instead of an index of the stored form.
+    codec.encode({ context: stored[1], ...stored[2] })
+    throw error
+  }
 }
 
 /** What `encodeSnapshot` encodes. Undefined with many children, whose bytes are cached. */

@@ -55,7 +55,7 @@ test('of the changes in place to a large state, only those of a successful `assi
   await changeAndCheck()
   await actor.send({ type: 'GUARD' })
   await changeAndCheck()
-  await assert.rejects(actor.send({ type: 'SYMBOL' }), /rows\[3\].*a symbol for a key/)
+  await assert.rejects(actor.send({ type: 'SYMBOL' }), /context\.rows\[3\].*a symbol for a key/)
   await changeAndCheck()
   assertRefolds(rt)
 })
