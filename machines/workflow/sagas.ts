@@ -17,7 +17,7 @@ import { type Compensation, type Undo, UndoScope } from './undo-scope.js'
 import { ENDED, type Settled } from './unwinding.js'
 
 const FAILED =
-  'a compensation of a saga has failed: the run goes on, and fails at its end unless the compensation succeeds in a retry'
+  'a compensation of a saga has failed: the run cannot succeed until that compensation succeeds in a retry'
 
 interface Undoing {
   readonly scope: UndoScope

@@ -165,3 +165,18 @@ test('in a test, a compensation misses what an earlier step wrote to a variable,
   )
   assert.deepEqual(seen, [undefined, 'ch-1'])
 })
+
+test('the log of a failed compensation is also true of a run that has ended with it', async t => {
+  const shop = await sagaShop(
+    t,
+    function* ({ take }) {
+      yield* saga(take('money'))
+    },
+    { refuses: ['money', 'undo money'] },
+  )
+  assert.equal(await shop.status(), 'CompensationFailed')
+  assert.match(
+    shop.logs.join('\n'),
+    /a saga has failed: the run cannot succeed until that compensation succeeds/,
+  )
+})
