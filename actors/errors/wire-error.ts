@@ -158,6 +158,11 @@ export function errorAsData(value: ErrorValue): ErrorValue | Error {
   return withIrregularFields(data)
 }
 
+/** The name of an error, or its code if it has no class of its own, since 'PerdureError' tells no cause from another. */
+export function nameOrCode({ name, code }: ErrorValue): string {
+  return name === 'PerdureError' ? (code ?? name) : name
+}
+
 /** An error and its causes in one line. */
 export function explained({ message, cause }: ErrorValue): string {
   const reasons = [message]

@@ -37,6 +37,30 @@ function directory(t: TestContext, definition: AnyDefinition) {
   return { path, start, json }
 }
 
+test('a dead letter whose error has no class of its own is shown and logged by its code', async t => {
+  const job = defineWorkflow({
+    type: 'job',
+    version: '1',
+    types: { events: {} as { type: 'PAID' } },
+    *run() {},
+  })
+  const { path, json } = directory(t, job)
+  const logged: unknown[] = []
+  const logger = {
+    warn: ({ causes }: { causes?: object }) => void (causes && logged.push(causes)),
+    error() {},
+  }
+  await using runtime = await createRuntime({ actors: [job], path, logger })
+  await runtime.actor(job, 'a').start()
+  await makeDeadLetter(runtime, 'job/a', { type: 'PAID' })
+  await runtime.stop()
+  assert.deepEqual(logged, [{ NotHandled: 1 }])
+  const { stdout } = await perdure(path, 'dead', 'list', '--error', 'PerdureError')
+  assert.match(stdout, /PAID +NotHandled: job\/a has ended/)
+  assert.match((await perdure(path, 'dead', 'count')).stdout, /PAID +NotHandled/)
+  assert.equal((await json('dead', 'count'))[0].error, 'PerdureError')
+})
+
 test('dead letters are counted, retried and dropped by type, error and time', async t => {
   let isFixed = false
   const add = assign(({ context, event }) => {

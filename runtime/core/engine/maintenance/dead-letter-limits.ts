@@ -8,6 +8,7 @@
  * Invariant: memory holds only the letters that count towards a limit of their number or bytes.
  */
 import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
+import { nameOrCode } from '../../../../actors/errors/wire-error.js'
 import { NO_LIMIT } from '../../../../actors/limits/limits.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { Commit } from '../../../../actors/model/commit.js'
@@ -108,7 +109,7 @@ export class DeadLetterLimiter implements Extension {
   lettersChanged({ first, deadLetters, settledLetters }: Commit): void {
     for (const { id } of settledLetters) this.#untrack(id)
     for (const { error, heldFor } of deadLetters)
-      if (heldFor === undefined) this.#count(this.#created, error.name)
+      if (heldFor === undefined) this.#count(this.#created, nameOrCode(error))
     if (deadLetters.length > 0) this.#ages.made(first - 1, this.#deps.clock.now())
     this.#uncounted += deadLetters.length
     this.#schedule()
@@ -216,7 +217,7 @@ export class DeadLetterLimiter implements Extension {
   }
 
   #drop({ id, command, error }: StoredDeadLetter, limit: string): void {
-    this.#count(this.#dropped, error.name)
+    this.#count(this.#dropped, nameOrCode(error))
     const operation = { type: 'drop', letter: id, reason: `over the limit ${limit}` } as const
     this.#host.submit({ kind: 'operator', commandId: `${id}.drop`, target: command.target, order: operation })
   }

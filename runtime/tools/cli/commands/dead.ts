@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { Api } from '../../../../actors/contract/contract.js'
 import type { DeadLetterView, ReceiptReply, SendReply } from '../../../../actors/contract/views.js'
 import { DeadLetterNotFoundError, PerdureError } from '../../../../actors/errors/errors.js'
-import { explained } from '../../../../actors/errors/wire-error.js'
+import { explained, nameOrCode } from '../../../../actors/errors/wire-error.js'
 import { idOf } from '../../../../actors/model/address.js'
 import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
@@ -70,7 +70,7 @@ function withFilter(command: Command): Command {
 }
 
 function errorText({ error }: DeadLetterView): string {
-  return `${error.name}: ${explained(error)}`
+  return `${nameOrCode(error)}: ${explained(error)}`
 }
 
 function matches(letter: DeadLetterView, { type, event, error, since, before }: Filter): boolean {
@@ -78,10 +78,9 @@ function matches(letter: DeadLetterView, { type, event, error, since, before }: 
   if (event !== undefined && letter.event !== event) return false
   if ((since !== undefined && letter.at < since) || (before !== undefined && letter.at >= before))
     return false
-  return (
-    error === undefined ||
-    `${letter.error.code ?? ''} ${errorText(letter)}`.toLowerCase().includes(error.toLowerCase())
-  )
+  if (error === undefined) return true
+  const stored = `${letter.error.code ?? ''} ${letter.error.name}: ${explained(letter.error)}`
+  return [stored, errorText(letter)].some(text => text.toLowerCase().includes(error.toLowerCase()))
 }
 
 async function* lettersOf(
@@ -140,7 +139,7 @@ async function count(flags: SourceFlags & Filter): Promise<void> {
   const causes = new Map<string, { count: number; type: string; event: string; error: string }>()
   await withApi(flags, async api => {
     for await (const { address, event, error } of lettersOf(api, flags)) {
-      const cause = { type: idOf(address).type, event, error: error.name }
+      const cause = { type: idOf(address).type, event, error: flags.json ? error.name : nameOrCode(error) }
       const key = JSON.stringify(cause)
       causes.set(key, { count: (causes.get(key)?.count ?? 0) + 1, ...cause })
     }
