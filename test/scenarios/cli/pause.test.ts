@@ -62,9 +62,18 @@ test('a paused directory says so everywhere, and stays paused until it is resume
   await run('restore', at('backup'), at('restored'), '--paused')
   const restored = await start('restored')
   assert.equal((await restored.stats()).paused?.reason, 'restored from a backup')
+  const problems = async (...flags: string[]) => {
+    const { code, stdout, stderr } = await perdure(at('restored'), 'problems', ...flags)
+    return `${code} ${stdout}${stderr}`
+  }
+  const noted = /^0 no problems\nperdure: the runtime is paused .*restored from a backup.*'perdure resume'\n$/
+  assert.match(await problems(), noted)
+  assert.equal(await problems('--json'), '0 ')
   await restored.stop()
+  assert.match(await problems(), noted)
   assert.deepEqual(calls, [])
   assert.equal(await run('resume', '--path', at('restored')), 'resumed\n')
+  assert.equal(await problems(), '0 no problems\n')
   await (await start('restored')).actor(payment, 'a').output()
   assert.deepEqual(calls, callsOf('a'))
 })

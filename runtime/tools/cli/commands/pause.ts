@@ -1,9 +1,11 @@
 /** `perdure pause` and `perdure resume`: stop and continue all that a runtime or a cluster does by itself. */
 import { Command } from 'commander'
+import type { Api } from '../../../../actors/contract/contract.js'
+import { formatPause } from '../../../api/verbs/system/findings.js'
 import { duration, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { printJson, printLine } from '../output/output.js'
+import { printError, printJson, printLine } from '../output/output.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
@@ -57,12 +59,22 @@ async function resume(
 ): Promise<void> {
   const { source: name, skip, from } = flags
   if (skip && from) command.error("error: option '--skip' cannot be used with --from")
-  if (name !== undefined) {
-    const { wasWaiting } = await withApi(flags, api => api.resumeSource({ name, skip, from }))
-    return flags.json ? printJson({ wasWaiting }) : printLine(wasWaiting ? 'resumed' : 'it was not waiting')
-  }
+  if (name !== undefined)
+    return withApi(flags, async api => {
+      const { wasWaiting } = await api.resumeSource({ name, skip, from })
+      if (flags.json) return printJson({ wasWaiting })
+      printLine(wasWaiting ? 'resumed' : 'it was not waiting')
+      await notePause(api)
+    })
   if (skip || from) command.error(`error: option '${skip ? '--skip' : '--from'}' needs --source`)
   const { wasPaused } = await withApi(flags, api => api.resume())
   if (flags.json) printJson({ wasPaused })
   else printLine(wasPaused ? 'resumed' : 'it was not paused')
+}
+
+/** Says on stderr that the runtime is paused, if it is. The command has done its work, so it must not fail if that cannot be read. */
+export async function notePause(api: Api): Promise<void> {
+  const stats = await api.stats().catch(() => undefined)
+  if (stats?.paused === undefined) return
+  printError(`the runtime is paused (${formatPause(stats.paused)}): nothing runs until 'perdure resume'`)
 }

@@ -2,7 +2,7 @@
 
 import { Command } from 'commander'
 import type { Api } from '../../../../actors/contract/contract.js'
-import type { ProblemMember, ProblemView } from '../../../../actors/contract/problems.js'
+import type { ProblemMember, ProblemsReply, ProblemView } from '../../../../actors/contract/problems.js'
 import { retrySummary } from '../../../../actors/contract/retry-summary.js'
 import { InvalidEventError, PerdureError } from '../../../../actors/errors/errors.js'
 import { addressOf, typeOf } from '../../../../actors/model/address.js'
@@ -34,6 +34,7 @@ import {
 import { formatTime } from '../output/text.js'
 import { all, pagesOf, withApi, withSourceOptions } from '../sources/source.js'
 import { runBatch, withIdOption } from './batch.js'
+import { notePause } from './pause.js'
 import { harmlessOption, printRetrySummary, type RetryFlags, retryOperation } from './retry.js'
 import { settleProblemCommand } from './settle.js'
 
@@ -94,14 +95,14 @@ export function problemsCommand(): Command {
 }
 
 async function listProblems(flags: Flags): Promise<void> {
-  const {
-    problems,
-    more,
-    isPartial,
-    queues = [],
-    consumerGroups = [],
-    sources = [],
-  } = await withApi(flags, api => api.problems({ type: flags.type }))
+  await withApi(flags, async api => {
+    printProblems(await api.problems({ type: flags.type }), flags)
+    if (!flags.json) await notePause(api)
+  })
+}
+
+function printProblems(reply: ProblemsReply, flags: Flags): void {
+  const { problems, more, isPartial, queues = [], consumerGroups = [], sources = [] } = reply
   if (flags.json) for (const problem of problems) printJson(problem)
   else if (problems.length + queues.length + consumerGroups.length + sources.length === 0)
     printLine('no problems')
