@@ -99,6 +99,11 @@ export abstract class Host {
     return request
   }
 
+  /** For requests that the client does not repeat by itself. Only a cluster has outages while it runs. */
+  retried<Result>(request: () => Promise<Result>): Promise<Result> {
+    return request()
+  }
+
   pause(): Promise<unknown> {
     return delay(2)
   }
@@ -316,6 +321,19 @@ export class ClusterHost extends Host {
     await this.client.close()
     await this.#connect(code)
     return true
+  }
+
+  /** Repeats a request that fails because its shard moves or has no owner. An error that names an actor is no outage. */
+  override async retried<Result>(request: () => Promise<Result>): Promise<Result> {
+    for (const elapsed = stopwatch(); ; await delay(20)) {
+      try {
+        return await request()
+      } catch (error) {
+        const { code, retryable, actorId } = Object(error)
+        const isOutage = code === 'Unavailable' && retryable && actorId === undefined
+        if (!isOutage || elapsed() > TIMEOUT_MS) throw error
+      }
+    }
   }
 
   /** The oldest member hears nothing until the other has its shards. Then it gets all that was sent to it, also by `meanwhile`. */

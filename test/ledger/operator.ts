@@ -122,7 +122,7 @@ export async function erase(scene: Scene, actor: Actor): Promise<string> {
   if (scene.requests.some(one => one.actor === actor))
     await outcomeOf(scene, scene.handle(actor).ask({ type: 'NOISE' }))
   scene.skippedCleanups.push(step => isPartOf(step, actor.key))
-  await scene.host.awaited(scene.handle(actor).erase())
+  await scene.host.awaited(scene.host.retried(() => scene.handle(actor).erase()))
   scene.erased.add(actor)
   await noteRemains(scene)
   return 'done'

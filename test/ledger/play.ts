@@ -106,7 +106,7 @@ async function repair(scene: Scene, { hasOneSlot }: Plan): Promise<void> {
   const { actors } = await scene.http<{ actors: { id: string }[] }>('/actors?quarantined=true')
   for (const actor of scene.actors)
     if (scene.quarantined.has(actor) && actors.some(({ id }) => id.endsWith(`/${actor.key}`)))
-      await host.awaited(scene.handle(actor).release())
+      await host.awaited(host.retried(() => scene.handle(actor).release()))
   await host.awaited(outside.repair(host.client))
   if (!hasOneSlot) return
   const last: Actor = { type: 'order', key: 'last', program: [{ kind: 'pay', name: 'last.1', body: [] }] }
@@ -123,7 +123,11 @@ async function attend(scene: Scene, tried: Set<string>, lines: string[]): Promis
   // A command that its record had no room for leaves a suspended actor to the operator.
   if (scene.host.setup.limits.heldCommandsMax !== undefined) await retryAll(scene, 'suspended')
   for (const { id } of await deadLettersOf(scene))
-    if (isNew(id)) await outcomeOf(scene, client.deadLetters.retry(id))
+    if (isNew(id))
+      await outcomeOf(
+        scene,
+        scene.host.retried(() => client.deadLetters.retry(id)),
+      )
   let hasFailed = false
   for (const actor of scene.actors.filter(({ key }) => key !== ACCOUNT)) {
     const state = await scene.stateOf(actor)

@@ -98,15 +98,21 @@ export class Scene {
   }
 
   /** A GET, or with a body a POST, on the HTTP API. */
-  async http<Body>(route: string, body?: object): Promise<Body> {
+  http<Body>(route: string, body?: object): Promise<Body> {
+    // A start that may be repeated needs an id.
+    const needsId = this.host.kind === 'cluster' && route.includes('/start')
     const init = body && {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': 'application/json', ...(needsId && { 'idempotency-key': 'start' }) },
       body: JSON.stringify(body),
     }
-    const response = await this.host.client.fetch(new globalThis.Request(`http://localhost${route}`, init))
-    if (!response.ok) throw new Error(`${route}: ${await response.text()}`)
-    return (await response.json()) as Body
+    return this.host.retried(async () => {
+      const response = await this.host.client.fetch(new globalThis.Request(`http://localhost${route}`, init))
+      const reply: unknown = await response.json()
+      if (response.ok) return reply as Body
+      const { code, retryable, actorId } = Object(Object(reply).error)
+      throw Object.assign(new Error(`${route}: ${JSON.stringify(reply)}`), { code, retryable, actorId })
+    })
   }
 
   async startConsumers(): Promise<void> {
