@@ -86,7 +86,10 @@ test('the log refuses the commits of an owner that wrongly trusts its lease afte
   const { fixture, frozen } = await frozenFixture(t)
   await trustWrongly(frozen)
   const { owned, inHand } = await frozenFor(t, fixture, frozen)
-  await until(() => (frozen.losses.some(({ name }) => name === 'FencedError') ? true : undefined))
+  await until(
+    () => (frozen.losses.some(({ name }) => name === 'FencedError') ? true : undefined),
+    () => JSON.stringify(frozen.logged),
+  )
   await fixture.settled()
   await fixture.served()
   const fenced = frozen.losses.filter(({ name }) => name === 'FencedError')

@@ -6,7 +6,6 @@ import { writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { Membership } from '../../../cluster/index.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { HistoryKeeper } from '../../../runtime/hosts/member/history/history-keeper.js'
 import { createRuntime } from '../../../runtime/index.js'
 import { faultTestLimits } from '../timeouts.js'
 import { tally, tillOf } from './till.js'
@@ -37,34 +36,31 @@ export interface TillOutput {
 const { directory, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
 const say = (logged: TillOutput) => writeSync(1, `${JSON.stringify(logged)}\n`)
 
-/** After SIGUSR2 it assumes that it still owns its shards and defers membership changes, until the log fences it. */
-const trust = { isBlind: false, unheard: [] as (() => void)[] }
+/**
+ * After SIGUSR2 it believes that it still owns its shards, until the log fences it. The member checks its ownership on many
+ * occasions, so the answers are replaced, and not the notifications.
+ */
+let isBlind = false
 process.on('SIGUSR2', () => {
-  trust.isBlind = true
-  say({ isBlind: true })
+  isBlind = true
+  say({ isBlind })
 })
-const { owns, onChange } = Membership.prototype
+const { owns, epochs } = Object.getOwnPropertyDescriptors(Membership.prototype)
 Membership.prototype.owns = function (...of) {
-  return trust.isBlind || owns.apply(this, of)
+  return isBlind || owns.value!.apply(this, of)
 }
-const unlessBlind = (listener: () => void) => () =>
-  trust.isBlind ? void trust.unheard.push(listener) : listener()
-Membership.prototype.onChange = function (listener) {
-  return onChange.call(this, unlessBlind(listener))
-}
-// The keeper of histories also makes the member compare its shards with the table.
-const { start } = HistoryKeeper.prototype
-HistoryKeeper.prototype.start = function (member) {
-  return start.call(this, { ...member, onChange: unlessBlind(member.onChange) })
-}
-function see() {
-  trust.isBlind = false
-  for (const listener of trust.unheard.splice(0)) listener()
-}
+const lastEpochs = new Map<number, number>()
+Object.defineProperty(Membership.prototype, 'epochs', {
+  get() {
+    if (!isBlind) lastEpochs.clear()
+    for (const [shard, epoch] of epochs.get!.call(this)) lastEpochs.set(shard, epoch)
+    return lastEpochs
+  },
+})
 
 const log = (level: 'warn' | 'error') => (facts: NonNullable<TillOutput['facts']>, message: string) => {
   say({ level, facts, message })
-  if (facts.error?.name === 'FencedError') see()
+  if (facts.error?.name === 'FencedError') isBlind = false
 }
 const runtime = (await createRuntime({
   actors: [tillOf(directory, cluster.member), tally],
