@@ -35,6 +35,8 @@ export class RepairFixture {
   /** Errors of all members. */
   readonly errors: Logged[] = []
   readonly warnings: Logged[] = []
+  /** The limits that each member runs with, by its id. */
+  readonly limits = new Map<string, Limits>()
 
   private constructor(server: NatsServer, directory: string, actors: readonly AnyDefinition[]) {
     this.server = server
@@ -69,12 +71,13 @@ export class RepairFixture {
     { host, ...disk }: { readonly bytesMax?: number; readonly host?: string } = {},
   ): Promise<ClusterMember> {
     const path = this.path(id)
+    this.limits.set(id, limitsWith({ ...LIMITS, leaseMs: this.#leaseMs, ...limits }))
     const member = await createMember({
       actors: this.#actors,
       path,
       cluster: { servers: this.server.url, shards: SHARDS, member: id, ...settings },
       clock: new SystemClock(),
-      limits: limitsWith({ ...LIMITS, leaseMs: this.#leaseMs, ...limits }),
+      limits: this.limits.get(id)!,
       logger: {
         warn: (facts, message) => this.warnings.push({ facts: { ...facts }, message }),
         error: (facts, message) => this.errors.push({ facts: { ...facts }, message }),

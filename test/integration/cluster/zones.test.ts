@@ -226,29 +226,35 @@ test("a killed member's shards go to their standbys, and stopping members delete
   )
 })
 
-test('a member deletes nothing before format 8, or while it drains', async t => {
-  const hosts = await Hosts.open(t, [])
-  const cluster = { connection: hosts.access.connection, names: hosts.access.layout.names }
-  await new OperatorSettings(cluster).change(WRITTEN_FORMAT, 1, known => ({ ...known, written: 7 }))
-  await holdFormat(cluster, true, 2)
-  const member = await hosts.start('a1', { movedJournalAfterLeaveMs: 1 })
-  for (const id of ['b1', 'a3']) await hosts.start(id)
-  // Each round begins with this call.
-  const rounds = t.mock.method(member.movedJournals, 'emptyTrash').mock
-  const assertAllStay = async () => {
-    rounds.resetCalls()
-    await until(() => rounds.callCount() > 8 || undefined)
-    assert.deepEqual(shardsIn(hosts.fixture.path('a1')), SHARDS)
-  }
-  await hosts.settled()
-  assert.ok(member.shards.length < SHARDS.length)
-  await assertAllStay()
+for (const state of ['draining', 'skewed'])
+  test(`a member deletes nothing before format 8, or while it is ${state}`, async t => {
+    const hosts = await Hosts.open(t, [])
+    const cluster = { connection: hosts.access.connection, names: hosts.access.layout.names }
+    await new OperatorSettings(cluster).change(WRITTEN_FORMAT, 1, known => ({ ...known, written: 7 }))
+    await holdFormat(cluster, true, 2)
+    const member = await hosts.start('a1', { movedJournalAfterLeaveMs: 1 })
+    for (const id of ['b1', 'a3']) await hosts.start(id)
+    // Each round begins with this call.
+    const rounds = t.mock.method(member.movedJournals, 'emptyTrash').mock
+    const assertAllStay = async () => {
+      rounds.resetCalls()
+      await until(() => rounds.callCount() > 8 || undefined)
+      assert.deepEqual(shardsIn(hosts.fixture.path('a1')), SHARDS)
+    }
+    await hosts.settled()
+    assert.ok(member.shards.length < SHARDS.length)
+    await assertAllStay()
 
-  await member.drain()
-  await holdFormat(cluster, false, 3)
-  await until(() => (member.membership.format >= 8 && member.shards.length === 0) || undefined)
-  await assertAllStay()
-})
+    if (state === 'draining') await member.drain()
+    else {
+      // All members share the clock of this process, so this one gets a limit that no clock meets.
+      Object.assign(hosts.fixture.limits.get('a1')!, { clockSkewMsMax: -1 })
+      await until(() => member.membership.members().some(({ skewed }) => skewed) || undefined)
+    }
+    await holdFormat(cluster, false, 3)
+    await until(() => (member.membership.format >= 8 && member.shards.length === 0) || undefined)
+    await assertAllStay()
+  })
 
 test('a deleted journal leaves cluster.json, one that was set aside stays, and a backup follows the move', async t => {
   const hosts = await Hosts.open(t, ['a1'])
