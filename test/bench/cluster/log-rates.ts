@@ -38,7 +38,8 @@ export class LogRates {
     let commits = 0
     for (let left = 1; left > 0; ) {
       for await (const message of await consumer.fetch({ max_messages: 1_000, expires: 1_000 })) {
-        left = message.info.pending
+        // The load goes on meanwhile, so there may always be more.
+        left = message.seq < last_seq ? message.info.pending : 0
         commits++
         // A commit that was appended alone has no batch id.
         batches.add(message.headers?.get('Nats-Batch-Id') || String(message.seq))
