@@ -26,13 +26,13 @@ export interface ShardRecord {
   readonly to?: string
   /** After a release: whether the log records where every running attempt continues. */
   readonly isInOrder?: boolean
-  /** After a release: whether the last owner that processed commands did not stop cleanly. */
+  /** After a release: whether an owner did not stop cleanly, and commands that it left may still be unread. */
   readonly wasKilled?: boolean
 }
 
 /** In which state the last owner that processed commands left a shard. Owners that only claimed it do not count. */
 export interface LastRelease {
-  /** It did not stop cleanly. */
+  /** It did not stop cleanly, or took over after a crash and may not have read all commands that were left. */
   readonly wasKilled: boolean
   /** The log records where each of its running attempts continues. */
   readonly isInOrder: boolean

@@ -402,7 +402,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
           this.#deps.repair.continued(number)
           this.#deps.keeper.keepSoon(shard)
         }
-        this.counts.taken(left.wasKilled)
+        this.counts.taken(left.wasKilled && !left.isInOrder)
         this.#shardEndpoints.open(number, shard)
         return true
       }
@@ -429,13 +429,14 @@ export class ClusterMember extends RemoteClient implements Runtime {
   async #handOver(number: number, to: string | undefined): Promise<void> {
     const { membership, limits } = this.#deps
     this.#shardEndpoints.shut(number)
-    const isInOrder = await this.#shards
-      .get(number)
-      ?.release(limits.handOverMsMax, at => this.#mayWaitForCommit(at.life))
+    const shard = this.#shards.get(number)
+    const wasKilled = shard?.hasUnreadSuspects
+    const isInOrder = await shard?.release(limits.handOverMsMax, at => this.#mayWaitForCommit(at.life))
     this.#shardEndpoints.leave(number)
     await membership.release(number, {
       to,
       ...(isInOrder === true ? { isInOrder } : {}),
+      ...(wasKilled === true ? { wasKilled } : {}),
     })
     this.counts.given++
   }

@@ -1,15 +1,23 @@
-/** A member claims shards and cannot run them. The next owner still knows whether the previous owner died or stopped. */
+/** A member claims shards and cannot run them, or gives them up at once. The next owner still knows whether the previous owner died or stopped. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
+import { z } from 'zod'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { HostLogger } from '../../../runtime/core/util/default-logger.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { type AnyDefinition, createRuntime, defineActor } from '../../../runtime/index.js'
+import {
+  type AnyDefinition,
+  connect,
+  createRuntime,
+  defineActor,
+  defineMachine,
+} from '../../../runtime/index.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
+import { runningMember } from '../../support/running-member.js'
 import { inspectionLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
@@ -68,3 +76,44 @@ for (const how of ['killed', 'stopped'] as const)
         : { takenFromDead: 0, takenInOrder: SHARDS },
     )
   })
+
+test('a crash is passed from owner to owner until one has read the commands that may have caused it', async t => {
+  const cluster = { servers: (await serverFor(t)).url, shards: 1 }
+  const bell = (check: () => Promise<boolean>) =>
+    defineMachine({
+      machine: setup({}).createMachine({ id: 'bell', on: { RING: { actions: [] } } }),
+      version: '1',
+      create: () => undefined,
+      schemas: { events: { RING: z.object({}).refine(check) } },
+    })
+  const accepting = bell(async () => true)
+  const owner = async (member: string, actor = accepting) => {
+    const started = await runningMember(t, [actor], { ...cluster, member })
+    await until(() => started.owned.length === 1 || undefined)
+    return started
+  }
+  const first = await owner('first')
+  await using client = await connect({
+    servers: cluster.servers,
+    actors: [accepting],
+    limits: inspectionLimits,
+  })
+  // This spares the wait for its lease, and leaves the shard as after a crash.
+  await first.membership.leave(0)
+  await first.stop()
+  const sent = client.actor(accepting, 'b').send({ type: 'RING' })
+
+  // A command stays unread while it is being validated.
+  const stalledCheck = t.mock.fn(() => new Promise<boolean>(() => {}))
+  const second = await owner('second', bell(stalledCheck))
+  await until(() => stalledCheck.mock.callCount() > 0 || undefined)
+  await second.stop()
+  assert.deepEqual(second.membership.left(0), { wasKilled: true, isInOrder: true })
+
+  const third = await owner('third')
+  await sent
+  assert.equal(third.counts.takenFromDead, 0)
+  await until(() => !third.shard(0)!.hasUnreadSuspects || undefined)
+  await third.stop()
+  assert.deepEqual(third.membership.left(0), { wasKilled: false, isInOrder: true })
+})
