@@ -7,6 +7,7 @@ import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runt
 import { createRuntime, defineActor } from '../../runtime/index.js'
 import { gate } from '../support/engine-fixture.js'
 import { temporaryDirectory } from '../support/journal-files.js'
+import { clockFrom } from '../support/released-data.js'
 import { sourceRoot } from '../support/source-root.js'
 import { testLimits } from '../support/timeouts.js'
 
@@ -29,6 +30,7 @@ test('batches that were stored in format 4 end, and their histories replay', asy
     actors: [counter],
     path,
     limits: testLimits,
+    ...clockFrom('2026-12-28'),
   })) as EmbeddedRuntime
   const ended = await runtime.batch('ended', counter, { version: '0' }, { terminate: 'none' })
   assert.deepEqual(await ended.output(), { matched: 0, applied: 0, skipped: 0, failed: 0 })

@@ -1,8 +1,9 @@
-/** Unpacks what a release has stored, without the program `tar`. */
+/** Unpacks what a release has stored, without the program `tar`, and runs it in its own time. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { parseTar } from 'nanotar'
+import { engineClock, SystemClock } from '../../runtime/core/util/system-clock.js'
 import { sourceRoot } from './source-root.js'
 
 /** @param archive the name of a file in `test/support/released` */
@@ -14,4 +15,15 @@ export function unpackReleased(archive: string, directory: string): void {
     mkdirSync(type === 'directory' ? path : dirname(path), { recursive: true })
     if (type === 'file') writeFileSync(path, data ?? '')
   }
+}
+
+/** Options for `createRuntime`, whose clock then begins at that date. The activities in an archive expire a week after it was made. */
+export function clockFrom(date: string): object {
+  const shiftMs = Date.parse(date) - Date.now()
+  class ShiftedClock extends SystemClock {
+    override now(): number {
+      return super.now() + shiftMs
+    }
+  }
+  return { [engineClock]: new ShiftedClock() }
 }

@@ -15,6 +15,7 @@ import type { EmbeddedRuntime } from '../../../runtime/hosts/embedded/embedded-r
 import { createRuntime } from '../../../runtime/index.js'
 import { agentFixture } from '../../support/agent-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { clockFrom } from '../../support/released-data.js'
 import { sourceRoot } from '../../support/source-root.js'
 
 function unpacked(t: TestContext, format: number, name = 'agents'): string {
@@ -74,7 +75,8 @@ test('conversations that were stored in format 4 continue, can be edited, and th
       ask: tool({ inputSchema: z.object({}) }),
     },
   })
-  await using runtime = (await createRuntime({ actors: [clerk], path: unpacked(t, 4) })) as EmbeddedRuntime
+  const options = { actors: [clerk], path: unpacked(t, 4), ...clockFrom('2026-12-28') }
+  await using runtime = (await createRuntime(options)) as EmbeddedRuntime
   const chat = (key: string) => runtime.actor(clerk, key)
   const idle = { until: 'idle' }
   const { toolCallId } = (await chat('waiting').getSnapshot())!.context.waiting[0]!
