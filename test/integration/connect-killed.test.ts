@@ -36,12 +36,13 @@ test(`a client survives ${KILLS} kills of its runtime`, async () => {
     const again = async () => {
       await child.end()
       child = await start(path)
-      killing = undefined
     }
     const following = (async () => {
       for await (const { seq } of c.changes({ afterSeq: 0 })) {
         followed.push(seq)
-        if (killing === undefined && kills < KILLS && seq > (kills + 1) * (total / (KILLS + 2))) {
+        if (kills < KILLS && seq > (kills + 1) * (total / (KILLS + 2))) {
+          // A follower that reconnects after the senders gets the states of several kills at once.
+          await killing
           kills++
           killing = again()
         }
@@ -114,7 +115,8 @@ for (const round of isSoak ? [1, 2, 3] : [2])
 test('a client detects a hung runtime, and a resent command is applied once', async () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-hung-'))
   const child = await start(path)
-  const limits = { askTimeoutMs: 300, remoteReplyMsMax: 300, remoteAwayMsMax: 300 }
+  // `connect` must get its response within `remoteReplyMsMax` too.
+  const limits = { askTimeoutMs: 300, remoteReplyMsMax: 4_000, remoteAwayMsMax: 300 }
   const client = await connect({ actors: [counter], path, limits: testLimits })
   const impatient = await connect({ actors: [counter], path, limits })
   try {
@@ -124,7 +126,7 @@ test('a client detects a hung runtime, and a resent command is applied once', as
     await assert.rejects(c.send({ type: 'ADD', n: 1 }, { id: 'x' }), {
       code: 'Unavailable',
       retryable: true,
-      message: /did not respond within 600 ms.*same id/,
+      message: /did not respond within 4300 ms.*same id/,
     })
     await assert.rejects(c.getSnapshot(), { code: 'Unavailable', retryable: true })
     child.process.kill('SIGCONT')

@@ -37,7 +37,7 @@ const OWNER = fileURLToPath(new URL('../../support/nats/server-owner.js', import
 suite('one server', () => {
   test('is ready once started, keeps its streams across a kill, and leaves no files', async () => {
     const server = await startNatsServer()
-    const nc = await connect({ servers: server.url, reconnectTimeWait: 20 })
+    const nc = await connect({ servers: server.url, reconnectTimeWait: 20, maxReconnectAttempts: -1 })
     const jsm = await managerOf(nc)
     await jsm.streams.add({ name: 'S', subjects: ['s'] })
     await jetstreamOf(nc).publish('s', 'kept')
