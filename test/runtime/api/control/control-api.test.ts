@@ -237,7 +237,8 @@ suite('the API through the control socket', () => {
 
 test('an unusable backup directory gives the same error through the socket', async () => {
   await using w = await twoWays()
-  const file = join(w.path, 'file')
+  using occupied = place()
+  const file = join(occupied.path, 'file')
   writeFileSync(file, '')
   const facts = async (api: Api, to: string) => {
     const error: unknown = await api.backup({ to }).catch((thrown: unknown) => thrown)
@@ -247,7 +248,7 @@ test('an unusable backup directory gives the same error through the socket', asy
   for (const [to, code] of [
     [w.path, 'DirectoryHeld'],
     [file, 'DirectoryUnwritable'],
-    [tmpdir(), 'DirectoryNotEmpty'],
+    [occupied.path, 'DirectoryNotEmpty'],
   ] as const) {
     const found = await facts(w.remote, to)
     assert.equal(found.code, code)

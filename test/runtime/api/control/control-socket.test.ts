@@ -138,7 +138,8 @@ suite('the control socket', () => {
       await idleIsOver.opened
       answer.end('late')
     }
-    const { control } = await open(path, answerLate, { controlIdleMsMax: 100, controlConnectionsMax: 2 })
+    // A new connection is idle until its request is read, so the limit must outlast a stall of this process.
+    const { control } = await open(path, answerLate, { controlIdleMsMax: 4_000, controlConnectionsMax: 2 })
     const waiting = heard(path)
     await asked.opened
     const idle = connect(findControl(path)!).resume()

@@ -9,6 +9,7 @@ import { promisify } from 'node:util'
 import { createMachine } from 'xstate'
 import { activity, createWorker, defineMachine, defineWorkflow } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
+import { TIMEOUT_MS } from '../../../support/timeouts.js'
 
 const DAY = 86_400_000
 const logger = { warn() {}, error() {} }
@@ -108,6 +109,7 @@ test('time stands still while a worker takes and runs an attempt', async t => {
   await using runtime = await createTestRuntime({
     actors: [job],
     skipTime: true,
+    activityWaitMs: TIMEOUT_MS,
     queues: 'elsewhere',
     logger,
   })
