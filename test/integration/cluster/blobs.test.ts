@@ -113,9 +113,16 @@ test('a blob is not deleted with its last holder while a command that names it w
   const started = member.actor(slow, 's').start(item!)
   // The shard has touched it, so only the wait for the inbox protects it.
   await until(async () => (await store.state()).last_seq > stored || undefined)
-  const requests = t.mock.method(member.shard(0)!.shard!.blobs, 'handle').mock
+  const { blobs, journal } = member.shard(0)!.shard!
+  const requests = t.mock.method(blobs, 'handle').mock
   const erased = member.actor(shelf, 'first').erase()
-  await until(() => requests.callCount() === 2 || undefined)
+  const confirm = await until(() => requests.calls[1])
+  // The shard confirms when the journal shows the command's commit, and its append has not returned yet.
+  const append = journal.append.bind(journal)
+  t.mock.method(journal, 'append', async (...args: Parameters<typeof append>) => {
+    await append(...args)
+    if (args[0].entries.some(({ address }) => address === 'slow/s')) await confirm.result
+  })
   admission.notify()
   await Promise.all([started, erased])
   assert.equal(await (await member.actor(slow, 's').output()).text(), 'in transit')

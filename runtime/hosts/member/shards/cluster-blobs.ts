@@ -177,6 +177,7 @@ export class ShardBlobs implements BlobStore {
   readonly #pins = new BlobPins()
   /** By collection: the blobs that nothing here has named since `mark`. */
   readonly #watched = new Map<string, { readonly hashes: Set<string>; readonly until: number }>()
+  #inFlight: Commit | undefined
 
   constructor(deps: ShardBlobsDeps) {
     this.#deps = deps
@@ -216,7 +217,9 @@ export class ShardBlobs implements BlobStore {
     const { journal } = this.#deps
     const released = roots.length === 0 ? [] : journal.blobs.referencedBy(...roots)
     for (const { id } of commit.settledLetters) released.push(...blobHashesIn(encode(journal.deadLetter(id))))
+    this.#inFlight = commit
     return log.append(commit).then(() => {
+      this.#inFlight = undefined
       this.#unwatch(commit)
       if (released.length > 0) this.#deps.collector.release(released, isErasure)
     })
@@ -245,6 +248,8 @@ export class ShardBlobs implements BlobStore {
       return hashes
     }
     await this.#drainInboxes()
+    // The journal shows a commit, and so the inboxes as drained, shortly before its append returns.
+    if (this.#inFlight !== undefined) this.#unwatch(this.#inFlight)
     const hashes = this.#watched.get(id)?.hashes
     this.#watched.delete(id)
     if (hashes === undefined)
