@@ -40,12 +40,12 @@ test('after a loss a lease is fresh only once renewed, and for callers that know
 test('both threads see the same cell, and read the same steady clock', async () => {
   const cell = new LeaseCell()
   const source = new URL('../../../cluster/members/lease-cell.js', import.meta.url).href
+  const before = instant()
   const worker = new Worker(
     `import('${source}').then(({ LeaseCell, instant }) =>
       new LeaseCell(require('node:worker_threads').workerData).renewed(instant()))`,
     { eval: true, workerData: cell.buffer },
   )
-  const before = instant()
   await new Promise(resolve => worker.once('exit', resolve))
   assert.equal(cell.isFresh(TERM_MS, 0, before), true)
   const later = { ...before, steadyNs: before.steadyNs + BigInt(TERM_MS) * 1_000_000n }
