@@ -16,6 +16,7 @@ import { openForTest, testHolder, walSize } from '../../support/journal-files.js
 import { journalFixture } from '../../support/journal-fixture.js'
 import { refusal } from '../../support/journal-refusal.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
+import { until } from '../../support/until.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a']
 const HELD_MS_MAX = 20_000
@@ -142,8 +143,10 @@ describe('a writer thread', () => {
     journal = openForTest(path, { ownThread: true, limits: { walPauseBytesMax: 1 } })
     for (let at = 0; at < 30; at++) await commit([{ address: `order/${at % 3}` }])
     journal.materialize()
-    while (journal.backlog().segments > 0 || walSize(path) > 0)
-      await new Promise(resolve => setTimeout(resolve, 5))
+    await until(() => journal.backlog().segments === 0 || undefined)
+    // This thread reads the file to confirm the report. If the writer meets that reader, it leaves the log to the next pause.
+    journal.materialize()
+    await until(() => walSize(path) === 0 || undefined)
     assertSameAsModel(journal, model, ADDRESSES)
   })
 
