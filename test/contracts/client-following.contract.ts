@@ -70,9 +70,12 @@ function asksContract(fixture: FixtureMaker): void {
       assert.ok(error.message.includes(`'${id}'`))
       return true
     })
+    // The timeout aborts a `fetch`, perhaps before its request is sent.
+    if (w.isWeb) await c.ask(add(1), { id })
     await c.send(add(1))
     const again = await c.ask(add(1), { id, until: s => s.context.n >= 2 })
     assert.deepEqual([again.duplicate, again.snapshot.context.n], [true, 2])
+    assert.equal((await c.getSnapshot())?.context.n, 2)
   })
 
   test('is aborted by its signal, with the signal’s reason', async () => {
@@ -173,7 +176,8 @@ function namesContract(fixture: FixtureMaker): void {
       assert.equal((error.details as { commandId: string }).commandId, 'birth')
       return true
     })
-    // The timeout may come before the command is applied.
+    // The timeout may come before the command is applied, and may abort a `fetch` before its request is sent.
+    if (w.isWeb) assert.equal((await j.start(undefined, { id: 'birth' })).created, true)
     assert.equal((await j.waitFor('out')).seq, 1)
   })
 }
