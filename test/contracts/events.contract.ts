@@ -16,12 +16,12 @@ import { type Client, type ConsumerGroup, connect, createRuntime, type Runtime }
 import { ChildProgram } from '../support/child-program.js'
 import { DEPRECATED_NAMES } from '../support/names.js'
 import { type News, newsroom, publish } from '../support/newsroom.js'
-import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
+import { memberLimits, TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const common = {
   actors: [newsroom],
-  limits: { ...testLimits, controlCloseMsMax: 50, leaveMsMax: 100, eventsWaitingMax: 50 },
+  limits: { ...memberLimits, controlCloseMsMax: 50, leaveMsMax: 100, eventsWaitingMax: 50 },
   logger: { warn() {}, error() {} },
 }
 /** No lease expires because the machine is busy. */

@@ -14,7 +14,7 @@ import {
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
 import { getJson, Outside, runtimeFor } from '../support/retry-fixture.js'
-import { testLimits } from '../support/timeouts.js'
+import { memberLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 async function started(t: TestContext, actors: AnyDefinition[], isCluster: boolean) {
@@ -24,7 +24,7 @@ async function started(t: TestContext, actors: AnyDefinition[], isCluster: boole
     actors,
     path,
     metrics: true,
-    limits: testLimits,
+    limits: memberLimits,
     logger: { warn() {}, error() {} },
     ...(server && { cluster: { servers: server.url, shards: 2, member: 'a' } }),
   })
