@@ -81,9 +81,11 @@ describe('the real orders', { skip: !existsSync(realOrders) && `no ${realOrders}
         [run.kills, run.orders, run.commands, run.agreement?.agreeing],
         [kills, 2_000, 9_389, 2_000],
       )
-      const bytes = run.journal.bytes / run.orders
-      // Kills in quick succession let more commits wait, whose space the file keeps.
-      if (kills <= 10) assert.ok(bytes <= 10_240, `${bytes} bytes an order`)
+      // The file keeps the space of the longest backlog of commits as free pages, and that depends on timing.
+      const bytes = (run.journal.bytes - run.journal.freeBytes) / run.orders
+      assert.ok(bytes <= 9_728, `${bytes} bytes an order`)
+      if (kills <= 10)
+        assert.ok(run.journal.freeBytes < run.journal.bytes / 2, `${run.journal.freeBytes} bytes are free`)
       digests.add(run.journal.digest)
     }
     assert.equal(digests.size, 1)

@@ -28,6 +28,8 @@ export interface JournalFindings {
   readonly steps: number
   /** Size of the journal's files. */
   readonly bytes: number
+  /** The part of `bytes` that is in free pages, which later commits use. */
+  readonly freeBytes: number
 }
 
 /** A row of the view `history`; `event` and `value` are JSON. */
@@ -62,7 +64,10 @@ export async function auditJournal(
   const amounts = new Map<string, number>()
   const hash = createHash('sha256')
   let steps = 0
+  let freeBytes = 0
   try {
+    const pragma = (name: string): number => database.pragma(name, { simple: true }) as number
+    freeBytes = pragma('freelist_count') * pragma('page_size')
     steps = database.prepare<[], number>('SELECT total(seq) FROM actors').pluck().get() ?? 0
     const orders = database.prepare<[], { address: string; value: string }>(
       "SELECT address, value FROM actors WHERE address GLOB 'order/*' AND address NOT GLOB 'order/*/*' ORDER BY address",
@@ -89,7 +94,7 @@ export async function auditJournal(
     database.close()
   }
   const bytes = readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
-  return { states, amounts, steps, ...commands.result, digest: hash.digest('hex'), bytes }
+  return { states, amounts, steps, ...commands.result, digest: hash.digest('hex'), bytes, freeBytes }
 }
 
 /** Compares the commands in the journal with the acknowledged ones. */
