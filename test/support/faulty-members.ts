@@ -4,7 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { Kvm } from '@nats-io/kv'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { namesOf } from '../../cluster/connection/names.js'
 import { type ClusterApi, clusterApi } from '../../runtime/api/nats/cluster-api.js'
 import { type ClusterAccess, openCluster } from '../../runtime/api/nats/connect-cluster.js'
 import { mintCommandId } from '../../runtime/core/util/command-id.js'
@@ -17,7 +19,8 @@ import {
 } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { ChildProgram } from './child-program.js'
 import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
-import { testLimits } from './timeouts.js'
+import { connectionTo, jetstreamOf } from './nats/nats-fixture.js'
+import { memberLimits, testLimits } from './timeouts.js'
 
 const PROGRAM = new URL('./faulty-member.js', import.meta.url)
 
@@ -29,6 +32,8 @@ export interface Fleet {
   readonly shards: number
   readonly limits?: Partial<Limits>
   readonly isBundled?: boolean
+  /** Leases are long, and the key of a killed member is removed at once. So only a death causes a failover, and no stall does. */
+  readonly removesDead?: boolean
 }
 
 type Env = Readonly<Record<string, string>>
@@ -42,6 +47,7 @@ export class FaultyMembers {
   readonly #closes: (() => Promise<void>)[] = []
   readonly #children = new Map<string, ChildProgram>()
   #isStopping = false
+  #removeKey: ((member: string) => Promise<void>) | undefined
 
   private constructor(server: NatsServer, fleet: Fleet) {
     this.server = server
@@ -61,15 +67,20 @@ export class FaultyMembers {
       await members.server.stop()
       rmSync(members.directory, { recursive: true, force: true, maxRetries: 5 })
     })
+    if (fleet.removesDead) {
+      const js = jetstreamOf(await connectionTo(t, members.server.url))
+      members.#removeKey = async member =>
+        (await new Kvm(js).open(namesOf(fleet.name).membersBucket)).purge(member)
+    }
     return members
   }
 
   /** Resolves once the member has joined, or has died before joining. */
   async start(member: string, env: Env = {}): Promise<ChildProcess> {
-    const { limits = {}, name, shards, isBundled } = this.#fleet
+    const { limits = {}, name, shards, isBundled, removesDead } = this.#fleet
     const options = {
       path: join(this.directory, member),
-      limits: { ...SHORT, ...limits },
+      limits: { ...(removesDead ? memberLimits : SHORT), ...limits },
       cluster: { servers: this.server.url, name, shards, member },
     }
     const child = new ChildProgram(PROGRAM, [JSON.stringify(options)], { env, isBundled })
@@ -77,10 +88,15 @@ export class FaultyMembers {
     child.process.once('exit', (_, signal) => {
       if (this.#isStopping || this.#children.get(member) !== child) return
       this.deaths.push(member)
-      if (signal === 'SIGKILL') void this.start(member, env)
+      if (signal === 'SIGKILL') void this.#restart(member, child, env)
     })
     await child.ready().catch(() => {})
     return child.process
+  }
+
+  async #restart(member: string, killed: ChildProgram, env: Env): Promise<void> {
+    if (this.#removeKey !== undefined) await this.#removeKey(member)
+    if (this.#children.get(member) === killed) await this.start(member, env)
   }
 
   child(member: string): ChildProcess {

@@ -22,7 +22,7 @@ const INNOCENT = 24
 const outcome = (error: unknown) => (error instanceof PerdureError ? error.code : String(error))
 
 test('a command that kills its process becomes the only dead letter; a redrive works once fixed', async t => {
-  const members = await FaultyMembers.on(t, { name: 'poison', shards: SHARDS })
+  const members = await FaultyMembers.on(t, { name: 'poison', shards: SHARDS, removesDead: true })
   for (const member of MEMBERS) await members.start(member)
   const client = await members.client()
   const { api, reach } = await members.reach()
@@ -123,7 +123,7 @@ test('under the deprecated names an activity that kills one member after another
 
 for (const how of isSoak ? (['a start', 'a first message'] as const) : (['a start'] as const))
   test(`a creation that kills its process is given up, and stays so when resent: ${how}`, async t => {
-    const members = await FaultyMembers.on(t, { name: 'unborn', shards: 1 })
+    const members = await FaultyMembers.on(t, { name: 'unborn', shards: 1, removesDead: true })
     for (const member of MEMBERS.slice(1)) await members.start(member)
     const client = await members.client()
     const { api } = await members.reach()
