@@ -29,7 +29,10 @@ test('no member loses a shard when the leader of the members or shards bucket is
     // After the first kill, this bucket may still be electing its leader.
     const leader = await untilFound(async () => (await jsm.streams.info(bucket)).cluster?.leader || undefined)
     const named = await Promise.all(
-      servers.servers.map(async one => ({ one, name: (await one.monitor('/varz'))?.server_name })),
+      servers.servers.map(async one => ({
+        one,
+        name: (await untilFound(() => one.monitor('/varz'))).server_name,
+      })),
     )
     const found = named.find(({ name }) => name === leader)?.one
     assert.ok(found !== undefined, `${bucket} is led by ${leader}`)

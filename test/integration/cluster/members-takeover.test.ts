@@ -40,9 +40,15 @@ async function childFor(
   t: TestContext,
   fixture: OwnersFixture,
   id: string,
-  env: Readonly<Record<string, string>> = {},
+  { env = {}, leaseMs = limits.leaseMs }: { env?: Record<string, string>; leaseMs?: number } = {},
 ): Promise<Child> {
-  const setting = { id, cluster: { servers: fixture.server.url }, shards: SHARDS, foundedMs: Date.now() }
+  const setting = {
+    id,
+    cluster: { servers: fixture.server.url },
+    shards: SHARDS,
+    foundedMs: Date.now(),
+    limits: { leaseMs },
+  }
   const { process, output } = new ChildProgram(PROGRAM, [JSON.stringify(setting)], { env })
   t.after(() => process.kill('SIGKILL'))
   let reason: string | undefined
@@ -122,13 +128,15 @@ test('a frozen member knows on thawing, before anything runs, that it is invalid
 })
 
 test('a freeze shorter than a lease costs no shard', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
+  // The last heartbeat may be a third of a lease old, so only a sixth is left for stalls of a busy machine.
+  const leaseMs = 15_000
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: { leaseMs } })
   const a = await fixture.join('a')
-  const child = await childFor(t, fixture, 'b')
+  const child = await childFor(t, fixture, 'b', { leaseMs })
   await until('b owns', () => areSettled(a, child))
   const before = child.samples.at(-1)?.owned
   child.process.kill('SIGSTOP')
-  await delay(limits.leaseMs / 2)
+  await delay(leaseMs / 2)
   child.process.kill('SIGCONT')
   await until('it thawed', () => child.thaws.length > 0)
   const count = child.samples.length
@@ -151,14 +159,13 @@ for (const [word, offMs] of [
     writeFileSync(shift, `const now = Date.now; Date.now = () => now() + ${offMs}`)
     // Unlike `--import`, `--require` also reaches the heartbeat thread.
     const child = await childFor(t, fixture, 'b', {
-      NODE_OPTIONS: `--require ${JSON.stringify(shift)}`,
+      env: { NODE_OPTIONS: `--require ${JSON.stringify(shift)}` },
     })
     const isOff = (): boolean => a.membership.members().some(one => one.id === 'b' && one.skewed)
     await until('b says that its clock is off', isOff)
     await until('a owns all', () => a.owned.length === SHARDS && a.membership.wanted().own.size === SHARDS)
-    await until('b knows why', () => child.reason() !== undefined)
-    assert.match(
-      child.reason() ?? '',
-      /the clock of member b differs from the NATS servers' by -?[56]\d\d\d ms; the limit is 2000/,
-    )
+    // A heartbeat that is delayed shows a smaller difference.
+    const reason =
+      /the clock of member b differs from the NATS servers' by -?[56]\d\d\d ms; the limit is 2000/
+    await until('b knows why', () => reason.test(child.reason() ?? ''))
   })

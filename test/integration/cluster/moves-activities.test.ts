@@ -12,7 +12,7 @@ import { connect } from '../../../runtime/index.js'
 import { ChildMembers } from '../../support/child-members.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 import { type PressRun, pressOf, runsIn } from '../../support/press.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { REQUEST_TIMEOUT_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
@@ -31,7 +31,7 @@ const ownersAmong = (...ids: string[]) =>
 /** The keys whose shards move from `a` to `b` when `b` joins. */
 const MOVED = KEYS.filter(key => ownersAmong('a', 'b')[shardOf(`press/${key}`, SHARDS)] === 'b')
 
-async function pressFixture(t: TestContext, limits: Partial<Limits> = {}) {
+async function pressFixture(t: TestContext, limits: Partial<Limits>) {
   const members = new ChildMembers(t, PROGRAM)
   const { directory } = members
   const { url } = await serverFor(t)
@@ -108,7 +108,9 @@ test('a member that hands over its shards and leaves finishes its activities fir
 })
 
 test('activities cut off by a stop run again as the same attempt, unless they are `once`', async t => {
-  const fixture = await pressFixture(t, { stopMsMax: 100 })
+  // Attempts count as lost unless they are handed over and given back within these limits.
+  const patience = { handOverMsMax: TIMEOUT_MS, clusterAckMs: REQUEST_TIMEOUT_MS }
+  const fixture = await pressFixture(t, { ...NO_EXPIRY, ...patience, stopMsMax: 100 })
   await fixture.end('a', 'SIGTERM')
   const plain = () => runsIn(fixture.directory).filter(({ work }) => work === 'plain')
   await until(() => plain().length === 2 * KEYS.length || undefined)
@@ -122,7 +124,8 @@ test('activities cut off by a stop run again as the same attempt, unless they ar
 })
 
 test('the old owner is killed: `once` activities end as OutcomeUnknown, the others run again', async t => {
-  const fixture = await pressFixture(t)
+  // If a stall let a lease lapse, activities would run once more.
+  const fixture = await pressFixture(t, { leaseMs: 6_000 })
   await fixture.end('a', 'SIGKILL')
   await until(
     () => KEYS.every(key => runsOf(runsIn(fixture.directory), key, 'plain').includes('b')) || undefined,

@@ -39,7 +39,7 @@ test('groups get their unread events from the stream, and are told only of those
   const before = await fixture.start(
     'before',
     { shards: SHARDS },
-    { checkpointCheckMs: 200, checkpointEntriesMin: 2, checkpointEntriesPerActor: 1 },
+    { checkpointCheckMs: 200, checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, leaveMsMax: TIMEOUT_MS },
   )
   for (const name of ['prompt', 'behind', 'too-late']) await groupOf(before, name)
   for (const n of [0, 2, 4]) {

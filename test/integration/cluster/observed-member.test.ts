@@ -26,6 +26,8 @@ import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/hanging-member.js', import.meta.url)
 const SHARDS = 4
+/** If a stall let a lease lapse, shards would be taken once more. */
+const LIMITS = { ...testLimits, leaseMs: 6_000 }
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 
 const exporter = new InMemorySpanExporter()
@@ -44,14 +46,13 @@ after(() => server.stop())
 
 const clusterOf = (name: string, member: string) => ({ servers: server.url, shards: SHARDS, name, member })
 
-function directoryFor(t: TestContext): string {
-  const path = mkdtempSync(join(tmpdir(), 'perdure-observed-'))
-  t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
-  return path
-}
+// It is removed at the end, when no member writes to it any more.
+const root = mkdtempSync(join(tmpdir(), 'perdure-observed-'))
+after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
+const newDirectory = () => mkdtempSync(join(root, 'member-'))
 
 async function hangingMember(t: TestContext, name: string) {
-  const options = { path: directoryFor(t), cluster: clusterOf(name, 'hanging'), limits: testLimits }
+  const options = { path: newDirectory(), cluster: clusterOf(name, 'hanging'), limits: LIMITS }
   const child = new ChildProgram(PROGRAM, [JSON.stringify(options)])
   t.after(() => child.end())
   const lines: string[] = []
@@ -67,12 +68,12 @@ async function observedMember(
 ): Promise<ClusterMember> {
   const runtime = await createRuntime({
     actors: [order, ledger],
-    path: directoryFor(t),
+    path: newDirectory(),
     control: false,
     metrics: true,
     tracing: provider.getTracer('test'),
     cluster: clusterOf(name, 'watched'),
-    limits: testLimits,
+    limits: LIMITS,
     ...options,
   })
   t.after(() => runtime.stop())

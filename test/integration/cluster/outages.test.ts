@@ -64,7 +64,7 @@ test('waits and listeners go on after an outage longer than remoteAwayMsMax', as
   await link.heal()
   await until(() => late.send({ type: 'GO' }, { id: 'go' }))
   assert.deepEqual(await Promise.all(outputs), ['done', 'done'])
-  await until(() => heard === 2 || undefined)
+  await until(() => (heard === 2 && statuses.length > 0) || undefined)
   assert.deepEqual(statuses, ['done'])
 })
 

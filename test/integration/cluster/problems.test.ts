@@ -89,8 +89,10 @@ test('the problems of all shards are grouped, restored and retried', async t => 
   )
 
   shop.isDown = false
-  const retries = problems.map(({ id }) => perdure(undefined, 'problems', 'retry', id, '--nats', server.url))
-  for (const { stdout } of await Promise.all(retries))
+  // The dead letters come first, since an order ends once its payment is retried.
+  for (const { id } of problems) {
+    const { stdout } = await perdure(undefined, 'problems', 'retry', id, '--nats', server.url)
     assert.equal(stdout, '12 matched, 12 applied, 0 failed\n')
+  }
   await until(async () => ((await get('/problems')).problems! as []).length === 0 || undefined)
 })
