@@ -50,7 +50,9 @@ export async function memberFor(
   member: string,
   options: { readonly name?: string; readonly shape?: ClusterShape; readonly limits?: Partial<Limits> } = {},
 ): Promise<LogMember> {
-  const connection = await connectionFor(t, servers, member, testLimits)
+  // Tests do not repeat a read that is late. Only among several servers can one get lost, in an election.
+  const timeouts = Array.isArray(servers) ? testLimits : inspectionLimits
+  const connection = await connectionFor(t, servers, member, timeouts)
   const own = { clock: new SystemClock(), limits: limitsWith({ ...testLimits, ...options.limits }) }
   const layout = await waitForStreams(connection, options.name, options.shape ?? { shards: 8 }, own)
   const deps = { connection, layout, form, ...own, member }

@@ -63,6 +63,8 @@ test('transfers go on during a backup, and each ends once wherever it is restore
   await until(() => (outputs.size >= TRANSFERS_BEFORE && handled.size > 0) || undefined)
   isBlocked = true
   await until(() => keys.size > handled.size || undefined)
+  // A booking that is delivered later may not be in the backup, and is then made again under another key.
+  const unhandled = [...keys].filter(([booking]) => !handled.has(booking))
   const ended = new Map(outputs)
   const history = await all(member.actor(transfer, 't0').history())
 
@@ -111,7 +113,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
       pending: 0,
       retrying: 0,
     })
-    for (const [booking, key] of keys) if (!handled.has(booking)) assert.equal(delivered.get(booking), key)
+    for (const [booking, key] of unhandled) assert.equal(delivered.get(booking), key)
     for (const [key, output] of ended) assert.equal(await runtime.actor(transfer, key).output(), output)
     assert.deepEqual(await all(runtime.actor(transfer, 't0').history()), history)
     assert.ok((await textsIn(runtime, 'v'))[0] === statement)

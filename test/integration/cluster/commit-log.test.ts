@@ -16,7 +16,7 @@ import { shardOf } from '../../../cluster/connection/names.js'
 import { ClusterCommitLog, type ShardLog } from '../../../cluster/log/commit-log.js'
 import { COMPRESSED_MARK, compressed } from '../../../journal/segment/compression.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { commitsOf, connectionFor, type LogMember, memberFor } from '../../support/cluster-log.js'
+import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 import { commitBatch, openBatch } from '../../support/nats/atomic-batch.js'
@@ -439,7 +439,10 @@ test('commits are compressed once all members read format 6, and a search of the
 })
 
 test('while 50 atomic publishes are open, commits of one message are written, and the others when one has ended', async t => {
-  const member = await memberFor(t, server.url, 'm1', { name: 'crowded' })
+  const member = await memberFor(t, server.url, 'm1', {
+    name: 'crowded',
+    limits: { clusterAckMs: TIMEOUT_MS },
+  })
   // With replicas, commits of one message are gathered too.
   member.layout.durability.replicas = 3
   const outcomes: string[] = []
@@ -460,11 +463,7 @@ test('while 50 atomic publishes are open, commits of one message are written, an
 
 test('26 members on slow links stay within the 50 atomic publishes that NATS keeps open', async t => {
   const { url } = await serverFor(t, { jetstream: 'limits { batch { timeout: "10m" } }' })
-  const member = {
-    ...(await memberFor(t, url, 'm', { shape: { shards: 52 }, limits: { clusterAckMs: TIMEOUT_MS } })),
-    // A member's own gives each read of the 52 claims only a second.
-    connection: await connectionFor(t, url),
-  }
+  const member = await memberFor(t, url, 'm', { shape: { shards: 52 }, limits: { clusterAckMs: TIMEOUT_MS } })
   const outcomes = new Set<string>()
   const members = await Promise.all(
     Array.from({ length: 26 }, (_, n) => {

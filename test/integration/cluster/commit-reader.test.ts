@@ -10,6 +10,7 @@ import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing
 import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
+import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 let server: NatsServer
@@ -258,16 +259,21 @@ test('a reader fails when its listener throws or its connection is closed', asyn
 })
 
 test('a stopped reader delivers nothing more and leaves no consumer', async t => {
-  const member = await memberFor(t, server.url, 'm1', { name: 'stop' })
+  // The server would otherwise remove an idle consumer by itself.
+  const limits = { clusterInboxHeartbeatMs: NEVER_MS }
+  const member = await memberFor(t, server.url, 'm1', { name: 'stop', limits })
   const log = await claimed(member, 1)
   const { reader, read } = following(t, member)
   await reader.caughtUp()
   await reader.stop()
   await log.append(commitsOf('order/o-1')())
   assert.equal(read.length, 1)
-  const { state } = await member.jsm.streams.info(member.layout.names.journalStream)
-  // One consumer belongs to the event stream.
-  assert.ok(state.consumer_count <= 1)
+  // The reader does not wait for the deletion.
+  await until(async () => {
+    const { state } = await member.jsm.streams.info(member.layout.names.journalStream)
+    // One consumer belongs to the event stream.
+    return state.consumer_count <= 1 || undefined
+  })
 })
 
 test('a reader can be stopped while the server is down', async t => {

@@ -43,7 +43,10 @@ test('a client asks, follows and lists actors of all shards, on any member', asy
   // The servers copy events to their stream after the commit.
   await until(() => weights[0])
   assert.deepEqual(weights, [3])
-  assert.ok(states.includes('"sent"'), states.join())
+  await until(
+    () => states.includes('"sent"') || undefined,
+    () => states.join(),
+  )
 })
 
 test('connecting to a missing cluster fails with the name of its stream and creates nothing', async t => {

@@ -18,7 +18,7 @@ import {
 } from '../../../runtime/index.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { runningMember } from '../../support/running-member.js'
-import { inspectionLimits } from '../../support/timeouts.js'
+import { inspectionLimits, memberLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 2
@@ -43,13 +43,13 @@ for (const how of ['killed', 'stopped'] as const)
     const warn = ({ shard, error }: { shard?: number; error?: ErrorValue }) =>
       shard === undefined || failures.set(shard, error?.message ?? '')
     const logger = { warn, error: warn } as unknown as HostLogger
-    const start = async (actor: AnyDefinition, directory = 'first') =>
+    const start = async (actor: AnyDefinition, directory = 'first', leaseMs = memberLimits.leaseMs) =>
       (await createRuntime({
         actors: [actor],
         path: join(path, directory),
         cluster,
         control: false,
-        limits: inspectionLimits,
+        limits: { ...inspectionLimits, leaseMs },
         logger,
       })) as ClusterMember
     const owning = (member: ClusterMember) => until(() => member.owned.length === SHARDS || undefined)
@@ -61,7 +61,8 @@ for (const how of ['killed', 'stopped'] as const)
     await first.stop()
 
     // With an empty directory and no other member running, it meets the actors only when it claims their shards.
-    const second = await start(bad, 'second')
+    // After a kill it waits for as long as its own lease before it uses the same id.
+    const second = await start(bad, 'second', how === 'killed' ? 3_000 : undefined)
     await until(() => failures.size === SHARDS || undefined)
     for (const message of failures.values()) assert.match(message, /has another structure/)
     await second.stop()

@@ -2,17 +2,24 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits/limits.js'
 import { NATS_PING_MS } from '../../../cluster/connection/connection-settings.js'
 import { between } from '../../support/faults/link.js'
 import { TillFixture } from '../../support/faults/till-fixture.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { stopwatch } from '../../support/timeouts.js'
 
+const SHORT_MS = 1_000
+/** The last heartbeat may be a third of this old when a partition begins, and the next may be late on a busy machine. */
+const LEASE_MS = 7_500
+
 test('a member partitioned from NATS loses nothing acknowledged, and serves again afterwards', async t => {
   const { url } = await serverFor(t)
   const link = await between(url)
-  const fixture = await TillFixture.open(t, { servers: [[link.url], [url], [url]], clientServers: [url] })
+  const fixture = await TillFixture.open(t, {
+    servers: [[link.url], [url], [url]],
+    clientServers: [url],
+    leaseMs: LEASE_MS,
+  })
   t.after(() => link.close())
   const [parted, ...others] = fixture.members
 
@@ -20,12 +27,12 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
   const earlier = parted!.losses.length
   const short = stopwatch()
   await link.partition()
-  await delay(limits.leaseMs / 3)
+  await delay(SHORT_MS)
   await link.heal()
   const shortMs = short()
   const servedShortMs = await fixture.served()
   // If the machine stalled meanwhile, the partition was not short.
-  if (shortMs < limits.leaseMs / 2) {
+  if (shortMs < 1.5 * SHORT_MS) {
     assert.deepEqual(parted!.owned, before)
     // A standby that is just being opened may time out, and is opened again.
     assert.deepEqual(

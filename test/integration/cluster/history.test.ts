@@ -79,6 +79,11 @@ function isWhole(member: ClusterMember): true | undefined {
   return member.shard(0)?.journal?.historyFrom === 1 || undefined
 }
 
+/** Others may see a member only after its start has resolved. One that finds itself alone hands nothing over. */
+function sees(member: ClusterMember, id: string): Promise<unknown> {
+  return until(() => member.membership.members().find(other => other.id === id && !other.draining))
+}
+
 function ready(member: ClusterMember): Promise<unknown> {
   return until(async () => (await member.fetch(new Request('http://localhost/readyz'))).ok || undefined)
 }
@@ -146,11 +151,13 @@ test('readiness, drain and a stop wait for the history', async t => {
   await rm(fixture.path(THIRD), { recursive: true })
 
   const first = await start(FIRST)
+  await sees(second, FIRST)
   assert.equal((await second.drain()).drained, true)
   assert.ok(isWhole(first))
   await fixture.stop(SECOND)
 
   const third = await start(THIRD)
+  await sees(first, THIRD)
   await fixture.stop(FIRST)
   assert.ok(isWhole(third))
   assert.deepEqual(await seqsOf(third.actor(strict, 'old').history()), [1, 2, 3, 4])

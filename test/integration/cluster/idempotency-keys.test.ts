@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import type { Runtime } from '../../../runtime/index.js'
 import { BackupFixture, report } from '../../support/bank.js'
+import { owningAll } from '../../support/deployments.js'
 import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { until } from '../../support/until.js'
 import { keysOf, wallet } from '../../support/wallet.js'
 
 const WALLETS = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -20,7 +20,7 @@ test('the same call has the same key on every member, and after a restore to a c
     await fixture.start('m1', { cluster: { servers, shards: 4, member: 'm1' } }),
     await fixture.start('m2', { cluster: { servers, member: 'm2' } }),
   ]
-  await until(() => members.every(one => (one as ClusterMember).owned.length > 0) || undefined)
+  await owningAll(...(members as ClusterMember[]))
   await payAll(members[0]!, 'eve')
   await report('backup', fixture.path('backup'), '--nats', servers)
   const keys = await payAll(members[0]!, 'ann')

@@ -16,6 +16,8 @@ import { NEVER_MS } from '../../support/timeouts.js'
 import { ended, until } from '../../support/until.js'
 
 const JOURNAL = 'PERDURE_JOURNAL'
+/** On a busy machine a member takes many seconds to open and announce its journals. */
+const WAIT_FOR_BOTH = { logRemadeWaitMs: 12_000 }
 
 async function brokenIn(member: ClusterMember): Promise<LogMismatchError> {
   const error = await until(async () => member.broken.get(0))
@@ -244,10 +246,8 @@ test('each of many shards continues from its longest journal, whichever member s
   await fixture.stop('m1')
   await removeStreams(await managerOf(await connectionTo(t, fixture.server.url)), /./)
   const accepting = { ...all, acceptLogLoss: true }
-  // On a busy machine the second member takes many seconds to open and announce eight journals.
-  const limits = { logRemadeWaitMs: 12_000 }
-  const behind = await fixture.start('m2', accepting, limits)
-  await fixture.start('m1', accepting, limits)
+  const behind = await fixture.start('m2', accepting, WAIT_FOR_BOTH)
+  await fixture.start('m1', accepting, WAIT_FOR_BOTH)
   for (const key of keys) assert.equal(await add(behind, key, 1), 3, key)
   assert.deepEqual(await fixture.aside('m1'), [])
 })
@@ -277,7 +277,7 @@ for (const [what, streams] of [
     const jsm = await managerOf(await connectionTo(t, fixture.server.url))
     await removeStreams(jsm, streams)
     const accepting = { acceptLogLoss: true }
-    const [first] = await Promise.all(['m1', 'm2'].map(id => fixture.start(id, accepting)))
+    const [first] = await Promise.all(['m1', 'm2'].map(id => fixture.start(id, accepting, WAIT_FOR_BOTH)))
     assert.ok(first)
     assert.equal(await add(first, 's-1', 1), 11)
     assert.deepEqual(await fixture.aside('m1'), [])

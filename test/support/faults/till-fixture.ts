@@ -7,8 +7,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { limitsWith } from '../../../actors/limits/limits.js'
+import { limits, limitsWith } from '../../../actors/limits/limits.js'
 import { connectCluster } from '../../../cluster/connection/connection.js'
+import { assign } from '../../../cluster/members/assignment.js'
 import { commitForm } from '../../../journal/segment/commit-bytes.js'
 import { waitForStreams } from '../../../runtime/api/nats/connect-cluster.js'
 import { connect } from '../../../runtime/connect.js'
@@ -39,6 +40,7 @@ export interface TillFixtureOptions {
   /** The server URLs for the clients. */
   readonly clientServers: readonly string[]
   readonly replicas?: number
+  readonly leaseMs?: number
 }
 
 export class TillFixture {
@@ -59,15 +61,18 @@ export class TillFixture {
     this.#servers = parts.servers
   }
 
-  /** Resolves once every member owns shards and every till has answered. */
+  /** Resolves once every member owns the shards assigned to it and every till has answered. */
   static async open(t: TestContext, options: TillFixtureOptions): Promise<TillFixture> {
-    const { servers, clientServers, replicas = 1 } = options
+    const { servers, clientServers, replicas = 1, leaseMs = limits.leaseMs } = options
     const directory = mkdtempSync(join(tmpdir(), 'perdure-tills-'))
-    t.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 20 }))
     const members: TillMember[] = []
+    t.after(async () => {
+      await Promise.all(members.map(member => member.kill()))
+      rmSync(directory, { recursive: true, force: true, maxRetries: 20 })
+    })
     for (const [n, of] of servers.entries()) {
       const cluster = { servers: of, name: NAME, member: `m${n}`, shards: SHARDS, replicas }
-      members.push(await TillMember.start(t, { directory, cluster }))
+      members.push(await TillMember.start(t, { directory, leaseMs, cluster }))
     }
     const client = await connect({
       actors: [tillOf(), tally],
@@ -81,9 +86,20 @@ export class TillFixture {
       await client[Symbol.asyncDispose]()
     })
     const fixture = new TillFixture(t, { members, load, directory, servers: clientServers })
-    await fixture.settled()
+    await fixture.#balanced()
     await fixture.served()
     return fixture
+  }
+
+  /** Unlike after `settled`, no hand-over is still to come. */
+  async #balanced(): Promise<void> {
+    const assigned = assign(this.members, SHARDS)
+    const hasItsShards = ({ id, owned }: TillMember) =>
+      assigned.every(({ owner }, shard) => owned.includes(shard) === (owner === id))
+    await until(
+      () => this.members.every(hasItsShards) || undefined,
+      () => this.#seen,
+    )
   }
 
   /** Resolves once every shard has one owner, and every member some shards. */

@@ -21,9 +21,13 @@ export class TillMember {
   /** Resolves once the member has joined. */
   static async start(t: Pick<TestContext, 'after'>, program: TillProgram): Promise<TillMember> {
     const member = new TillMember(program)
-    t.after(() => member.#child.end())
+    t.after(() => member.kill())
     await member.#child.ready()
     return member
+  }
+
+  kill(): Promise<void> {
+    return this.#child.end()
   }
 
   get process(): ChildProcess {

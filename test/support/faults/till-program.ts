@@ -13,6 +13,7 @@ import { tally, tillOf } from './till.js'
 export interface TillProgram {
   /** A directory that all members share, where their side effects are recorded. */
   readonly directory: string
+  readonly leaseMs: number
   readonly cluster: {
     readonly servers: readonly string[]
     readonly name: string
@@ -33,7 +34,7 @@ export interface TillOutput {
   }
 }
 
-const { directory, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
+const { directory, leaseMs, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
 const say = (logged: TillOutput) => writeSync(1, `${JSON.stringify(logged)}\n`)
 
 /**
@@ -67,7 +68,7 @@ const runtime = (await createRuntime({
   path: join(directory, cluster.member),
   logger: { warn: log('warn'), error: log('error') },
   control: false,
-  limits: faultTestLimits,
+  limits: { ...faultTestLimits, leaseMs },
   cluster,
 })) as ClusterMember
 
