@@ -1,5 +1,5 @@
 /**
- * Bounds the function calls and the allocated bytes of typical work, about 5 % above the measured values. Unlike a time, they do not depend
+ * Bounds the function calls and the allocated bytes of typical work, 4 to 10 % above the measured values. Unlike a time, they do not depend
  * on the machine. Raise a bound only for a change that is worth it, and give the reason in its commit.
  */
 import assert from 'node:assert/strict'

@@ -28,7 +28,7 @@ const counter = defineMachine({ machine: counterMachine, version: '1', create: (
 
 const WORK = {
   workflow: {
-    warmUpWaves: 32,
+    warmUpWaves: 80,
     async run(runtime: Runtime, n: number) {
       const actor = runtime.actor(checkout, `c-${n}`)
       await actor.start({ orderId: `c-${n}`, amount: 10 })
