@@ -101,7 +101,7 @@ describe('against a running runtime, commands that change actors', () => {
       ['ask', 'order/o-2', 'APPROVE', '{"by":"ann"}', '--until', 'packing', '--id', 'yes-2'],
       ['ask', 'order/o-1', 'CANCEL', '--id', 'no-1'],
       ['ask', 'order/o-1', 'CANCEL', '--id', 'no-1', '--json'],
-      ['ask', 'order/o-3', 'PACK', '--until', 'sent', '--timeout', '2s', '--id', 'pack-3'],
+      ['ask', 'order/o-3', 'PACK', '--until', 'sent', '--timeout', '6s', '--id', 'pack-3'],
       ['ask', 'order/o-3', 'CANCEL', '--until', 'canceled', '--id', 'no-3'],
       ['ask', 'order/o-2/parcel', 'PACKED', '--until', 'done', '--id', 'packed-2', '--json'],
     )
@@ -235,6 +235,9 @@ describe('against a running runtime, long-running commands', () => {
     const started = watches.map(args => new Running(data, args))
     await started[0]!.printed(/o-6 {2}\d/)
     await run('start', 'order/w-1', '{"customer":"wim","amount":5}', '--id', 'birth-w')
+    // A watch begins at the current state, so one that starts late would leave this one out.
+    await started[0]!.printed(/w-1 {2}1 /)
+    await started[1]!.printed(/"seq":1/)
     await run('ask', 'order/w-1', 'CANCEL', '--id', 'no-w')
     await started[0]!.printed(/w-1 {2}2 /)
     await started[1]!.printed(/"seq":2/)

@@ -87,6 +87,7 @@ describe('perdure export --format audit', () => {
 
 describe('a command that follows a runtime that', () => {
   const follow = async () => {
+    const id = `wait-${runs.length}`
     const followers = [
       running('watch', 'order/o-1'),
       running('watch', 'order/o-1', '--json'),
@@ -96,16 +97,16 @@ describe('a command that follows a runtime that', () => {
         'ask',
         'order/o-2',
         'RETRY_UNDO',
-        '{"by":"ann"}',
+        JSON.stringify({ by: id }),
         '--until',
         'delivered',
         '--id',
-        `wait-${runs.length}`,
+        id,
       ),
     ]
     await followers[0]!.printed(/o-1 {2}\d/)
     await followers[1]!.printed(/"seq":/)
-    await followers[2]!.printed(/RETRY_UNDO/)
+    await followers[2]!.printed(new RegExp(`RETRY_UNDO.*"${id}"`))
     return followers
   }
 
