@@ -8,6 +8,7 @@ import type { Page } from 'playwright-core'
 import { ChildProgram } from '../support/child-program.js'
 import { launchBrowser } from '../support/console/tab.js'
 import { temporaryDirectory } from '../support/journal-files.js'
+import { restartPort } from '../support/restart-port.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
@@ -66,7 +67,7 @@ test("in Chromium the page follows an order through a kill and a lost network, a
   }
   t.after(() => Promise.all(shops.map(shop => shop.end('SIGTERM'))).then(remove))
   await using browser = await launchBrowser()
-  const url = await openShop('0')
+  const url = await openShop(String(await restartPort()))
   const [ann, bob] = [await browser.newPage(), await browser.newPage()]
   const faults: Error[] = []
   for (const page of [ann, bob])
@@ -137,7 +138,7 @@ test("in Chromium the page follows an order through a kill and a lost network, a
 test('a visitor takes the gateway down and kills the server, and the order is charged once', async t => {
   const { path, remove } = temporaryDirectory()
   const shop = new ChildProgram(new URL('examples/shop/main.ts', ROOT), [], {
-    env: { SHOP_PATH: path, PORT: '0' },
+    env: { SHOP_PATH: path, PORT: String(await restartPort()) },
   })
   t.after(() => shop.end('SIGTERM').then(remove))
   const lines: string[] = []

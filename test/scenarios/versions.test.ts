@@ -20,12 +20,12 @@ import {
   type Runtime,
 } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
-import { testLimits } from '../support/timeouts.js'
+import { memberLimits } from '../support/timeouts.js'
 import { machineV2, orderV2 as order, orderV1 } from '../support/versioned-orders.js'
 import { perdure } from './cli/terminal.js'
 
 const module = fileURLToPath(new URL('../support/versioned-orders.js', import.meta.url))
-const limits = { ...testLimits, leaveMsMax: 100, pageRowsMax: 4 }
+const limits = { ...memberLimits, leaveMsMax: 100, pageRowsMax: 4 }
 
 for (const mode of ['embedded', 'cluster'])
   test(`upgrade, reset, fork and reopen: ${mode}`, async t => {

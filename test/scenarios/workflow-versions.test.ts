@@ -5,12 +5,12 @@ import { fileURLToPath } from 'node:url'
 import { type AnyDefinition, connect, createRuntime, type Runtime } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { testLimits } from '../support/timeouts.js'
+import { memberLimits } from '../support/timeouts.js'
 import { charged, firstVersions, plan, startOnFirstVersions, trial } from '../support/versioned-plans.js'
 import { perdure } from './cli/terminal.js'
 
 const module = fileURLToPath(new URL('../support/versioned-plans.js', import.meta.url))
-const limits = { ...testLimits, leaveMsMax: 100 }
+const limits = { ...memberLimits, leaveMsMax: 100 }
 
 for (const mode of ['embedded', 'cluster'])
   test(`workflows reach a new version without a second charge: ${mode}`, async t => {

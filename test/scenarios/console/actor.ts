@@ -59,7 +59,7 @@ async function resetOrder(t: TestContext, fixture: Fixture): Promise<void> {
   await tab.shows('context.reviewer')
   await tab.page.keyboard.press('ArrowUp')
   await tab.page.keyboard.press('ArrowUp')
-  assert.match(tab.page.url(), /\?seq=1&row=state\.review$/)
+  await tab.page.waitForURL(/\?seq=1&row=state\.review$/)
   await tab.click('Reset to here')
   await tab.fill('Reason', 'approved by mistake')
   await tab.click('Reset')
@@ -124,7 +124,7 @@ async function sendEvent(t: TestContext, fixture: Fixture): Promise<void> {
 
 async function terminate(t: TestContext, fixture: Fixture): Promise<void> {
   const shipment = fixture.runtime.actor(fixture.shipment, 'a-5')
-  await shipment.start({ address: 'Main Street 5' })
+  await shipment.start({ address: 'Main Street 5' }, { until: '#DELIVERED' })
   const tab = await fixture.open(t, '#/actors/shipment/a-5')
   await row(tab, /Wait for event DELIVERED/).waitFor()
   await tab.click('Terminate')

@@ -6,6 +6,7 @@ import { createRuntime } from '../../../runtime/index.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { restartPort } from '../../support/restart-port.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 
 const FIRST_VIEW_BYTES_MAX = 150_000
@@ -80,7 +81,7 @@ export async function servingTasks(t: TestContext, fixture: Fixture): Promise<vo
           limits: { inspectActorsMax: 1 },
           inspect: { actors: [{ type: 'order' }], port },
         })
-      let inspected = await start(0)
+      let inspected = await start(await restartPort())
       t.after(() => inspected.stop().then(remove))
       for (const key of ['a', 'b'])
         await inspected.actor(fixture.order, key).start({ customer: 'ann', total: 900 })

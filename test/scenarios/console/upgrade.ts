@@ -6,7 +6,7 @@ import { startNatsServer } from '../../../runtime/tools/testing/nats-server/star
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { testLimits } from '../../support/timeouts.js'
+import { memberLimits } from '../../support/timeouts.js'
 import { firstVersions, plan, startOnFirstVersions, trial } from '../../support/versioned-plans.js'
 
 export async function upgradeTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
@@ -14,7 +14,7 @@ export async function upgradeTasks(t: TestContext, { browser, isCluster }: Fixtu
   await using _directory = { [Symbol.asyncDispose]: async () => remove() }
   const server = isCluster ? await startNatsServer() : undefined
   await using _server = { [Symbol.asyncDispose]: async () => server?.stop() }
-  const limits = { ...testLimits, leaveMsMax: 100 }
+  const limits = { ...memberLimits, leaveMsMax: 100 }
   const options = { path, limits, cluster: server && { servers: server.url, shards: 2 } }
   {
     await using first = await createRuntime({ ...options, actors: firstVersions() })
