@@ -32,7 +32,7 @@ test(`a client survives ${KILLS} kills of its runtime`, async () => {
 
     const followed: number[] = []
     let kills = 0
-    let killing: Promise<void> | undefined
+    let killing = Promise.resolve()
     const again = async () => {
       await child.end()
       child = await start(path)
@@ -40,12 +40,6 @@ test(`a client survives ${KILLS} kills of its runtime`, async () => {
     const following = (async () => {
       for await (const { seq } of c.changes({ afterSeq: 0 })) {
         followed.push(seq)
-        if (kills < KILLS && seq > (kills + 1) * (total / (KILLS + 2))) {
-          // A follower that reconnects after the senders gets the states of several kills at once.
-          await killing
-          kills++
-          killing = again()
-        }
         if (seq === total + 1) return
       }
     })()
@@ -60,6 +54,10 @@ test(`a client survives ${KILLS} kills of its runtime`, async () => {
             { id: `${sender}-${n}`, timeoutMs: TIMEOUT_MS },
           )
           seen.push(snapshot.seq)
+          if (kills < KILLS && snapshot.seq > (kills + 1) * (total / (KILLS + 2))) {
+            kills++
+            killing = killing.then(again)
+          }
         }
         return seen
       }),
