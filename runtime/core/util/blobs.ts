@@ -74,11 +74,10 @@ export class BlobUpload {
     for (const blob of blobs)
       if (blob.size > this.#bytesMax && storedHashOf(blob) === undefined)
         throw new TooLargeError(this.#actor, 'a Blob', blob.size, this.#bytesMax, SPLIT_THE_BLOB)
-    const references = new Map<Blob, Blob>()
-    for (const blob of blobs) references.set(blob, await transfer(this.#storeOne(blob)))
+    const hashes = await transfer(this.#storeAll(blobs))
     return withBlobs(
       () => copyKnown(value),
-      blob => required(references.get(blob), 'every blob of a value was stored'),
+      blob => asStored(blob, required(hashes.get(blob), 'every blob of a value was stored')),
     ).result
   }
 
@@ -92,12 +91,27 @@ export class BlobUpload {
     for (const unpin of this.#unpin.splice(0)) unpin()
   }
 
-  async #storeOne(blob: Blob): Promise<Blob> {
-    const hash = storedHashOf(blob) ?? (await hashOf(blob))
+  async #storeAll(blobs: ReadonlySet<Blob>): Promise<Map<Blob, string>> {
+    const hashes = new Map<Blob, string>()
+    const found = new Map<string, Blob>()
+    let hasWritten = false
+    for (const blob of blobs) {
+      const hash = storedHashOf(blob) ?? (await hashOf(blob))
+      hashes.set(blob, hash)
+      if (await this.#storeOne(blob, hash)) hasWritten = true
+      else found.set(hash, blob)
+    }
+    // Only the owner of a shard can pin. Elsewhere, a blob that was found may be deleted with its last holder while others are written.
+    if (hasWritten) for (const [hash, blob] of found) await this.#storeOne(blob, hash)
+    return hashes
+  }
+
+  /** Resolves with whether the store lacked it. */
+  async #storeOne(blob: Blob, hash: string): Promise<boolean> {
     const size = await this.#pin(hash)
     if (size === undefined) await this.#store.write(hash, isLazy(blob) ? await nativeOf(blob.stream()) : blob)
     assertSize(this.#actor, blob, size ?? (await this.#store.size(hash)))
-    return asStored(blob, hash)
+    return size === undefined
   }
 
   #pin(hash: string): Promise<number | undefined> {

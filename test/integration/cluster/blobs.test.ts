@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { Wakeup } from '../../../actors/util/listeners.js'
+import { BlobUpload } from '../../../runtime/core/util/blobs.js'
 import { activity, connect, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
@@ -126,6 +127,26 @@ test('a blob is not deleted with its last holder while a command that names it w
   admission.notify()
   await Promise.all([started, erased])
   assert.equal(await (await member.actor(slow, 's').output()).text(), 'in transit')
+})
+
+test('a blob that is deleted with its last holder during the upload of another is stored again', async t => {
+  const fixture = await RepairFixture.open(t, [shelf])
+  const member = await fixture.start('a', {}, { leaseMs: 10_000 })
+  const store = await storeOf(t, fixture)
+  await member.actor(shelf, 'first').start({ item: new Blob(['terms']) })
+  const bucket = member.handlerDeps.blobs!()
+  const write = bucket.write.bind(bucket)
+  const { mock } = t.mock.method(bucket, 'write')
+  mock.mockImplementationOnce(async (hash, content) => {
+    await member.actor(shelf, 'first').erase()
+    assert.equal((await store.state()).messages, 0)
+    await write(hash, content)
+  })
+  // As for the result of an attempt whose shard has moved: nothing pins its blobs, and no shard checks them.
+  const upload = new BlobUpload('shelf/second', bucket, { blobBytesMax: 100 })
+  const items = await upload.store([new Blob(['terms']), new Blob(['invoice'])])
+  assert.deepEqual(await Promise.all(items.map(item => item.text())), ['terms', 'invoice'])
+  assert.equal(mock.callCount(), 2)
 })
 
 test('a worker reads and returns blobs', async t => {
