@@ -63,13 +63,8 @@ test('the problems of all shards are grouped, restored and retried', async t => 
   )
   assert.equal(await client.count(order, { prefix: 'o-2' }), 2)
   const [open] = (await get('/states/order')).states! as object[]
-  assert.deepEqual(open, {
-    state: 'open',
-    count: 12,
-    active: 12,
-    retrying: 12,
-    oldestAt: listed.at(-1)!.enteredAt,
-  })
+  const oldestAt = listed.at(-1)!.enteredAt
+  assert.deepEqual(open, { state: 'open', count: 12, active: 12, retrying: 12, oldestAt })
   assert.deepEqual((await get('/suggestions/order?prefix=o-1&limit=3')).keys, KEYS.slice(0, 3))
 
   await client.backup(join(path, 'backup'))
