@@ -29,6 +29,7 @@ const result: DemoResult = {
     surplus: 0,
     digest: 'f00d'.repeat(16),
     bytes: 30_000,
+    freeBytes: 0,
   },
   ledger: {
     requests: 7,
