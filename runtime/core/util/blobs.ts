@@ -74,10 +74,11 @@ export class BlobUpload {
     for (const blob of blobs)
       if (blob.size > this.#bytesMax && storedHashOf(blob) === undefined)
         throw new TooLargeError(this.#actor, 'a Blob', blob.size, this.#bytesMax, SPLIT_THE_BLOB)
-    const hashes = await transfer(this.#storeAll(blobs))
+    const references = new Map<Blob, Blob>()
+    if (blobs.size > 0) await transfer(this.#storeAll([...blobs], references))
     return withBlobs(
       () => copyKnown(value),
-      blob => asStored(blob, required(hashes.get(blob), 'every blob of a value was stored')),
+      blob => required(references.get(blob), 'every blob of a value was stored'),
     ).result
   }
 
@@ -91,19 +92,15 @@ export class BlobUpload {
     for (const unpin of this.#unpin.splice(0)) unpin()
   }
 
-  async #storeAll(blobs: ReadonlySet<Blob>): Promise<Map<Blob, string>> {
-    const hashes = new Map<Blob, string>()
-    const found = new Map<string, Blob>()
-    let hasWritten = false
+  async #storeAll(blobs: readonly Blob[], references: Map<Blob, Blob>): Promise<void> {
+    const found: Blob[] = []
     for (const blob of blobs) {
-      const hash = storedHashOf(blob) ?? (await hashOf(blob))
-      hashes.set(blob, hash)
-      if (await this.#storeOne(blob, hash)) hasWritten = true
-      else found.set(hash, blob)
+      const hash = storedHashOf(references.get(blob) ?? blob) ?? (await hashOf(blob))
+      if (!(await this.#storeOne(blob, hash))) found.push(blob)
+      references.set(blob, asStored(blob, hash))
     }
     // Only the owner of a shard can pin. Elsewhere, a blob that was found may be deleted with its last holder while others are written.
-    if (hasWritten) for (const [hash, blob] of found) await this.#storeOne(blob, hash)
-    return hashes
+    if (found.length < blobs.length) await this.#storeAll(found, references)
   }
 
   /** Resolves with whether the store lacked it. */
