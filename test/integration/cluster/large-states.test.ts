@@ -156,7 +156,7 @@ class Standing {
   async healed(how = /was set aside; the shard is read again from the log/): Promise<string> {
     const standby = await this.fixture.start(this.standby, {}, this.#limits)
     const found = await until(async () => this.fixture.errors[0])
-    assert.match(found.message, how)
+    assert.match(found.message, how, JSON.stringify(found))
     assert.equal((await this.fixture.aside(this.standby)).length, 1)
     await this.fixture.stop(this.owner)
     const handle = standby.actor(archive, 'a-1')
