@@ -83,6 +83,9 @@ export function commandMessage(command: Command, names: Names, sending: Sending 
   return singleMessage(encodeCommand(command, sending), names)
 }
 
+/** A body of one of these types is read as a command, not as an event. */
+const COMMAND_TYPES: ReadonlySet<string> = new Set(['$start', '$call', '$cancel', '$terminate'])
+
 function bodyOf(command: Command): unknown {
   if (command.kind === 'start') return { type: '$start', input: command.input }
   const end = endRequestIn(command)
@@ -90,6 +93,13 @@ function bodyOf(command: Command): unknown {
   if (command.kind !== 'message' || command.ask !== undefined)
     throw new InvalidEventError(command.target, 'a command from outside', `one of kind '${command.kind}'`)
   const { event, start } = command
+  // Clients refuse these already. If one did not, whoever may send an event could start or end any actor.
+  if (COMMAND_TYPES.has(event.type))
+    throw new InvalidEventError(
+      command.target,
+      'an application event type',
+      `'${event.type}', which is reserved`,
+    )
   if (command.isCall === true) return { type: '$call', event, ...(start && { start }) }
   // In the body, since headers have little space.
   return start === undefined ? event : { type: '$start', input: start.input, event }

@@ -6,6 +6,7 @@ import { connectCluster } from '../../cluster/connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../../cluster/connection/connection-settings.js'
 import { namesOf } from '../../cluster/connection/names.js'
 import { PublicService } from '../../cluster/service/public-service.js'
+import { throughVerbs } from '../../runtime/api/remote/transport.js'
 import { mintCommandId } from '../../runtime/core/util/command-id.js'
 import { SystemClock } from '../../runtime/core/util/system-clock.js'
 import { WireService, type WireServiceDeps } from '../../runtime/hosts/member/api/wire-service.js'
@@ -28,6 +29,7 @@ export async function publicWire(
   const clock = new SystemClock()
   const limits = limitsWith({ ...testLimits, ...given })
   const handler = new WireService({
+    submit: throughVerbs(api, limits).submit,
     api,
     name,
     clock,

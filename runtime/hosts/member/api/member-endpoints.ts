@@ -3,7 +3,6 @@
  * about the member itself.
  */
 
-import type { Api } from '../../../../actors/contract/contract.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { HEADER_RESERVE_BYTES } from '../../../../cluster/connection/connection-settings.js'
@@ -13,6 +12,7 @@ import {
   type ClusterLayout,
   PublicService,
 } from '../../../../cluster/index.js'
+import type { Transport } from '../../../api/remote/transport.js'
 import type { HostLogger } from '../../../core/util/default-logger.js'
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
 import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
@@ -22,7 +22,7 @@ import { WireService } from './wire-service.js'
 
 export interface MemberEndpointsDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
-  readonly api: Api
+  readonly api: Transport
   readonly views: MemberViews
   readonly erasure: ClusterErasure
   readonly transfers: JournalTransfers
@@ -47,6 +47,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   const handler = new WireService({
     retired: retiring.signal,
     api,
+    submit: api.submit,
     name: names.name,
     clock,
     limits,

@@ -12,7 +12,7 @@ import type { ActorView, AskReply, ReceiptReply } from '../../../../actors/contr
 import { NoStateError, TimeoutError, TooLargeError } from '../../../../actors/errors/errors.js'
 import { asPublicError, errorBody, internalError } from '../../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
-import { isIfActive } from '../../../../actors/model/command.js'
+import { type Command, isIfActive } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { defined } from '../../../../actors/util/defined.js'
@@ -26,12 +26,15 @@ import {
 import { MSGPACK } from '../../../api/http/paths.js'
 import { requestStatuses, setupStatuses } from '../../../api/http/replies.js'
 import { Reconnecting } from '../../../api/remote/reconnecting.js'
+import type { Transport } from '../../../api/remote/transport.js'
+import { receipt as receiptOf } from '../../../api/verbs/command-verbs.js'
 import type { HostLogger } from '../../../core/util/default-logger.js'
 import { assertBodyNames } from '../../../core/views/parameters.js'
 import { releaseAll } from '../../../features/queues/worker-verbs.js'
 
 export interface WireServiceDeps {
   readonly api: Api
+  readonly submit: Transport['submit']
   /** Name of the cluster. */
   readonly name: string
   readonly clock: Clock
@@ -143,6 +146,7 @@ export class WireService implements RequestHandler {
       waiting.timeoutMs,
       () => {
         tries++
+        if (command.kind === 'operator') return this.#end({ ...command, commandId: id })
         if (command.kind === 'message' && command.isCall === true) {
           const { target: address, event, start, trace } = command
           const ifActive = isIfActive(command) || undefined
@@ -164,6 +168,13 @@ export class WireService implements RequestHandler {
     const { snapshot, ...receipt } = reply
     const full = write({ ok: true, ...receipt, snapshot: withoutState(snapshot) })
     return this.#fits(full) ? full : write({ ok: true, ...receipt, snapshotBytes: full.length })
+  }
+
+  /** Unlike the replies of the verbs, that to `$cancel` and `$terminate` has `handled` and `created`. */
+  async #end(command: Command): Promise<Omit<AskReply, 'snapshot'>> {
+    const applied = await this.#deps.submit(command)
+    const { handled, created, durability = 'replicated' } = applied
+    return { ...receiptOf({ durability }, applied), handled, created }
   }
 
   async #get(request: RequestOf<'get'>, write: Write): Promise<Uint8Array> {
