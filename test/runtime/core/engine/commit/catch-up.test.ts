@@ -52,7 +52,7 @@ async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}) 
     new Promise(settle => {
       const command = { kind: 'message', commandId: `p-${++ids}`, target, event: { type: 'PAID' } } as const
       const storedAt = began + afterMs
-      rt.engine.shard.host.deliver({
+      rt.engine.shard.host.feed({
         command,
         bytes: 1,
         storedAt,
@@ -78,6 +78,18 @@ test('a loop gets the events that were in time, also across a second crash, and 
     .send({ type: 'PAID' })
     .catch(() => {})
   assert.deepEqual([await bidsOf('a'), await bidsOf('b')], [2, 0])
+  assertRefolds(rt)
+})
+
+test('a direct event takes its turn during a backlog, but fires no deadline before what was read for its actor', async t => {
+  const { rt, stored, bidsOf } = await fixture(t)
+  for (const key of ['a', 'b', 'c']) await rt.actor(auction, key).start(HOUR_MS)
+  await crashFor(rt, 2 * HOUR_MS)
+  const backlog = [...'a'.repeat(50), 'b', 'a', 'b'].map(key => stored(`auction/${key}`, 1))
+  const direct = ['c', 'b'].map(key => rt.actor(auction, key).send({ type: 'PAID' }))
+  await Promise.allSettled([...backlog, ...direct])
+  assert.deepEqual([await bidsOf('b'), await bidsOf('c')], [2, 0])
+  for await (const { position } of rt.actor(auction, 'c').history()) assert.ok(position < 10)
   assertRefolds(rt)
 })
 

@@ -1,0 +1,34 @@
+/** Takes deliveries from several inputs in turn, so that the backlog of one cannot shut out another. Each input keeps its own order. */
+
+import type { Delivery, Inbox } from '../../../../actors/ports/inbox.js'
+
+/**
+ * A turn is one command, or this many messages from other shards. Those continue work that has begun, and a command from outside may cause
+ * many of them: with equal shares they would pile up until asks time out. But actors may also message each other endlessly.
+ */
+const SENDS_PER_TURN = 32
+
+type Input = Pick<Inbox, 'shift'>
+
+export class Turns {
+  readonly #inputs: readonly Input[]
+  #current = 0
+  #sends = 0
+
+  constructor(inputs: readonly Input[]) {
+    this.#inputs = inputs
+  }
+
+  shift(): Delivery | undefined {
+    const inputs = this.#inputs
+    for (let left = inputs.length; left > 0; left--) {
+      const next = inputs[this.#current]!.shift()
+      if (next?.place?.inbox !== 'sends' || ++this.#sends === SENDS_PER_TURN) {
+        this.#current = (this.#current + 1) % inputs.length
+        this.#sends = 0
+      }
+      if (next !== undefined) return next
+    }
+    return undefined
+  }
+}
