@@ -9,7 +9,8 @@ const { model, path } = example
 /** Undefined for a slogan that is good enough. */
 function nextStrategy(slogan: string, product: string): string | undefined {
   if (slogan.split(' ').length > 6) return `Shorten this to six words: ${slogan}`
-  if (!slogan.toLowerCase().includes(product)) return `Use the word "${product}" in this: ${slogan}`
+  if (!slogan.toLowerCase().includes(product.toLowerCase()))
+    return `Use the word "${product}" in this: ${slogan}`
   return undefined
 }
 

@@ -61,7 +61,7 @@ const chat = runtime.actor(clerk, 'o-1')
 /** With its id, a message is applied once, also when this program runs again. */
 async function ask(id: string, message: string): Promise<void> {
   await chat.send({ type: 'MESSAGE', message }, { id })
-  await chat.waitFor('idle')
+  await chat.waitFor('idle', { timeoutMs: '10m' })
 }
 
 await parcel.start({ address: '1 Main Street' })

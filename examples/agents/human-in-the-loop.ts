@@ -49,7 +49,9 @@ await using runtime = await createRuntime({ actors: [change], path })
 for (const task of ['Restart the cache', 'Delete the old backups']) {
   const actor = runtime.actor(change, task)
   await actor.start(task)
-  const { status } = await actor.waitFor(state => state.hasTag('DECIDE') || state.status !== 'active')
+  const { status } = await actor.waitFor(state => state.hasTag('DECIDE') || state.status !== 'active', {
+    timeoutMs: '10m',
+  })
   if (status === 'active') {
     console.log(`${task}: approve? [y/N]`)
     const terminal = createInterface({ input: process.stdin })

@@ -5,7 +5,7 @@ import { z } from 'zod'
 
 interface Shop {
   find(id: string): Promise<{ total: number }>
-  /** Refunds once for each key. */
+  /** Refunds once for each key. It must refuse more than is left of the order: a model may ask for 50 again and again. */
   refund(id: string, amount: number, key: string): Promise<string>
 }
 
@@ -24,7 +24,7 @@ export const refunds = (model: LanguageModel, shop: Shop) =>
       }),
       refund: tool({
         description: 'Gives money back',
-        inputSchema: z.object({ id: z.string(), amount: z.number() }),
+        inputSchema: z.object({ id: z.string(), amount: z.number().positive() }),
         execute: ({ id, amount }, { toolCallId }) => shop.refund(id, amount, toolCallId),
       }),
     },

@@ -19,8 +19,11 @@ const roles: Readonly<Record<string, Role>> = {
   'code agent': usesTool('checkSyntax', prompt => ({ code: parametersIn(prompt).code ?? '' })),
   'analysis agent': usesTool('statistics', prompt => ({ values: parametersIn(prompt).values ?? [0] })),
   'document agent': usesTool('outline', prompt => ({ markdown: parametersIn(prompt).markdown ?? '' })),
-  librarian: (query, result) =>
-    result === undefined ? callsTools(['search', { query }]) : says(`See ${JSON.parse(result)[0]?.source}.`),
+  librarian: (query, result) => {
+    if (result === undefined) return callsTools(['search', { query }])
+    const [best] = JSON.parse(result)
+    return says(best === undefined ? 'I have found nothing.' : `See ${best.source}.`)
+  },
   editor: (_, result, { messages }) =>
     result === undefined
       ? callsTools(

@@ -21,13 +21,18 @@ interface Setup extends AsyncDisposable {
   readonly model: LanguageModel
   readonly path: string
   readonly port: number
+  /** The arguments that are no options. */
+  readonly positionals: readonly string[]
 }
 
 export async function setup(
   script: Script = request => slow(ANSWER_MS, scriptedAnswer(request)),
 ): Promise<Setup> {
   const text = { type: 'string' } as const
-  const { values } = parseArgs({ options: { data: text, model: text, 'model-url': text, port: text } })
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { data: text, model: text, 'model-url': text, port: text },
+  })
   const path = values.data ?? mkdtempSync(join(tmpdir(), 'perdure-example-'))
   mkdirSync(path, { recursive: true })
   if (values.data === undefined)
@@ -41,6 +46,7 @@ export async function setup(
     model: url === undefined ? await modelNamed(name!) : modelAt(url, name),
     path,
     port: Number(values.port ?? 3000),
+    positionals,
     [Symbol.asyncDispose]: async () => server?.[Symbol.asyncDispose](),
   }
 }

@@ -9,6 +9,11 @@ export type Raw = { order: string } & (
   | { kind: 'viewed' }
 )
 
+/** Stands in for a gateway, which charges once for each key. */
+async function charge(order: string, cents: number, _idempotencyKey: string): Promise<void> {
+  console.log(`charging ${cents} cents for ${order}`)
+}
+
 export const order = defineWorkflow({
   type: 'order',
   version: '1',
@@ -16,7 +21,7 @@ export const order = defineWorkflow({
   events: { SHIPPED: z.object({ tracking: z.string() }) },
   types: { emitted: {} as { type: 'paid'; cents: number } | { type: 'completed'; tracking: string } },
   *run({ key, receive, emit }, { cents }) {
-    yield* step('charge', async () => console.log(`charging ${cents} cents for ${key}`), {
+    yield* step('charge', ({ idempotencyKey }) => charge(key, cents, idempotencyKey), {
       retry: { pauseAfterMs: '23h' },
     })
     emit({ type: 'paid', cents })

@@ -11,7 +11,7 @@ export const reminder = defineWorkflow({
   *run({ receive, context }, first: Date) {
     for (let at = first; ; ) {
       context.at = at
-      const moved = yield* receive('MOVE', { timeoutMs: Math.max(0, at.getTime() - Date.now()) })
+      const moved = yield* receive('MOVE', { until: at })
       if (moved === undefined) return new Date()
       at = moved.to
     }

@@ -4,6 +4,7 @@ import { type LanguageModel, type ToolSet, tool } from 'ai'
 import { defineAgent } from 'perdure/agents'
 import { z } from 'zod'
 import type { Search } from '../manual-index.js'
+import { sectionsOf } from '../manual-pages.js'
 
 export const AGENT_TYPES = ['research', 'code', 'analysis', 'document'] as const
 type AgentType = (typeof AGENT_TYPES)[number]
@@ -30,7 +31,7 @@ const statistics = tool({
 const outline = tool({
   description: 'Lists the headings of a Markdown text',
   inputSchema: z.object({ markdown: z.string() }),
-  execute: ({ markdown }) => markdown.split('\n').filter(line => /^#+ /.test(line)),
+  execute: ({ markdown }) => sectionsOf(markdown).flatMap(({ heading }) => heading || []),
 })
 
 export function goalAgents(model: LanguageModel, searchManual: Search): GoalAgents {

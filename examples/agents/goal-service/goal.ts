@@ -55,7 +55,10 @@ export function goalWorkflow(agents: GoalAgents, directory: string): Goal {
           answer: steps[request.agent_type]({ prompt }),
         })
         if (first === 'answer')
-          outcome = { status: 'completed', result: value.text, tokens: value.usage.totalTokens ?? 0 }
+          outcome =
+            value.finishReason === 'stop'
+              ? { status: 'completed', result: value.text, tokens: value.usage.totalTokens ?? 0 }
+              : { status: 'failed', error: `the answer is incomplete: ${value.finishReason}` }
       } catch (error) {
         outcome = { status: 'failed', error: (error as Error).message }
       }
