@@ -25,6 +25,7 @@ export interface Case {
   /** The size of a context or a result, as JSON. */
   readonly kb?: number
   readonly hasAttributes?: true
+  /** Whether a context has a date. The rows of results always have one. */
   readonly hasDate?: true
   /** Each key sorts after the one before it. Otherwise keys are scattered. */
   readonly hasOrderedKeys?: true

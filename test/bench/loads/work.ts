@@ -68,9 +68,11 @@ async function events(setting: Setting): Promise<Work> {
   }
 }
 
-/** A workflow of four activities that each return a list of rows. */
+/** A workflow of four activities that each return a list of rows with dates. */
 async function results(setting: Setting): Promise<Work> {
-  const pages = Array.from({ length: DISTINCT_RESULTS }, (_, n) => rowsOf(n, setting))
+  const pages = Array.from({ length: DISTINCT_RESULTS }, (_, n) =>
+    rowsOf(n, setting).map(row => ({ ...row, updatedAt: new Date(1.7e12 + 7_919 * row.id) })),
+  )
   let calls = 0
   const report = defineWorkflow({
     type: 'report',
@@ -174,7 +176,7 @@ function keyOf(n: number): string {
 }
 
 /** Rows as a database returns them, of a little over 100 bytes each. They differ for each `n`. */
-function rowsOf(n: number, { kb = 1 }: Case): object[] {
+function rowsOf(n: number, { kb = 1 }: Case): { id: number }[] {
   const length = Math.round(10 * kb)
   return Array.from({ length }, (_, row) => ({
     id: n * length + row,
