@@ -1,0 +1,42 @@
+/** The event `answered` of an agent with `emitAnswers`. */
+
+import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
+import type { Effect, LogLine, StepContext } from '../../actors/model/logic.js'
+import { callerOf } from './call-ids.js'
+import { lastTextOf } from './messages.js'
+import type { Rules } from './open-calls.js'
+import { type AgentData, type EndedAnswer, noUsage } from './state.js'
+import type { Answered } from './types.js'
+
+const CHANGE = 'emitAnswers'
+
+/**
+ * The setting may change while agents run, so an entry records it, and a replay follows the entry. A sub-agent emits nothing, since its
+ * tokens count for its caller.
+ */
+export function emitsAnswers({ emitAnswers }: Rules, context: StepContext): boolean {
+  const { self, formats } = context
+  if (!(emitAnswers === true || formats?.hasRecordedChange?.(CHANGE)) || callerOf(self) !== undefined)
+    return false
+  return mayUse(context, FORMAT_OF.answerEvents) && (formats?.adoptsChange(CHANGE) ?? true)
+}
+
+/** For an answer that was not emitted. */
+export function unemittedWarnings({ emitAnswers }: Rules, context: StepContext): LogLine[] {
+  if (emitAnswers !== true || mayUse(context, FORMAT_OF.answerEvents)) return []
+  const message = `an answer was not emitted: emitAnswers needs format ${FORMAT_OF.answerEvents}. Upgrade all members of the cluster`
+  return [{ level: 'warn', fields: {}, message }]
+}
+
+export function answeredEffect(data: AgentData, { id, steps, end, error, options }: EndedAnswer): Effect {
+  const event: Answered<unknown> = {
+    type: 'answered',
+    messageId: id,
+    text: steps.length === 0 ? '' : lastTextOf(data.messages),
+    finishReason: end === 'failed' ? 'error' : end,
+    usage: data.answerUsage ?? noUsage(),
+    ...(options !== undefined && { options }),
+    ...(error && { error: { name: error.name, message: error.message } }),
+  }
+  return { type: 'publish', event }
+}
