@@ -54,7 +54,7 @@ export function patchOf(before: StateBytes, after: StateBytes): Buffer | undefin
 
 function anyPatchOf(before: StateBytes, after: StateBytes): Buffer | undefined {
   if (before instanceof SplitBytes && after instanceof SplitBytes)
-    if (before.head.length >= SHARED_HEAD_BYTES_MIN && after.head.continues(before.head))
+    if (before.head.length >= SHARED_HEAD_BYTES_MIN && after.continues(before))
       return splitPatchOf(before, after)
   const target = viewOf(joined(after))
   const runs = runsOf(viewOf(joined(before)), target)

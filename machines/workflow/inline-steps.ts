@@ -61,7 +61,7 @@ export function step<Output, Input = undefined>(
     )
   }
   const policy = options === undefined ? DEFAULT_POLICY : policyOf(name, options)
-  return maker.make('step', {
+  return maker.make(name, {
     kind: 'call',
     name,
     input: options?.input,

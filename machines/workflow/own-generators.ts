@@ -6,6 +6,9 @@
  * began. A generator that yields anything but a step is one of data, and is left alone from then on.
  */
 
+import { here } from '../../actors/util/here.js'
+import { sharedByCopies } from '../../actors/util/other-copies.js'
+
 export interface GeneratorWatcher {
   /** Rises when a step begins. */
   readonly stepsBegun: number
@@ -26,6 +29,8 @@ Reflect.defineProperty(prototype, Symbol.iterator, { value: original, writable: 
 const ofData = new WeakSet<Generator>()
 
 let watcher: GeneratorWatcher | undefined
+/** The location of the copy of Perdure whose body runs now. */
+const runningCopy = sharedByCopies<{ path: string | undefined }>('runningCopy', { path: undefined })
 /** The watched generators that run now, outermost first. */
 const running: Generator[] = []
 
@@ -33,6 +38,7 @@ const running: Generator[] = []
 export function watchGenerators(by: GeneratorWatcher | undefined): GeneratorWatcher | undefined {
   const before = watcher
   watcher = by
+  runningCopy.path = by && here
   // Deleting the property would be slow, so it keeps the function that it would inherit.
   if (Object.isExtensible(prototype)) prototype[Symbol.iterator] = by === undefined ? original : iterator
   return before
@@ -78,4 +84,9 @@ function unwatch(generator: Generator): void {
 /** The watcher of the body that runs now, if one does. */
 export function runningWatcher(): GeneratorWatcher | undefined {
   return watcher
+}
+
+/** Where the copy of Perdure is whose body runs now, if one does. */
+export function runningCopyPath(): string | undefined {
+  return runningCopy.path
 }

@@ -4,6 +4,7 @@
  */
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
+import { sharedByCopies } from '../../../actors/util/other-copies.js'
 
 /** A data directory, or a cluster. */
 export interface Location {
@@ -25,15 +26,9 @@ interface Started {
 }
 
 /** Shared with copies of Perdure that are evaluated again too. */
-function shared<Value>(name: string, initial: Value): Value {
-  const key = Symbol.for(name)
-  if (!Reflect.has(globalThis, key)) Reflect.defineProperty(globalThis, key, { value: initial })
-  return Reflect.get(globalThis, key)
-}
-
-const started = shared('perdure.started', new Set<Started>())
+const started = sharedByCopies('started', new Set<Started>())
 /** By directory: the newest takeover that has not ended. */
-const takeovers = shared('perdure.takeovers', new Map<string, Promise<unknown>>())
+const takeovers = sharedByCopies('takeovers', new Map<string, Promise<unknown>>())
 
 export const RELOAD_WARNING =
   'a hot reload has stopped the consumers and workers of the old code: start them again after createRuntime'
