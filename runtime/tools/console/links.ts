@@ -5,7 +5,7 @@ type Parameters = Readonly<Record<string, string | number | boolean | undefined>
 
 /** What Find shows. `q` is the text of its box: `customer=ann o-12`. */
 export type FindParameters = Partial<
-  Record<'type' | 'state' | 'status' | 'version' | 'order' | 'q' | 'problem', string>
+  Record<'type' | 'state' | 'tag' | 'status' | 'version' | 'order' | 'q' | 'problem', string>
 > & {
   readonly retrying?: boolean
 }

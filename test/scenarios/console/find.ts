@@ -48,6 +48,29 @@ export async function findTasks(t: TestContext, fixture: Fixture): Promise<void>
     )
   })
 
+  await t.test('find the orders with a tag, and run a batch on those alone', async t => {
+    for (const total of [5, 700, 800])
+      await runtime.actor(order, `tess-${total}`).start({ customer: 'tess', total })
+    const tab = await fixture.open(t, '#/find?q=tess-&order=key')
+    const list = (label: string) => tab.page.getByLabel(label, { exact: true })
+    await list('Tag').selectOption('needs-person')
+    await lists(tab, ['tess-700', 'tess-800'])
+    await list('Type').selectOption('order')
+    await lists(tab, ['tess-5', 'tess-700', 'tess-800'])
+    await list('Tag').selectOption('needs-person')
+    await tab.page.reload()
+    await lists(tab, ['tess-700', 'tess-800'])
+    assert.equal(await list('Tag').inputValue(), 'needs-person')
+    assert.doesNotMatch((await list('State').textContent())!, /needs-person/)
+    if (!fixture.isCluster) await tab.check('find-tag')
+    await tab.click('Run a batch')
+    await tab.page.getByLabel('Event').selectOption('APPROVE')
+    await tab.fill(/^by/, 'gus')
+    await tab.click('Send to 2')
+    await tab.shows('Finished: 2 applied')
+    await tab.shows('No actor matches')
+  })
+
   if (fixture.isCluster) return
 
   await t.test('approve all large orders of a customer that are in review', async t => {

@@ -107,6 +107,7 @@ export function shopOf(modelUrl: string) {
         ],
       },
       review: {
+        tags: 'needs-person',
         on: {
           APPROVE: { target: 'charging', actions: assign({ reviewer: ({ event }) => event.by }) },
           REJECT: 'canceled',

@@ -1,4 +1,4 @@
-/** Finds actors by key, attributes and state. Everything that it shows follows from its link. */
+/** Finds actors by key, attributes, state and tag. Everything that it shows follows from its link. */
 import './find.css'
 import { useState } from 'preact/hooks'
 import type { ListedView } from '../../../../../actors/contract/views.js'
@@ -52,7 +52,9 @@ export function FindView() {
         <div class="find-main">
           <TypeSelect
             value={filter.type}
-            onChange={type => choose({ type, state: undefined, version: undefined, problem: undefined })}
+            onChange={type =>
+              choose({ type, state: undefined, tag: undefined, version: undefined, problem: undefined })
+            }
           />
           <SearchBox types={filter.type === undefined ? types : [filter.type]} />
         </div>
@@ -67,14 +69,20 @@ export function FindView() {
 }
 
 function Filters({ filter }: { filter: Filter }) {
-  const { type, state, status, version, retrying, quarantined } = filter
-  const described = useDescription().data?.types.find(candidate => candidate.type === type)
+  const { type, state, tag, status, version, retrying, quarantined } = filter
+  const types = useTypeNames()
+  const all = useDescription().data?.types ?? []
+  const described = all.find(candidate => candidate.type === type)
   const stored =
-    useQuery('states', { type: type! }, { enabled: type !== undefined, everyMs: 10_000 }).data ?? []
-  const states = [
-    ...(described?.states ?? []).filter(state => !state.startsWith('#')),
-    ...stored.map(group => group.state),
-  ]
+    useQuery('states', { type: type!, withTags: true }, { enabled: type !== undefined, everyMs: 10_000 })
+      .data ?? []
+  const names = [...(described?.states ?? []), ...stored.map(group => group.state)]
+  const states = names.filter(name => !name.startsWith('#'))
+  // Unlike a state, a tag often means the same in several types.
+  const ofAllTypes = all.flatMap(candidate => (types.includes(candidate.type) && candidate.states) || [])
+  const tags = (type === undefined ? ofAllTypes : names).flatMap(name =>
+    name.startsWith('#') ? name.slice(1) : [],
+  )
   const versions = described?.version === undefined ? [] : [described.version, ...described.previous]
   const toggle = (name: string, label: string, isOn = false) => (
     <Button aria-pressed={isOn} onClick={() => choose({ [name]: !isOn || undefined })}>
@@ -97,6 +105,15 @@ function Filters({ filter }: { filter: Filter }) {
           options={states}
           value={state}
           onChange={state => choose({ state })}
+        />
+      )}
+      {(tags.length > 0 || tag !== undefined) && (
+        <Select
+          label="Tag"
+          none="Any tag"
+          options={tags.sort()}
+          value={tag}
+          onChange={tag => choose({ tag })}
         />
       )}
       {(type ?? version) !== undefined && (

@@ -80,6 +80,7 @@ export function searchOf(parameters: URLSearchParams, types: readonly string[]):
     prefix: prefix || undefined,
     where,
     state: given('state'),
+    tag: given('tag'),
     status: given('status') as Filter['status'],
     version: given('version'),
     retrying: given('retrying') === 'true' || undefined,
