@@ -135,5 +135,5 @@ test("promtool accepts the alert rules, their tests and the dashboard's queries"
     }),
   )
   writeFileSync(join(path, 'panels.yaml'), JSON.stringify({ groups: [{ name: 'panels', rules }] }))
-  assert.match((await run(promtool, ['check', 'rules', join(path, 'panels.yaml')])).stdout, /12 rules found/)
+  assert.match((await run(promtool, ['check', 'rules', join(path, 'panels.yaml')])).stdout, /14 rules found/)
 })

@@ -36,6 +36,7 @@ export class Readers {
   readonly records: Records
   readonly history: HistoryTable
   readonly due: Due
+  readonly times: TimeIndex
   readonly lists: Lists
   readonly letters: Letters
   readonly audit: AuditTable
@@ -56,6 +57,7 @@ export class Readers {
     this.due = new Due(db, memTables)
     const derived = new Derived(db, this.segments)
     const times = new TimeIndex(db, derived, memTables)
+    this.times = times
     this.letters = new Letters(db, memTables)
     this.audit = new AuditTable(db)
     this.ids = new IdTable(db)

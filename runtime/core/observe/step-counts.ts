@@ -2,6 +2,7 @@
 import { typeOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { ActorInstance, StepResult } from '../engine/index.js'
+import { ActorDurations } from './actor-durations.js'
 
 export interface CommandCount {
   /** From the address; there may be no definition for it. */
@@ -20,6 +21,7 @@ export class StepCounts {
   readonly unreceived: { readonly type: string; readonly count: number }[] = []
   /** The type of each root actor that has ended with an error. */
   readonly failed: string[] = []
+  readonly durations = new ActorDurations()
   #hadFailed = false
   total = 0
 
@@ -34,6 +36,7 @@ export class StepCounts {
 
   /** Called before the step, since the timer is no longer in the record after it. */
   noteBefore(command: Command, before: ActorInstance | undefined): void {
+    this.durations.noteBefore(before?.record)
     this.#hadFailed = before?.record.status === 'error'
     this.#dueAt =
       command.kind === 'timer'
@@ -45,6 +48,7 @@ export class StepCounts {
     const outcome = stepResult.kind === 'applied' ? stepResult.entry.outcome : stepResult.kind
     this.total++
     this.#count(command, outcome)
+    if (stepResult.kind === 'applied') this.durations.note(stepResult.instance.record)
     if (stepResult.kind === 'applied' && stepResult.unreceivedCount)
       this.unreceived.push({ type: typeOf(command.target), count: stepResult.unreceivedCount })
     if (stepResult.kind === 'applied' && stepResult.instance.record.status === 'error') {

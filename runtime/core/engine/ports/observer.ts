@@ -8,6 +8,7 @@
 import type { Address } from '../../../../actors/model/address.js'
 import type { Command, Outcome } from '../../../../actors/model/command.js'
 import type { Commit } from '../../../../actors/model/commit.js'
+import type { Journal } from '../../../../actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { StepResult } from '../step/step-result.js'
@@ -34,8 +35,8 @@ export interface CommitObserver {
   /** No more commands for now, until `resumed`. */
   paused(): void
   resumed(): void
-  /** All commands are stepped, and the commit is sent next. */
-  committing(): void
+  /** All commands are stepped, and the commit is sent next. The journal has all earlier commits. */
+  committing(journal: Pick<Journal, 'startedAt'>): void
   /** The commit is durable. `commit` is undefined if it had nothing to store, and `bytes` is an estimate. */
   committed(commit: Commit | undefined, bytes: number): void
   /** The commit will never be durable. Its commands may be stepped again in another one. */

@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { register } from 'prom-client'
 import type { EmbeddedRuntime } from '../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { PerdureError } from '../../../../runtime/index.js'
+import { defineWorkflow, PerdureError } from '../../../../runtime/index.js'
 import { sendUnawaited } from '../../../support/engine-fixture.js'
 import { failFirst, ledger, watchedOrder } from '../../../support/engine-watched.js'
 import { Scrape } from '../../../support/prometheus-text.js'
@@ -113,6 +113,51 @@ test('a scrape has the right counters, gauges and histograms', async t => {
     'no key is ever a label',
   )
   assert.deepEqual(await register.getMetricsAsJSON(), [], 'the registry of the process is the user\u2019s')
+})
+
+test('the ends of children count as no duration', async t => {
+  const runtime = await runtimeIn(t, true)
+  await trade(runtime)
+  assert.match(await runtime.metrics(), /^perdure_actor_duration_seconds_count\{type="order"\} 3$/m)
+})
+
+test("an actor's duration spans restarts, and each of its ends counts once", async t => {
+  const job = defineWorkflow({
+    type: 'job',
+    types: { events: {} as { type: 'END' } },
+    unhandled: 'record',
+    *run({ receive }, waits: boolean) {
+      if (waits) yield* receive('END')
+    },
+  })
+  const path = await mkdtemp(join(tmpdir(), 'perdure-metrics-'))
+  let runtime = await createRuntime({ actors: [job], path })
+  t.after(async () => {
+    await runtime.stop()
+    await rm(path, { recursive: true, force: true })
+  })
+  const named = (key: string) => runtime.actor(job, key)
+  for (const key of ['old', 'canceled', 'terminated', 'running']) await named(key).start(true)
+  await runtime.stop()
+  runtime = await createRuntime({ actors: [job], path, metrics: true })
+  assert.match(await runtime.metrics(), /^perdure_actor_duration_seconds_count\{type="job"\} 0$/m)
+  await named('new').start(true)
+  await named('instant').start(false)
+  await named('canceled').cancel('a test')
+  await named('terminated').terminate('a test')
+  for (const key of ['old', 'new']) await named(key).send({ type: 'END' })
+  let ms = 0
+  for (const key of ['old', 'canceled', 'terminated', 'new', 'instant']) {
+    const times: number[] = []
+    for await (const { at } of named(key).history()) times.push(at)
+    ms += times.at(-1)! - times[0]!
+  }
+  await named('old').send({ type: 'END' })
+  const text = await runtime.metrics()
+  assert.match(text, /^perdure_actor_duration_seconds_count\{type="job"\} 5$/m)
+  const [, seconds] = /^perdure_actor_duration_seconds_sum\{type="job"\} (.*)$/m.exec(text)!
+  assert.ok(ms > 0)
+  assert.equal(Math.round(Number(seconds) * 1000), ms)
 })
 
 test('gauges show running and waiting activities, and segments not yet materialized', async t => {
