@@ -17,6 +17,7 @@ import { FileSource, GeneratedSource } from '../order-source.js'
 import { orderState } from '../order-state.js'
 import { customerLanes, driveLanes, type Lane } from './customer-lanes.js'
 import { MemberFleet } from './member-fleet.js'
+import { type Owners, ownersOnce, type Takeover } from './takeovers.js'
 
 export interface ClusterDemoOptions extends DemoOptions {
   readonly members: number
@@ -30,6 +31,10 @@ export interface ClusterDemoResult {
   readonly orders: number
   readonly commands: number
   readonly kills: number
+  /** Before the first order. */
+  readonly owners: Owners
+  /** One for each kill, unless there is only one member. */
+  readonly takeovers: readonly Takeover[]
   readonly seconds: number
   /** The longest time in which no command was settled. */
   readonly longestPauseMs: number
@@ -96,10 +101,22 @@ async function drive(
   client: Client,
   lanes: readonly Lane[],
   fleet: MemberFleet,
-  { kills, signal }: ClusterDemoOptions,
+  { kills, members, signal }: ClusterDemoOptions,
   progress: DemoProgress,
 ) {
   const commands = lanes.reduce((sum, lane) => sum + lane.length, 0)
+  const owners = await ownersOnce(client, found => isSpread(found, members), signal)
+  const takeovers: Takeover[] = []
+  const observed = async (kill: () => Promise<void>, killed: string): Promise<void> => {
+    if (members === 1) return kill()
+    const before = await ownersOnce(client, () => true, signal)
+    await kill()
+    takeovers.push({
+      killed,
+      before,
+      after: await ownersOnce(client, found => !found.includes(killed), signal),
+    })
+  }
   const startedAt = performance.now()
   let [settled, settledAt, longestPauseMs] = [0, startedAt, 0]
   const orders = new Set<string>()
@@ -113,7 +130,7 @@ async function drive(
       orders.add(orderId)
       settled++
       const isDue = settled > ((fleet.kills + 0.5) * commands) / (kills + 1)
-      if (fleet.kills < kills && isDue && !fleet.isKilling) fleet.killNext()
+      if (fleet.kills < kills && isDue && !fleet.isKilling) fleet.killNext(observed)
       progress.update({
         progress: settled / commands,
         orders: orders.size,
@@ -124,7 +141,13 @@ async function drive(
   })
   const seconds = (performance.now() - startedAt) / 1000
   await fleet.whole()
-  return { commands, seconds, longestPauseMs: Math.round(longestPauseMs) }
+  return { commands, owners, takeovers, seconds, longestPauseMs: Math.round(longestPauseMs) }
+}
+
+/** Whether the members that joined first have handed over what is not theirs. */
+function isSpread(owners: Owners, members: number): boolean {
+  const shares = [...new Set(owners)].map(owner => owners.filter(other => other === owner).length)
+  return shares.length === Math.min(members, SHARDS) && Math.max(...shares) - Math.min(...shares) <= 1
 }
 
 /** Reads the histories and states of all orders after the run. */

@@ -1,5 +1,6 @@
 import { byState, count, ordersTable } from '../report.js'
 import { type ClusterDemoResult, isClusterFaultless } from './cluster-demo.js'
+import type { Owners } from './takeovers.js'
 
 /** The object that `--json` prints. */
 export function clusterDemoJson(result: ClusterDemoResult) {
@@ -39,5 +40,27 @@ export function clusterDemoTable(result: ClusterDemoResult, inColour: boolean): 
     ['  given back', count(ledger.refunds)],
     ['payments not where the state says', count(money.misplaced)],
   ]
-  return ordersTable(orders, result.states, rows, inColour)
+  return [...shardLines(result), ordersTable(orders, result.states, rows, inColour)].join('\n')
+}
+
+function shardLines({ owners, takeovers }: ClusterDemoResult): string[] {
+  return [
+    'shards at the start',
+    ...byOwner([...owners.keys()], owners, 'had'),
+    ...takeovers.flatMap(({ killed, before, after }) => {
+      const shards = [...before.keys()].filter(shard => before[shard] === killed)
+      return [
+        `${killed} was killed with ${shards.join(', ') || 'no shard'}`,
+        ...byOwner(shards, after, 'took'),
+      ]
+    }),
+  ]
+}
+
+function byOwner(shards: readonly number[], owners: Owners, verb: string): string[] {
+  return [...new Set(shards.map(shard => owners[shard]))]
+    .sort()
+    .map(
+      owner => `  ${owner ?? 'nobody'} ${verb} ${shards.filter(shard => owners[shard] === owner).join(', ')}`,
+    )
 }

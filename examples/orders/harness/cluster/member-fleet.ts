@@ -77,6 +77,13 @@ export interface FleetOptions {
   readonly replicas: number
 }
 
+/** Runs around the kill of a member, which stays down until this resolves. */
+type AroundKill = (kill: () => Promise<void>, member: string) => Promise<void>
+
+function nameOf(nth: number): string {
+  return `member-${nth}`
+}
+
 export class MemberFleet {
   kills = 0
   readonly #members: readonly MemberProcess[]
@@ -85,7 +92,7 @@ export class MemberFleet {
   constructor({ members, directory, gateway, ...cluster }: FleetOptions) {
     this.#members = Array.from({ length: members }, (_, nth) => {
       const { port: gatewayPort, answerMsMax } = gateway
-      const member = `member-${nth}`
+      const member = nameOf(nth)
       const own = join(directory, member)
       const program = { directory: own, gatewayPort, answerMsMax, cluster: { ...cluster, member } }
       return new MemberProcess(program, logFile(directory))
@@ -97,12 +104,13 @@ export class MemberFleet {
   }
 
   /** Kills the next member with `kill -9`; it restarts and joins again. Does nothing while another one is restarting. */
-  killNext(): void {
-    this.#killing ??= this.#killAndStart(this.#members[this.kills++ % this.#members.length]!)
+  killNext(around: AroundKill = kill => kill()): void {
+    this.#killing ??= this.#killAndStart(this.kills++ % this.#members.length, around)
   }
 
-  async #killAndStart(member: MemberProcess): Promise<void> {
-    await member.kill()
+  async #killAndStart(nth: number, around: AroundKill): Promise<void> {
+    const member = this.#members[nth]!
+    await around(() => member.kill(), nameOf(nth))
     await member.start()
     this.#killing = undefined
   }
