@@ -81,6 +81,18 @@ describe('perdure demo', () => {
     assert.match(differing.stdout, /o-1 is 'delivered': expected delivered, found awaiting carrier, overdue/)
   })
 
+  it('charges the rows of an orders.csv', () => {
+    const input = join(mkdtempSync(join(directory, 'rows-')), 'orders.csv')
+    writeFileSync(
+      input,
+      'id,customer,amount,time\no-1,ann,11.50,2026-03-01 10:00\no-2,bob,80,2026-03-01 10:05\n',
+    )
+    const demo = perdure('demo', '--input', input, '--json')
+    assert.equal(demo.status, 0, demo.stderr)
+    const { byState, charges } = JSON.parse(demo.lastLine)
+    assert.deepEqual([byState, charges], [{ 'awaiting carrier': 2 }, 2])
+  })
+
   it('ends with a summary as in npm start, unless the table or JSON is asked for', () => {
     const demo = (...flags: string[]) => perdure('demo', '--orders', '3', '--summary', ...flags).stdout
     assert.match(demo(), /^[^│]*Nothing was lost[^│]*npm run shop[^│]*$/)

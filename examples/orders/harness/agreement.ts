@@ -3,7 +3,6 @@
  * an input; it is read only after the run.
  */
 import { readFile } from 'node:fs/promises'
-import { SetupError } from 'perdure'
 
 interface Meaning {
   readonly statuses: readonly string[]
@@ -52,21 +51,17 @@ const differingShownMax = 5
 
 /**
  * Compares the states, by order id, with the table at `path`. An order that exists on one side only is a difference.
- * @throws SetupError when the table lacks a column.
+ * Undefined if the file is no table of statuses: it may be the input itself.
  */
 export async function compareWithTable(
   path: string,
   states: ReadonlyMap<string, string>,
-): Promise<Agreement> {
+): Promise<Agreement | undefined> {
   const [header = '', ...lines] = (await readFile(path, 'utf8')).trimEnd().split(/\r?\n/)
   const columns = header.split(',')
-  const column = (name: string) => {
-    const index = columns.indexOf(name)
-    if (index === -1)
-      throw new SetupError('InvalidDefinition', `${path}: expected a column '${name}', found ${header}`)
-    return index
-  }
+  const column = (name: string) => columns.indexOf(name)
   const [id, status, approvedAt] = [column('order_id'), column('order_status'), column('order_approved_at')]
+  if ([id, status, approvedAt].includes(-1)) return undefined
   const differing: string[] = []
   const listed = new Set<string>()
   for (const cells of lines.map(line => line.split(','))) {

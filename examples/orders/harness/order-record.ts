@@ -2,8 +2,10 @@
  * The shop's record of an order event, and the command made from it. `final_status`, which some records have, is the status
  * at the end of the order and is not used as input.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { InputError } from './errors.js'
 import type { Row } from './input/input-rows.js'
+import { isThere, type PlainOrder, plainOrderIn } from './input/plain-orders.js'
 import { learnNumber, learnTime, numberIn, type Spelling, timeIn } from './input/spellings.js'
 
 /** One row of the input. `ts` is in UTC, `YYYY-MM-DD hh:mm:ss`. */
@@ -36,9 +38,50 @@ const written = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)$/
 /** Fields of items and payments that contain numbers. */
 const AMOUNTS = { items: ['price', 'freight'], payments: ['value'] } as const
 
+/** When the orders of a file without any times arrive. It is fixed, so that each run has the same result. */
+const UNDATED = '2026-01-01 12:00:00'
+
+/**
+ * Converts all rows of the input. A plain order becomes a purchase and the approval of its payment.
+ * @throws InputError with the position of the first row that is wrong or ambiguous.
+ */
+export function recordsOf(rows: readonly Row[]): OrderRecord[] {
+  const spelling: Spelling = {}
+  for (const row of rows) learn(row, spelling)
+  const ts = rows.some(mayHaveTime) ? undefined : UNDATED
+  const firsts = new Map<string, { place: string; purchase: OrderRecord }>()
+  return rows.flatMap(row => {
+    const { place, fields } = row
+    const order = plainOrderIn(fields)
+    if (order === undefined) return recordOf(row, spelling)
+    const purchase = purchaseOf(order, place, spelling, ts)
+    const { order_id } = purchase
+    const first = firsts.get(order_id)
+    if (isDeepStrictEqual(first?.purchase, purchase)) return []
+    if (first !== undefined)
+      throw new InputError(
+        place,
+        'one row for each order',
+        `${shown(order_id)} again, with other values than at ${first.place}`,
+      )
+    firsts.set(order_id, { place, purchase })
+    return [purchase, { ts: purchase.ts, order_id, type: 'PAYMENT_APPROVED' }]
+  })
+}
+
+/** A time under an unknown name counts too: to ignore it would make a burst of each customer's orders. */
+function mayHaveTime({ fields }: Row): boolean {
+  const order = plainOrderIn(fields)
+  if (order === undefined || order.time !== undefined) return true
+  const known = Object.values(order)
+  return Object.values(fields).some(value => !known.includes(value) && timeIn(value, {}) !== 'none')
+}
+
 /** Learns the formats of times and numbers from a row, to interpret ambiguous ones. */
-export function learn({ fields }: Row, spelling: Spelling): void {
-  learnTime(fields.ts, spelling)
+function learn({ fields }: Row, spelling: Spelling): void {
+  const order = plainOrderIn(fields)
+  learnNumber(order?.amount, spelling)
+  learnTime(order?.time ?? fields.ts, spelling)
   learnTime(fields.estimated, spelling)
   for (const [list, names] of Object.entries(AMOUNTS))
     for (const part of [fields[list] ?? []].flat() as Record<string, unknown>[])
@@ -46,23 +89,26 @@ export function learn({ fields }: Row, spelling: Spelling): void {
 }
 
 /**
- * Converts a row of the input.
+ * Converts a row that is an event.
  * @throws InputError with the position, when it is not a record of an order or is ambiguous.
  */
 export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecord {
   const { order_id, estimated, customer, reason, shipment } = fields
-  if ((typeof order_id !== 'string' && typeof order_id !== 'number') || order_id === '')
-    throw new InputError(place, "an order's id in 'order_id'", shown(order_id))
+  const orderId = id("an order's id in 'order_id'", order_id, place)
   const type = String(fields.type ?? '')
     .trim()
     .toUpperCase()
     .replace(/[\s-]+/g, '_')
   if (!types.has(type))
-    throw new InputError(place, `a type, one of ${[...types].join(', ')}, in 'type'`, shown(fields.type))
+    throw new InputError(
+      place,
+      `a type, one of OrderCreated, ${[...types].join(', ')}, in 'type'`,
+      shown(fields.type),
+    )
   const record = {
     ...fields,
     ts: time('ts', fields.ts, place, spelling),
-    order_id: String(order_id).trim(),
+    order_id: orderId,
     type,
     ...(typeof shipment === 'number' && { shipment: String(shipment) }),
   }
@@ -79,8 +125,24 @@ export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecor
   }
 }
 
-function isThere(value: unknown): boolean {
-  return value !== undefined && value !== null && value !== ''
+/** The purchase of a plain order. @param ts the time, if it has none */
+function purchaseOf(order: PlainOrder, place: string, spelling: Spelling, ts?: string): OrderRecord {
+  const value = number("'amount'", order.amount, place, spelling)
+  if (value <= 0) throw new InputError(place, "more than 0 in 'amount'", shown(order.amount))
+  return {
+    order_id: id("an order's id in 'id'", order.id, place),
+    ts: time('time', order.time ?? ts, place, spelling),
+    type: 'PURCHASED',
+    customer: id("a customer's id in 'customer'", order.customer, place),
+    items: [],
+    payments: [{ type: 'card', installments: 1, value }],
+  }
+}
+
+function id(expected: string, given: unknown, place: string): string {
+  const text = typeof given === 'string' || typeof given === 'number' ? String(given).trim() : ''
+  if (text === '') throw new InputError(place, expected, shown(given))
+  return text
 }
 
 function time(name: string, given: unknown, place: string, spelling: Spelling): string {

@@ -5,9 +5,8 @@
 import { InputError } from './errors.js'
 import { rowsOf } from './input/input-rows.js'
 import { inputText, STANDARD_INPUT } from './input/input-text.js'
-import type { Spelling } from './input/spellings.js'
 import { generateOrders } from './order-generator.js'
-import { commandOf, learn, type OrderCommand, type OrderRecord, recordOf } from './order-record.js'
+import { commandOf, type OrderCommand, type OrderRecord, recordsOf } from './order-record.js'
 
 export interface OrderSource {
   /** In order of time. @throws InputError with the line of an invalid record. */
@@ -72,10 +71,7 @@ export class FileSource extends CountingSource {
   }
 
   async #read(): Promise<readonly OrderRecord[]> {
-    const rows = rowsOf(await inputText(this.#path), this.title)
-    const spelling: Spelling = {}
-    for (const row of rows) learn(row, spelling)
-    const records = rows.map(row => recordOf(row, spelling))
+    const records = recordsOf(rowsOf(await inputText(this.#path), this.title))
     if (records.length === 0) throw new InputError(this.title, 'orders', 'none')
     // Times sort correctly as texts; records with the same time keep their order.
     return records.sort((a, b) => (a.ts < b.ts ? -1 : a.ts > b.ts ? 1 : 0))

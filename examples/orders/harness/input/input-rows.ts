@@ -5,6 +5,7 @@
 import { parse } from 'csv-parse/sync'
 import { type ParseError, parse as parseJson, printParseErrorCode } from 'jsonc-parser'
 import { InputError } from '../errors.js'
+import { isHeaderOfPlainOrders, plainOrderIn } from './plain-orders.js'
 
 export interface Row {
   /** Position, such as `orders.csv:7`. */
@@ -13,8 +14,9 @@ export interface Row {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** Columns that identify the header of a table. */
+/** Columns that identify the header of a table of events. */
 const REQUIRED = ['order_id', 'type', 'ts']
+const LISTS = ['items', 'payments']
 const SEPARATORS = [',', ';', '\t', '|']
 /** Maximum number of lines above the header, such as a title or a date from a spreadsheet. */
 const TITLE_LINES_MAX = 20
@@ -56,7 +58,8 @@ function lineRows(text: string, path: string): Row[] {
     rows.push(rowOf(item, place))
   }
   const [only] = rows
-  const isWrapper = rows.length === 1 && only!.fields.order_id === undefined
+  const isWrapper =
+    rows.length === 1 && only!.fields.order_id === undefined && plainOrderIn(only!.fields)?.id === undefined
   return (isWrapper ? spreadOut(text, path) : undefined) ?? rows
 }
 
@@ -97,7 +100,7 @@ function tableRows(text: string, path: string): Row[] {
   const separator = SEPARATORS.find(separator => lines.some(line => isHeader(line.split(separator))))
   if (separator === undefined) {
     const [first = ''] = lines.filter(line => line.trim() !== '')
-    const expected = `JSON records, or a table with the columns ${REQUIRED.join(', ')}`
+    const expected = `JSON records, or a table with the columns id, customer, amount, time, or with the columns ${REQUIRED.join(', ')}`
     throw new InputError(path, expected, `'${first.trim().slice(0, 80)}'`)
   }
   let parsed: { record: string[]; info: { lines: number } }[]
@@ -129,7 +132,7 @@ function tableRows(text: string, path: string): Row[] {
 
 function isHeader(cells: readonly string[]): boolean {
   const names = cells.map(plainName)
-  return REQUIRED.every(name => names.includes(name))
+  return REQUIRED.every(name => names.includes(name)) || isHeaderOfPlainOrders(names)
 }
 
 /** Empty cells are left out. Lists are JSON in their cells. */
@@ -138,8 +141,15 @@ function cellsOf(names: readonly string[], cells: readonly string[], place: stri
   for (const [index, name] of names.entries()) {
     const cell = cells[index] ?? ''
     if (cell === '' || name === '') continue
-    fields[name] = /^[[{]/.test(cell) ? listIn(cell, name, place) : cell
+    fields[name] = LISTS.includes(name) && /^[[{]/.test(cell) ? listIn(cell, name, place) : cell
   }
+  // An unquoted `1,250.00` would be read as 1.
+  if (cells.slice(names.length).some(cell => cell !== '') && plainOrderIn(fields) !== undefined)
+    throw new InputError(
+      place,
+      `${names.length} cells`,
+      `${cells.length}: put a value that contains the separator in double quotes`,
+    )
   return fields
 }
 

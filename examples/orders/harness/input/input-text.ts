@@ -12,6 +12,7 @@ export const STANDARD_INPUT = '-'
 /** Maximum size after decompression, since the whole text is held in memory. */
 const BYTES_MAX = 512 * 1024 * 1024
 const GZIP = Buffer.from([0x1f, 0x8b])
+const UTF8_MARK = Buffer.from('\uFEFF')
 /** Number of bytes checked to detect UTF-16 without a byte order mark: in plain text, every other byte is zero. */
 const SAMPLE_BYTES = 400
 
@@ -24,11 +25,14 @@ export async function inputText(path: string): Promise<string> {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    throw new InputError(
-      path,
-      'text in UTF-8 or UTF-16',
-      'bytes of another encoding: save it as UTF-8, or convert it with iconv',
-    )
+    if (encoding !== 'utf-8' || bytes.includes(0) || bytes.subarray(0, 3).equals(UTF8_MARK))
+      throw new InputError(
+        path,
+        'text in UTF-8, UTF-16 or Windows-1252',
+        'binary or damaged data: save it as CSV in UTF-8',
+      )
+    // Excel saves CSV like this. Without `stream`, some versions of Node.js decode Latin-1 instead, which lacks the euro sign.
+    return new TextDecoder('windows-1252').decode(bytes, { stream: true })
   }
 }
 

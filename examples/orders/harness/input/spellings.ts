@@ -85,9 +85,11 @@ function offsetMs(zone: string): number {
 
 const AROUND =
   /^(?:[a-z]{3}|r\$|us\$|[$€£¥])?[\s\u00a0]*([+-]?[\d.,'\u00a0\u202f ]*\d)[\s\u00a0]*(?:[a-z]{3}|[$€£¥])?$/i
+const SCIENTIFIC = /^[+-]?\d([.,]\d+)?e[+-]?\d\d?$/i
 
 export function numberIn(given: unknown, { decimal }: Spelling): number | Unclear {
   if (typeof given === 'number') return Number.isFinite(given) ? given : 'none'
+  if (SCIENTIFIC.test(String(given))) return Number(String(given).replace(',', '.'))
   const [, digits] = AROUND.exec(String(given ?? '').trim()) ?? []
   if (digits === undefined) return 'none'
   const text = digits.replace(/['\s\u00a0\u202f]/g, '')

@@ -43,7 +43,7 @@ describe("comparing with the shop's table", () => {
       ['c', 'delivered'],
       ['z', 'delivered'],
     ])
-    const { agreeing, differing } = await compareWithTable(path, states)
+    const { agreeing, differing } = (await compareWithTable(path, states))!
     assert.equal(agreeing, 0)
     assert.deepEqual(differing, [
       "a is 'delivered': expected delivered, found in transit",
@@ -53,10 +53,10 @@ describe("comparing with the shop's table", () => {
     ])
   })
 
-  it('refuses a table without the columns', async () => {
+  it('ignores a table without the columns', async () => {
     const path = join(directory, 'other.csv')
     writeFileSync(path, 'id,status\n')
-    await assert.rejects(compareWithTable(path, new Map()), { message: /expected a column 'order_id'/ })
+    assert.equal(await compareWithTable(path, new Map()), undefined)
   })
 })
 

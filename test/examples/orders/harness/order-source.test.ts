@@ -110,6 +110,24 @@ const ORDINARY: Readonly<Record<string, string | Buffer>> = {
   ),
 }
 
+const HEADER = 'id,customer,amount,time\n'
+const created = { type: 'OrderCreated', orderId: 'a', customer: 'Zoë Š', amount: 1250.5 }
+const PLAIN: Readonly<Record<string, string | Buffer>> = {
+  CSV: `${HEADER}a,Zoë Š,1250.50,2026-03-20 10:00`,
+  'an exponent': `${HEADER}a,Zoë Š,1.2505E+03,2026-03-20 10:00`,
+  'a repeated row': HEADER + 'a,Zoë Š,1250.50,2026-03-20 10:00\n'.repeat(2),
+  'other names and columns':
+    'ID,Order ID,Customer ID,Total,Date,Time,Note\n1,a,Zoë Š,"$1,250.50",3/20/2026,10:00 AM,[gift]',
+  'Windows-1252': Buffer.from(
+    'Id;Customer;Amount;Time\r\na;Zo\xeb \x8a;1.250,50 \x80;20.03.2026 10:00\r\n',
+    'latin1',
+  ),
+  OrderCreated: lines([{ ...created, ts: '2026-03-20T10:00:00Z' }]),
+  'one object with a list': lines([
+    { id: 'a', customer: 'Zoë Š', amount: 1250.5, time: '2026-03-20 10:00', tags: ['new'] },
+  ]),
+}
+
 const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
   ['an empty file', ' \n', /orders: expected orders, found an empty file/],
   ['a header alone', table(',').split('\r\n')[0]!, /expected orders, found none/],
@@ -120,7 +138,23 @@ const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
     `[${JSON.stringify(records[0])}, 7]`,
     /record 2: expected a JSON object, found 7/,
   ],
-  ['bytes of a code page', Buffer.from(table(',').replace('ann', 'Zo\u00eb'), 'latin1'), /another encoding/],
+  ['a workbook', Buffer.from('PK\x03\x04\x14\x00\xe9 xl/workbook.xml', 'latin1'), /binary .* save it as CSV/],
+  ['an order without an amount', `${HEADER}a,ann,,2026-03-01`, /orders:2: .*'amount', found nothing/],
+  ['an order without a customer', `${HEADER}a,,5,2026-03-01`, /orders:2: .*'customer', found nothing/],
+  ['one order without a time', `${HEADER}a,ann,5,2026-03-01\nb,ann,5,`, /orders:3: .*'time', found nothing/],
+  ['times under an unknown name', 'id,customer,amount,when\na,ann,5,2026-03-01', /'time', found nothing/],
+  ['a negative amount', `${HEADER}a,ann,-5,2026-03-01`, /more than 0 in 'amount', found '-5'/],
+  ['an ambiguous amount', `${HEADER}a,ann,1.250,2026-03-01`, /'amount' that can be read in one way/],
+  [
+    'an unquoted comma',
+    'id,customer,time,amount\na,ann,2026-03-01,1,250.00',
+    /orders:2: expected 4 cells, found 5/,
+  ],
+  [
+    'two orders with one id',
+    `${HEADER}a,ann,5,2026-03-01\na,ann,6,2026-03-01`,
+    /orders:3: .*'a' again.*orders:2/,
+  ],
   [
     'an ambiguous date',
     lines([{ ...records[1], ts: '01/02/2016' }]),
@@ -144,6 +178,17 @@ suite('a file of orders', () => {
     const expected = await read(lines(records))
     assert.equal(expected.length, 3)
     for (const [form, bytes] of Object.entries(ORDINARY)) assert.deepEqual(await read(bytes), expected, form)
+  })
+
+  test('may have one row for each order, which is a purchase whose payment is approved', async () => {
+    const payments = [{ type: 'card', installments: 1, value: 1250.5 }]
+    const expected = (at: number) => [
+      { id: 'a:1', orderId: 'a', event: { type: 'PURCHASED', at, customer: 'Zoë Š', items: [], payments } },
+      { id: 'a:2', orderId: 'a', event: { type: 'PAYMENT_APPROVED', at } },
+    ]
+    for (const [form, bytes] of Object.entries(PLAIN))
+      assert.deepEqual(await read(bytes), expected(Date.UTC(2026, 2, 20, 10)), form)
+    assert.deepEqual(await read(lines([created])), expected(Date.UTC(2026, 0, 1, 12)))
   })
 
   for (const [what, bytes, says] of REFUSED)
