@@ -5,6 +5,7 @@ metadata:
   name: orders
 spec:
   serviceName: orders
+  # Scale down by one at a time, after `perdure drain` of the last member. Two that stop together may have the only copies of a history.
   replicas: 3
   # Members start together. An update still replaces one at a time, and waits until it is ready.
   podManagementPolicy: Parallel

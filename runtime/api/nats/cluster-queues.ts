@@ -3,15 +3,38 @@
 import { decodeReceived, encode } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { LeasedTask, ReportResult } from '../../../actors/contract/queues.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { sleep } from '../../../actors/ports/timers.js'
 import type { ClusterClient } from '../../../cluster/index.js'
-import { COORDINATOR_SHARD, type QueueNetwork, type SyncReply } from '../../core/engine/index.js'
-import { admitPoll, admitReports, refusedReport, releaseAll } from '../../features/queues/worker-verbs.js'
+import {
+  COORDINATOR_SHARD,
+  type PollRequest,
+  type QueueNetwork,
+  type SyncReply,
+} from '../../core/engine/index.js'
+import { reconnectDelayMs } from '../../core/util/backoff.js'
+import {
+  admitPoll,
+  admitReports,
+  type Lease,
+  refusedReport,
+  releaseAll,
+  releaseOf,
+} from '../../features/queues/worker-verbs.js'
 import { errorIn } from '../control/wire-reply.js'
+import { isAway } from '../remote/reconnecting.js'
 import type { ShardRequests } from './shard-requests.js'
 
 /** The request to a shard's owner that carries a `QueueMessage`. */
 export const QUEUE_VERB = 'queue'
+
+/** Identifies a poll. A poller has one poll at a time, and is not used again after a failure. */
+export interface PollId {
+  readonly poller: string
+  readonly number: number
+}
 
 export function queueNetwork(shard: number, client: ClusterClient, limits: Limits): QueueNetwork {
   return {
@@ -20,16 +43,33 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
     send: async (to, message) => {
       // Tickets make it safe to send a message to the next owner as well, but the reply to grants must be awaited.
       const isRead = message.type === 'changed' || message.grants.length === 0
-      const response = decodeReceived(
-        await client.owners.ask(to, QUEUE_VERB, encode(message), {
-          timeoutMs: limits.shardAwayMsMax,
-          isRead,
-        }),
-      )
-      const { ok, result } = response as { ok: boolean; result: SyncReply | undefined }
-      if (!ok) throw errorIn(response)
-      return result
+      const ask = async (): Promise<SyncReply | undefined> => {
+        const how = { timeoutMs: limits.shardAwayMsMax, isRead }
+        const response = decodeReceived(await client.owners.ask(to, QUEUE_VERB, encode(message), how))
+        const { ok, result } = response as { ok: boolean; result: SyncReply | undefined }
+        if (!ok) throw errorIn(response)
+        return result
+      }
+      const hasLeases = !isRead && message.grants.some(({ leaseMs }) => leaseMs !== undefined)
+      return hasLeases ? throughOutage(client.clock, limits, ask) : ask()
     },
+  }
+}
+
+/** Repeats a request for `remoteReplyMsMax` while its shard cannot be reached. The pauses do not keep the process alive. */
+async function throughOutage<Result>(
+  clock: Clock,
+  limits: Limits,
+  request: () => Promise<Result>,
+): Promise<Result> {
+  const endsAt = clock.elapsed() + limits.remoteReplyMsMax
+  for (let retries = 0; ; retries++) {
+    try {
+      return await request()
+    } catch (error) {
+      if (!isAway(error) || clock.elapsed() >= endsAt) throw error
+    }
+    await sleep({ after: (clock.inBackground ?? clock.after).bind(clock) }, reconnectDelayMs(retries))
   }
 }
 
@@ -37,7 +77,36 @@ export function workerVerbs(
   client: ClusterClient,
   requests: ShardRequests,
   limits: Limits,
+  mintId: () => string,
 ): Pick<Api, 'poll' | 'report'> {
+  const nextIds: PollId[] = []
+
+  async function pollOnce(request: PollRequest): Promise<readonly LeasedTask[]> {
+    const id = nextIds.pop() ?? { poller: mintId(), number: 1 }
+    try {
+      const tasks = await requests.of<readonly LeasedTask[]>(COORDINATOR_SHARD, 'poll', { ...id, ...request })
+      nextIds.push({ poller: id.poller, number: id.number + 1 })
+      return tasks
+    } catch (error) {
+      // If this fails too, the leases expire.
+      if (request.max > 0 && isAway(error))
+        throughOutage(client.clock, limits, () => releaseMissed(id, request.queue)).catch(() => {})
+      throw error
+    }
+  }
+
+  /** Returns the attempts of a lost reply to their queue. An owner that does not know the poll finds a request for no attempts. */
+  async function releaseMissed(id: PollId, queue: string): Promise<void> {
+    const leases = await requests.of<readonly Lease[]>(COORDINATOR_SHARD, 'poll', {
+      ...id,
+      queue,
+      max: 0,
+      activities: [],
+    })
+    const results = await verbs.report({ reports: leases.map(releaseOf) })
+    if (results.some(({ error }) => error?.retryable)) throw new UnavailableError('a lease was not released')
+  }
+
   const verbs: Pick<Api, 'poll' | 'report'> = {
     /** A long poll is a series of short ones, since the coordinator does not learn that the caller has gone. */
     poll: async input => {
@@ -45,10 +114,7 @@ export function workerVerbs(
       const endsAt = client.clock.elapsed() + request.timeoutMs
       for (let leftMs = request.timeoutMs; ; ) {
         const timeoutMs = Math.min(leftMs, limits.queueRefreshMs)
-        const tasks = await requests.of<readonly LeasedTask[]>(COORDINATOR_SHARD, 'poll', {
-          ...request,
-          timeoutMs,
-        })
+        const tasks = await pollOnce({ ...request, timeoutMs })
         if (signal?.aborted === true) return releaseAll(verbs, tasks)
         leftMs = Math.floor(endsAt - client.clock.elapsed())
         if (tasks.length > 0 || request.max === 0 || leftMs <= 0) return tasks

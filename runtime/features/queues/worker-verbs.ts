@@ -105,10 +105,15 @@ function invalid(field: string, expected: string, value: unknown): PerdureError 
   })
 }
 
+export type Lease = Pick<LeasedTask, 'token' | 'lease'>
+
+export function releaseOf({ token, lease }: Lease): WorkerReport {
+  return { type: 'release', token, lease }
+}
+
 /** Returns attempts that cannot be delivered to their queue. */
-export async function releaseAll(api: Pick<Api, 'report'>, tasks: readonly LeasedTask[]): Promise<[]> {
-  if (tasks.length > 0)
-    await api.report({ reports: tasks.map(({ token, lease }) => ({ type: 'release', token, lease })) })
+export async function releaseAll(api: Pick<Api, 'report'>, tasks: readonly Lease[]): Promise<[]> {
+  if (tasks.length > 0) await api.report({ reports: tasks.map(releaseOf) })
   return []
 }
 

@@ -88,6 +88,7 @@ export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
     'left out of order',
     'a member left',
     'a lease ran out',
+    'a lease was renewed late',
     'a shard was lost',
     'a disk was lost',
     'the log was lost',

@@ -106,7 +106,8 @@ export class DetachedAttempts {
     this.interrupt()
     await within(clock, withinMs, allEnded)
     for (const { runner } of this.#runners) runner.abandon()
-    await within(clock, limits.clusterAckMs, async () => {
+    // Long enough for an election in NATS: an attempt that is not given back counts as lost.
+    await within(clock, Math.max(withinMs, limits.clusterAckMs), async () => {
       // First the results, so that no attempt is repeated whose result is on its way.
       await this.#sent()
       for (const { runner, at, submit } of this.#runners) runner.returning(at).forEach(submit)

@@ -1,0 +1,31 @@
+/**
+ * Remembers the leases in the last reply to each poller, so that one who has missed it can return them (runtime/api/nats/cluster-queues.ts).
+ * They would otherwise expire, and an attempt with `once` would be in doubt although it never began.
+ */
+
+import type { Api, Input } from '../../../../actors/contract/contract.js'
+import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import type { PollId } from '../../../api/nats/cluster-queues.js'
+import type { Lease } from '../../../features/queues/worker-verbs.js'
+
+const POLLERS_MAX = 4_096
+
+export type NumberedPoll = Input<'poll'> & Partial<PollId>
+
+export class PollReplies {
+  readonly #last = new BoundedMap<string, { number: unknown; leases: Promise<readonly Lease[]> }>(POLLERS_MAX)
+
+  /** A repeated poll claims nothing, and gets only the leases of the first. Older clients name no poller. */
+  poll({ poller, number, ...request }: NumberedPoll, api: Pick<Api, 'poll'>): Promise<readonly Lease[]> {
+    if (typeof poller !== 'string') return api.poll(request)
+    const last = this.#last.get(poller)
+    if (last !== undefined && last.number === number) return last.leases
+    const reply = api.poll(request)
+    const leases = reply.then(
+      tasks => tasks.map(({ token, lease }) => ({ token, lease })),
+      () => [],
+    )
+    this.#last.keep(poller, { number, leases })
+    return reply
+  }
+}
