@@ -59,6 +59,7 @@ for (const how of ['killed', 'stopped'] as const)
     await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(key => first.actor(good, key).start(undefined)))
     if (how === 'killed') await first.membership.abandon()
     await first.stop()
+    failures.clear()
 
     // With an empty directory and no other member running, it meets the actors only when it claims their shards.
     // After a kill it waits for as long as its own lease before it uses the same id.
