@@ -148,3 +148,9 @@ function resolvedBelow(parent: AnyStateNode, target: string | AnyStateNode): Any
 function keysOf(path: string): string[] {
   return [...path.matchAll(/(?:\\.|[^.\\])+/gs)].map(([key]) => key.replace(/\\(.)/gs, '$1'))
 }
+
+/** Whether a key of `on`, which may end in a wildcard, stands for that type of event. */
+export function matchesEvent(descriptor: string, type: string): boolean {
+  if (descriptor === type || descriptor === '*') return true
+  return descriptor.endsWith('.*') && `${type}.`.startsWith(descriptor.slice(0, -1))
+}

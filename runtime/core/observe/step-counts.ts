@@ -22,6 +22,8 @@ export class StepCounts {
   /** The type of each root actor that has ended with an error. */
   readonly failed: string[] = []
   readonly durations = new ActorDurations()
+  /** The receiver's type for each message that it could not take. */
+  readonly lost: string[] = []
   #hadFailed = false
   total = 0
 
@@ -49,6 +51,7 @@ export class StepCounts {
     this.total++
     this.#count(command, outcome)
     if (stepResult.kind === 'applied') this.durations.note(stepResult.instance.record)
+    if ('isLost' in stepResult) this.lost.push(typeOf(command.target))
     if (stepResult.kind === 'applied' && stepResult.unreceivedCount)
       this.unreceived.push({ type: typeOf(command.target), count: stepResult.unreceivedCount })
     if (stepResult.kind === 'applied' && stepResult.instance.record.status === 'error') {

@@ -201,6 +201,8 @@ export class PoisonDetector implements Extension, Chooser {
       progress.isMarked = true
       return open.pending.replace([this.#mark(head), ...rest])
     }
+    // A step may take pending commands (commit/tree-timers.ts), but no other suspect.
+    const others = rest.splice(0, progress.suspects - 1)
     open.pending.replace(rest)
     const released: Command[] = []
     stepper.released = released
@@ -220,7 +222,7 @@ export class PoisonDetector implements Extension, Chooser {
       if (delivery !== undefined) progress.deliveries.set(postponed, delivery)
     }
     progress.suspects += suspects.length - 1
-    const pending = [...suspects, ...open.pending.toArray()]
+    const pending = [...suspects, ...others, ...open.pending.toArray()]
     const [next] = pending
     progress.isMarked = progress.suspects > 0 && next !== undefined && !this.#isExhausted(next)
     if (progress.isMarked && next !== undefined) pending[0] = this.#mark(next)

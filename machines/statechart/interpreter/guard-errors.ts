@@ -1,0 +1,28 @@
+/** XState replaces what a guard throws with a plain error. The option `onBug` needs to know the original. */
+
+import { type AnyMachineSnapshot, and } from 'xstate'
+import { inPlaceOf } from '../../../actors/errors/bugs.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import { matchesEvent } from './state-tree.js'
+import type { AnyStateNode } from './types.js'
+
+const { check } = and([]) as unknown as {
+  check(snapshot: AnyMachineSnapshot, given: object, of: { readonly guards: readonly unknown[] }): unknown
+}
+
+/** Returns XState's error, marked as what the guard has thrown. Guards are pure, so that is found by calling them again. */
+export function guardError(
+  error: Error,
+  { transitions }: AnyStateNode,
+  snapshot: AnyMachineSnapshot,
+  event: ActorEvent,
+): Error {
+  for (const [descriptor, candidates] of transitions)
+    for (const { guard } of matchesEvent(descriptor, event.type) ? candidates : [])
+      try {
+        if (guard !== undefined) check(snapshot, { context: snapshot.context, event }, { guards: [guard] })
+      } catch (thrown) {
+        if (error.message.endsWith(`\n${Object(thrown).message}`)) return inPlaceOf(thrown, error)
+      }
+  return error
+}

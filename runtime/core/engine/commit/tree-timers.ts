@@ -1,0 +1,90 @@
+/**
+ * Orders a command that has waited in a store against the timers of its actor's descendants. A child's deadline reaches its parent as a result or
+ * a message, so the commands within the tree are stepped before that command too.
+ *
+ * Invariant: the messages between any two actors keep their order. Those that leave or enter the tree stay pending.
+ */
+
+import { type Address, childAddress, rootOf } from '../../../../actors/model/address.js'
+import type { Command } from '../../../../actors/model/command.js'
+import { dueTimers } from '../inbox/due-actors.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import type { Steps } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+import { ROUNDS_MAX, racesTimers } from './stored-time.js'
+
+/** No more of a tree is loaded. The nearest come first. */
+const DESCENDANTS_MAX = 1_000
+/** The steps before one command, since the actors of a tree may message each other endlessly. */
+const STEPS_MAX = 4 * DESCENDANTS_MAX
+
+/** When a descendant's timer is due at the earliest, as of that many entries of the commit. It saves a walk of the tree for each command. */
+const earliest = new WeakMap<OpenCommit, Map<Address, { readonly dueAt: number; readonly entries: number }>>()
+
+/** If a descendant has a timer that was due by `storedAt`, steps all such timers of the actor and its descendants in their order. */
+export function fireEarlierTimersOfTree(command: Command, storedAt: number, steps: Steps): void {
+  const { open } = steps
+  const { target } = command
+  if (!racesTimers(command, open) || isWithin(rootOf(target), command)) return
+  const end = open.size + STEPS_MAX
+  for (
+    let round = 0, until = storedAt;
+    round < ROUNDS_MAX && mayHaveTimerBelow(target, until, open);
+    round++
+  ) {
+    const { position } = open
+    // An earlier event may be on its way to the child whose timer it cancels.
+    takeWithin(rootOf(target), end, steps)
+    for (const due of dueTimers(treeOf(target, open), until)) {
+      if (open.size < end) steps.take(due.command)
+      takeWithin(rootOf(target), end, steps)
+    }
+    earliest.get(open)?.delete(target)
+    if (open.position === position) break
+    // A timer without a delay that these steps have set is not earlier than the command.
+    until = Math.min(storedAt, open.now - 1)
+  }
+}
+
+/** False if no descendant has a timer that is due by then. */
+export function mayHaveTimerBelow(address: Address, until: number, open: OpenCommit): boolean {
+  if (!open.tryActor(address)?.record.children.length) return false
+  const byActor = earliest.get(open) ?? new Map()
+  const known = byActor.get(address)
+  let dueAt: number = known?.dueAt ?? Number.POSITIVE_INFINITY
+  const prefix = `${address}/`
+  for (const { record } of known ? open.stepped.slice(known.entries) : treeOf(address, open))
+    if (record.address.startsWith(prefix))
+      for (const timer of record.timers) dueAt = Math.min(dueAt, timer.dueAt)
+  earliest.set(open, byActor.set(address, { dueAt, entries: open.stepped.length }))
+  return dueAt <= until
+}
+
+/** The actor and its descendants, as far as their timers can fire. */
+function treeOf(top: Address, open: OpenCommit): ActorInstance[] {
+  const addresses = [top]
+  const running: ActorInstance[] = []
+  for (const address of addresses) {
+    const actor = open.tryActor(address)
+    if (actor?.record.status !== 'active') continue
+    if (actor.record.quarantine === undefined) running.push(actor)
+    for (const { id } of actor.record.children)
+      if (addresses.length <= DESCENDANTS_MAX) addresses.push(childAddress(address, id))
+  }
+  return running
+}
+
+/** Steps the pending commands within the tree, until none is left or the commit has the size `end`. */
+function takeWithin(root: Address, end: number, steps: Steps): void {
+  const { open } = steps
+  while (open.size < end) {
+    const commands = open.pending.extract(command => isWithin(root, command))
+    if (commands.length === 0) return
+    open.changesPending = true
+    for (const command of commands) steps.take(command)
+  }
+}
+
+function isWithin(root: Address, { sender, target }: Command): boolean {
+  return sender !== undefined && rootOf(sender) === root && rootOf(target) === root
+}
