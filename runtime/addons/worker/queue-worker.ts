@@ -31,6 +31,8 @@ export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'freed'
   readonly perSecond: number | undefined
   readonly leaseMs: number
   readonly graceMs: number
+  /** Gets the runtime's option `redact` before a traced attempt begins. */
+  readonly onRedact?: (names: readonly string[]) => void
 }
 
 export class QueueWorker {
@@ -142,7 +144,8 @@ export class QueueWorker {
   }
 
   #begin(task: LeasedTask): void {
-    const { activities, clock } = this.#options
+    const { activities, clock, onRedact } = this.#options
+    if (task.redact !== undefined) onRedact?.(task.redact)
     // An upgrade of the actor may have renamed the activity while it was claimed.
     const source = activities.get(task.activity)
     const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
