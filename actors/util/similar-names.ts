@@ -1,10 +1,13 @@
 /** Ranks names by similarity, for "did you mean" suggestions in errors. */
 import { distance } from 'fastest-levenshtein'
 
+/** A request may have a name of any length, which must not cost that much for each known name. */
+const ASKED_CHARS_MAX = 256
+
 /** Sorts the names, most similar to `asked` first. */
 export function nearestFirst(asked: string, names: Iterable<string>): string[] {
   return [...names]
-    .map(name => ({ name, nameDistance: nameDistance(asked, name) }))
+    .map(name => ({ name, nameDistance: nameDistance(asked.slice(0, ASKED_CHARS_MAX), name) }))
     .sort((a, b) => a.nameDistance - b.nameDistance)
     .map(({ name }) => name)
 }
@@ -22,6 +25,7 @@ function nameDistance(asked: string, given: string): number {
  * `delaySeconds`), or by one typing error, or two in a long name. Names of up to three letters allow only a swap.
  */
 export function nearMiss(asked: string, names: Iterable<string>): string | undefined {
+  if (asked.length > ASKED_CHARS_MAX) return undefined
   const written = plainName(asked)
   const all = [...names]
   return (

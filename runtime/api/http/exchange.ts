@@ -21,6 +21,13 @@ export interface HttpResponse extends Writable {
   writeHead(status: number, headers: OutgoingHttpHeaders): this
   /** A header that middleware has set before the handler. */
   getHeader(name: string): unknown
+  /** Calls the listener once the connection has been idle for that long. A web response has no connection. */
+  setTimeout?(ms: number, listener: () => void): unknown
+}
+
+/** Whether the rest of the body will not be read: the client has disconnected, or the body is far too large. */
+export function isCutOff(request: HttpRequest): boolean {
+  return request.destroyed && !request.complete
 }
 
 export type HttpHandler = (request: HttpRequest, response: HttpResponse) => void

@@ -67,19 +67,11 @@ async function actorsOf(name: VerbName, input: Fields, api: Api): Promise<readon
   if (name === 'whyEach') return checkedAddresses(input.addresses)
   if (typeof address === 'string') return [address]
   if (typeof token === 'string') return [readAttemptToken(token).actor]
-  if (Array.isArray(reports)) return [...new Set(reports.flatMap(report => actorOfReport(report)))]
+  if (Array.isArray(reports))
+    return [...new Set(reports.map(report => readAttemptToken(Object(report).token).actor))]
   if (!verbOf(name).http.path.startsWith('/dead-letters/:id')) return []
   const letter = await api.deadLetter({ id: id as string })
   return letter === undefined ? [] : [letter.address]
-}
-
-/** A report with an invalid token gets an error of its own. */
-function actorOfReport(report: unknown): Address[] {
-  try {
-    return [readAttemptToken(Object(report).token).actor]
-  } catch {
-    return []
-  }
 }
 
 /** Each type is named too, for a hook that lists the types it refuses. */

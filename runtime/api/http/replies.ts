@@ -15,7 +15,7 @@ import {
   internalError,
   type PublicError,
 } from '../../../actors/errors/wire-error.js'
-import type { HttpRequest, HttpResponse } from './exchange.js'
+import { type HttpRequest, type HttpResponse, isCutOff } from './exchange.js'
 import { MSGPACK, TAGGED_JSON } from './paths.js'
 
 export const SAFE_HEADERS = {
@@ -37,7 +37,8 @@ export function reply(
 ): void {
   const isPacked = accepts(request, MSGPACK)
   const bytes = isPacked ? encode(body) : Buffer.from(jsonText(request, body))
-  send(response, status, bytes, {
+  const write = isCutOff(request) ? sendAndClose : send
+  write(response, status, bytes, {
     ...headers,
     vary: 'accept',
     'content-type': isPacked ? MSGPACK : accepts(request, TAGGED_JSON) ? TAGGED_JSON : JSON_TYPE,
@@ -65,6 +66,22 @@ function send(
   if (response.destroyed || response.writableEnded) return
   response.writeHead(status, { ...SAFE_HEADERS, ...headers, 'content-length': bytes.length })
   response.end(bytes)
+}
+
+const LINGER_MS = 1_000
+
+/** Closing a connection with unread data resets it, and the client would lose the response. So it gets some time to read that. */
+const sendAndClose: typeof send = (response, status, bytes, headers) => {
+  if (response.destroyed || response.writableEnded) return
+  response.writeHead(status, {
+    ...SAFE_HEADERS,
+    ...headers,
+    connection: 'close',
+    'content-length': bytes.length,
+  })
+  response.write(bytes)
+  if (response.setTimeout === undefined) response.end()
+  else response.setTimeout(LINGER_MS, () => response.end())
 }
 
 /** @param unexpected called with errors that no caller can have caused. */
