@@ -32,7 +32,7 @@ export interface CompactionDeps {
   readonly limits: JournalLimits
   readonly writing: JournalWriter
   /** No blob may be deleted while the copy is made, which only receives new ones. */
-  readonly blobs: { collectAndPause(): Promise<void>; resume(): void }
+  readonly blobs: { collectAndPause(upTo: number): Promise<void>; resume(): void }
   /** Number of the last commit. */
   end(): number
   space(): FileSpace
@@ -193,7 +193,7 @@ export class Compaction {
       this.#deps.materialize()
     })
     this.#assertRunning()
-    await this.#deps.blobs.collectAndPause()
+    await this.#deps.blobs.collectAndPause(upTo)
     this.#assertRunning()
   }
 

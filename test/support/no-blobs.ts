@@ -6,6 +6,7 @@ const unexpected = () => assert.fail('this fixture stores no blobs')
 
 export const noBlobs: BlobStore & BlobReferences = {
   size: async () => undefined,
+  touch: async () => undefined,
   read: unexpected,
   write: unexpected,
   sample: () => [],

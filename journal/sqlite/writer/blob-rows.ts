@@ -2,6 +2,9 @@
  * Writes the tables of blobs, within the caller's transaction: their bytes, and which actors refer to them. References are derived from the bytes of
  * commits, so every copy of a journal has the same ones.
  *
+ * A blob that was written or touched also has a **timed hold**: a reference without an address. Its `letter` is the time at which it ends, so
+ * the primary key orders these holds.
+ *
  * Invariant: `expires_at` of a blob is NULL only while a row refers to it, or a restored command has yet to name it. Other blobs are candidates for collection (blob-table.ts).
  */
 import { blobHashesIn } from '../../../actors/codec/blob.js'
@@ -17,12 +20,27 @@ export type BlobJob =
   /** No longer a candidate, if a row refers to it. */
   | { readonly op: 'keep'; readonly hash: string }
   | { readonly op: 'delete'; readonly hash: string }
+  | { readonly op: 'hold'; readonly hash: string; readonly until: string }
+  /** Removes the timed holds that have ended. */
+  | { readonly op: 'expire'; readonly until: string }
+  /** Removes the timed holds of blobs that no actor refers to, except uploads from outside that wait for their command. */
+  | { readonly op: 'erase'; readonly now: number }
+
+/** A time as the `letter` of a timed hold. */
+export function holdTime(ms: number): string {
+  return String(Math.min(Math.max(0, Math.floor(ms)), Number.MAX_SAFE_INTEGER)).padStart(16, '0')
+}
 
 const JOB_SQL: Readonly<Record<BlobJob['op'], string>> = {
   chunk: 'INSERT OR REPLACE INTO blob_chunk (hash, number, bytes) VALUES (@hash, @number, @bytes)',
   put: 'INSERT OR REPLACE INTO blob (hash, size, expires_at) VALUES (@hash, @size, @expiresAt)',
   keep: 'UPDATE blob SET expires_at = NULL WHERE hash = @hash AND EXISTS (SELECT 1 FROM blob_hold WHERE hash = @hash)',
   delete: 'DELETE FROM blob WHERE hash = @hash',
+  hold: "INSERT OR IGNORE INTO blob_hold (address, letter, hash, seq) VALUES ('', @until, @hash, 0)",
+  expire: "DELETE FROM blob_hold WHERE address = '' AND letter <= @until",
+  erase: `DELETE FROM blob_hold AS timed WHERE address = ''
+    AND NOT EXISTS (SELECT 1 FROM blob_hold WHERE hash = timed.hash AND address > '')
+    AND NOT EXISTS (SELECT 1 FROM blob WHERE hash = timed.hash AND expires_at > @now)`,
 }
 
 export function runBlobJob(db: Connection, job: BlobJob): number {
@@ -51,7 +69,7 @@ export function writeBlobReferences(db: Connection, memTable: MemTable): void {
   }
 }
 
-/** Copies the blobs that were written since a copy was made. None was deleted meanwhile, and each write has a new `no`. */
+/** Copies the blobs that were written or touched since a copy was made. None was deleted meanwhile, and each write has a new `no`. */
 export function copyNewBlobs(source: Connection, copy: Connection): void {
   for (const table of ['blob_chunk', 'blob']) {
     const after = copy.value(`SELECT coalesce(max(no), 0) FROM ${table}`)
@@ -59,4 +77,7 @@ export function copyNewBlobs(source: Connection, copy: Connection): void {
     for (const row of source.prepare(`SELECT * FROM ${table} WHERE no > ?`).raw().iterate(after))
       insert.run(row)
   }
+  const last = copy.value("SELECT coalesce(max(letter), '') FROM blob_hold WHERE address = ''")
+  const holds = "SELECT hash, letter AS until FROM blob_hold WHERE address = '' AND letter >= ?"
+  for (const hold of source.iterate<object>(holds, last)) copy.run(JOB_SQL.hold, hold)
 }
