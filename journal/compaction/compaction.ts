@@ -13,6 +13,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isJournalFull, SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import type { AttributeIndexPage, Compacted } from '../../actors/ports/journal.js'
+import { isLocked } from '../files/database.js'
 import { IS_WINDOWS, type JournalFiles, journalFiles } from '../files/directory.js'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
@@ -166,7 +167,7 @@ export class Compaction {
       }
     } catch (error) {
       this.#assertRunning()
-      throw this.#withSpaceNeeded(error)
+      throw isLocked(error) ? inUse(this.#deps.files.journal) : this.#withSpaceNeeded(error)
     } finally {
       this.#attributes = undefined
       this.#assertRunning()

@@ -99,7 +99,7 @@ export class WriteAheadLog {
       // The first write invalidates the old frames. Until then, a log that lost its end would bring old pages back.
       this.#db.pragma(`user_version = ${this.#db.pragma('user_version', { simple: true })}`)
     } catch (error) {
-      if (!isDiskFull(error, this.#db.name)) throw error
+      if (!isDiskFull(error, this.#db.name) && !isLocked(error)) throw error
       return this.empty()
     } finally {
       // Otherwise a log that SQLite restarts by itself would be cut to this size at once, however large it is by then.

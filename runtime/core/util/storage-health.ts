@@ -5,7 +5,7 @@
  */
 import type { HostLogger } from './default-logger.js'
 
-/** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`), missing (`streams`) or failing otherwise (`stalled`). */
+/** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`), missing (`streams`) or failing otherwise (`stalled`, as is a journal that waits for a lock). */
 export const storageLocations = ['journal', 'cluster', 'streams', 'stalled'] as const
 
 export type StorageLocation = (typeof storageLocations)[number]
