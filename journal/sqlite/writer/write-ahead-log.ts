@@ -10,7 +10,7 @@ import {
   type Connection,
   checkpointWal,
   fileBytes,
-  isDiskFull,
+  isDiskFull, isLocked,
   type Statement,
 } from '../../files/database.js'
 import type { WalCopier } from './wal-copier.js'

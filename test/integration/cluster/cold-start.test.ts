@@ -309,7 +309,7 @@ Fixture.test(
     await fixture.repair.stop('m1')
     assert.equal(await totalOf(second, 's-1'), total)
     assert.equal(await add(second, 's-1', 1), total + 1)
-    assert.match((await fixture.repair.aside('m2')).join(), /^shard-0\.set-aside-\d+$/)
+    assert.match(Object(fixture.repair.errors[0]?.facts).aside, /shard-0\.set-aside-\d+$/)
     assert.match(fixture.repair.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
     const { checkpoint, image } = Object(fixture.repair.errors[0]?.facts)
     assert.deepEqual([typeof checkpoint, image], ['number', checkpoint], 'also under its former name')

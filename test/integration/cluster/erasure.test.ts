@@ -176,3 +176,28 @@ test('erased events that were the last of the event log hold up nothing, and sta
   assert.deepEqual(exported.match(/person\/\w+/g), ['person/ann', 'person/dee'])
   await fixture.stopAll()
 })
+
+test('a member that has missed an erasure deletes its outdated journal, once owner and standby confirm it', async t => {
+  const fixture = await RepairFixture.open(t, [person])
+  const start = (id: string) => fixture.start(id, {}, { movedJournalMs: 50 })
+  const a = await start('a')
+  await start('b')
+  for (const key of ['bob', 'secret-key']) await a.actor(person, key).send({ type: 'NOTE', text: key })
+  const copies = () => filesWith(fixture.path('b'), 'secret-').length
+  await until(() => copies() || undefined)
+  await fixture.stop('b')
+  await a.actor(person, 'secret-key').erase({ wait: true })
+
+  const refusals = t.mock.method(a.movedJournals, 'confirm', () => false).mock
+  const b = await start('b')
+  await until(() => refusals.calls[0] && (b.shard(0)?.journal?.historyFrom === 1 || undefined))
+  refusals.resetCalls()
+  await until(() => refusals.calls[1])
+  assert.equal((await fixture.aside('b')).length, 1)
+  assert.ok(copies() > 0)
+
+  refusals.restore()
+  await until(() => copies() === 0 || undefined)
+  assert.deepEqual(await fixture.aside('b'), [])
+  assert.equal(b.shard(0)?.journal?.entries('person/bob', 0, 1)[0]?.seq, 1)
+})
