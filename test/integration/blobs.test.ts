@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { statSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -16,7 +16,7 @@ import { openDataDirectory } from '../../runtime/core/shard/data-directory.js'
 import { mintCommandId } from '../../runtime/core/util/command-id.js'
 import { SystemClock } from '../../runtime/core/util/system-clock.js'
 import { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { activity, createRuntime, createWorker, defineWorkflow, type Runtime } from '../../runtime/index.js'
+import { activity, type Client, createRuntime, createWorker, defineWorkflow } from '../../runtime/index.js'
 import { createTestRuntime } from '../../runtime/tools/testing/index.js'
 import { bytesOf, gone, report, sha256, shelf, shelfWith } from '../support/blob-actors.js'
 import { isFull } from '../support/effort.js'
@@ -44,7 +44,7 @@ function query(path: string, sql: string): unknown {
 
 const storedBytes = (path: string) => query(path, 'SELECT coalesce(sum(length(bytes)), 0) FROM blob_chunk')
 
-async function urlOf(t: TestContext, runtime: Runtime): Promise<string> {
+async function urlOf(t: TestContext, runtime: { handler: RequestListener }): Promise<string> {
   const server = createServer(runtime.handler).listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.after(() => server.close().closeAllConnections())
@@ -128,6 +128,102 @@ test('retention and a pruned history release blobs; the state still holds its ow
   assert.equal(await current.text(), 'current')
   await actor.send({ type: 'END' })
   assert.equal(await advanceUntilGone(current), 'NotFound')
+})
+
+/** Sends a request for the blob with that text, and resolves with the status. */
+async function requestBlob(client: Client, method: string, text: string): Promise<number> {
+  const url = `http://localhost/blobs/${await sha256(Buffer.from(text))}`
+  const response = await client.fetch(new Request(url, { method, ...(method === 'PUT' && { body: text }) }))
+  await response.arrayBuffer()
+  return response.status
+}
+
+for (const method of ['PUT', 'HEAD'])
+  test(`after a ${method} a blob outlasts a crash, its last holder and the daily compaction, for blobUnusedMs`, async () => {
+    const brief = shelfWith({ type: 'brief', retainMs: 1 })
+    await using runtime = await createTestRuntime({ actors: [brief], limits: { retentionEraseMs: '1m' } })
+    const old = runtime.actor(brief, 'old')
+    const { item } = (await old.start({ item: new Blob(['terms']) })).snapshot.context
+    await runtime.advance('1h')
+    assert.equal(await requestBlob(runtime, method, 'terms'), 200)
+    await runtime.crash()
+    await old.send({ type: 'END' })
+    for (let minutes = 0; minutes < 14; minutes++) await runtime.advance('1m')
+    await runtime.compact()
+    assert.equal(await old.getSnapshot(), undefined)
+    assert.equal(await requestBlob(runtime, 'GET', 'terms'), 200)
+    await runtime.advance('1m')
+    await gone(item!)
+  })
+
+test("an erasure deletes a blob that its actor's history has just lost, and leaves an upload", async t => {
+  const profile = shelfWith({ type: 'profile', keep: { entries: 2 } })
+  const path = directory(t)
+  await using runtime = await createRuntime({ actors: [profile], path, limits: { retentionSweepMs: 10 } })
+  const ann = runtime.actor(profile, 'ann')
+  for (const text of ['secret-1', 'secret-2']) await ann.send({ type: 'PUT', item: new Blob([text]) })
+  for (let n = 0; n < 6; n++) await ann.send({ type: 'NOTE', text: '' })
+  await until(() => assert.rejects(ann.getSnapshot({ atSeq: 3 }), /begins at entry/).then(() => true))
+  await runtime.compact()
+  assert.equal(await requestBlob(runtime, 'GET', 'secret-1'), 200)
+  await requestBlob(runtime, 'PUT', 'of another')
+  await ann.erase()
+  assert.deepEqual(filesWith(path, 'secret-'), [])
+  assert.equal(await requestBlob(runtime, 'GET', 'of another'), 200)
+})
+
+test("a worker's result keeps a blob that it has found, whose last holder expires before the report", async t => {
+  let runs = 0
+  const print = activity(async () => new Blob([`terms ${++runs}`]), { queue: 'files' })
+  const order = defineWorkflow({
+    type: 'order',
+    version: '1',
+    actors: { print },
+    *run({ print }) {
+      return yield* print()
+    },
+  })
+  const brief = shelfWith({ type: 'brief', retainMs: 1 })
+  const options = { actors: [order, brief], path: directory(t), queues: 'elsewhere' } as const
+  {
+    await using longAgo = await createRuntime({ ...options, limits: { blobUnusedMs: 1 } })
+    await longAgo.actor(brief, 'old').start({ item: new Blob(['terms 1']) })
+  }
+  await using runtime = await createRuntime({ ...options, limits: { retentionSweepMs: 10 } })
+  const old = runtime.actor(brief, 'old')
+  const expire = async () => {
+    await old.send({ type: 'END' })
+    await until(async () => (await old.getSnapshot()) === undefined || undefined)
+    await runtime.compact()
+  }
+  let expired: Promise<void> | undefined
+  const url = await urlOf(t, {
+    async handler(request, response) {
+      if (request.url!.includes('report') && runs > 0) expired ??= expire()
+      await expired
+      runtime.handler(request, response)
+    },
+  })
+  await using _ = await createWorker({ url, queue: 'files', activities: { print } })
+  await runtime.actor(order, 'o').start()
+  assert.equal(await (await runtime.actor(order, 'o').output()).text(), 'terms 1')
+  assert.equal(await old.getSnapshot(), undefined)
+})
+
+test('a blob that is stored while a compaction copies the journal is kept for blobUnusedMs', async t => {
+  await using runtime = await createRuntime({
+    actors: [report],
+    path: directory(t),
+    limits: { compactInPlaceBytesMax: 1 },
+    async aroundCompaction(rewrite) {
+      const refused = runtime.actor(report, 'none').send({ type: 'GO', item: new Blob([texts.shift()!]) })
+      await assert.rejects(refused, { code: 'NotFound' })
+      await rewrite()
+    },
+  })
+  const texts = ['first', 'second']
+  while (texts.length > 0) await runtime.compact()
+  assert.equal(await requestBlob(runtime, 'GET', 'first'), 200)
 })
 
 test('virtual time waits for blobs, and reading an input counts as no silence', async () => {

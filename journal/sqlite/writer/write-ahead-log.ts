@@ -10,7 +10,8 @@ import {
   type Connection,
   checkpointWal,
   fileBytes,
-  isDiskFull, isLocked,
+  isDiskFull,
+  isLocked,
   type Statement,
 } from '../../files/database.js'
 import type { WalCopier } from './wal-copier.js'

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { Wakeup } from '../../../actors/util/listeners.js'
-import { BlobUpload } from '../../../runtime/core/util/blobs.js'
 import { activity, connect, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
@@ -67,19 +66,20 @@ test('a 50 MB file passes three steps and a failover, is stored once, and is era
   assert.deepEqual(filesWith(fixture.server.storeDir, 'secret-secret-'), [])
 })
 
-test('the sweep deletes objects and chunks that no commit named, and nothing that is held', async t => {
+test('the sweep overwrites objects and chunks that no commit named, and nothing that is held', async t => {
   const fixture = await RepairFixture.open(t, [shelf])
   const limits = { leaseMs: 10_000, blobUnusedMs: 0, blobSweepMs: 20 }
   const member = await fixture.start('a', { shards: 2 }, { leaseMs: 10_000 })
   const store = await storeOf(t, fixture)
   const held = (await member.actor(shelf, 'a').start({ item: new Blob(['held']) })).snapshot.context.item!
-  await member.handlerDeps.blobs!().write(await sha256(Buffer.from('unused')), new Blob(['unused']))
-  await store.js.publish('$O.perdure_blobs.C.left-by-a-killed-client', 'chunk')
+  await member.handlerDeps.blobs!().write(await sha256(Buffer.from('secret-blob')), new Blob(['secret-blob']))
+  await store.js.publish('$O.perdure_blobs.C.left-by-a-killed-client', 'secret-chunk')
   await fixture.stop('a')
   const sweeping = await fixture.start('a', { shards: 2 }, limits)
   // The description and the chunk of one object.
   await until(async () => (await store.state()).messages === 2 || undefined)
   assert.equal(await held.text(), 'held')
+  await until(() => filesWith(fixture.server.storeDir, 'secret-').length === 0 || undefined)
   assert.deepEqual(
     fixture.warnings.filter(({ message }) => /blob/.test(message)),
     [],
@@ -112,8 +112,8 @@ test('a blob is not deleted with its last holder while a command that names it w
     .context
   const { last_seq: stored } = await store.state()
   const started = member.actor(slow, 's').start(item!)
-  // The shard has touched it, so only the wait for the inbox protects it.
-  await until(async () => (await store.state()).last_seq > stored || undefined)
+  // The sender and the shard have touched it, so only the wait for the inbox protects it.
+  await until(async () => (await store.state()).last_seq > stored + 1 || undefined)
   const { blobs, journal } = member.shard(0)!.shard!
   const requests = t.mock.method(blobs, 'handle').mock
   const erased = member.actor(shelf, 'first').erase()
@@ -127,26 +127,6 @@ test('a blob is not deleted with its last holder while a command that names it w
   admission.notify()
   await Promise.all([started, erased])
   assert.equal(await (await member.actor(slow, 's').output()).text(), 'in transit')
-})
-
-test('a blob that is deleted with its last holder during the upload of another is stored again', async t => {
-  const fixture = await RepairFixture.open(t, [shelf])
-  const member = await fixture.start('a', {}, { leaseMs: 10_000 })
-  const store = await storeOf(t, fixture)
-  await member.actor(shelf, 'first').start({ item: new Blob(['terms']) })
-  const bucket = member.handlerDeps.blobs!()
-  const write = bucket.write.bind(bucket)
-  const { mock } = t.mock.method(bucket, 'write')
-  mock.mockImplementationOnce(async (hash, content) => {
-    await member.actor(shelf, 'first').erase()
-    assert.equal((await store.state()).messages, 0)
-    await write(hash, content)
-  })
-  // As for the result of an attempt whose shard has moved: nothing pins its blobs, and no shard checks them.
-  const upload = new BlobUpload('shelf/second', bucket, { blobBytesMax: 100 })
-  const items = await upload.store([new Blob(['terms']), new Blob(['invoice'])])
-  assert.deepEqual(await Promise.all(items.map(item => item.text())), ['terms', 'invoice'])
-  assert.equal(mock.callCount(), 2)
 })
 
 test('a worker reads and returns blobs', async t => {
