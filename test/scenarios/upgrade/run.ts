@@ -14,6 +14,7 @@ import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { withCluster } from '../../../runtime/tools/cli/sources/source.js'
 import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { until } from '../../support/until.js'
+import { upgradeBank } from '../bank/upgrade.js'
 import type { Report, Setup } from './program.js'
 
 assert.ok(process.argv[2], 'expected the directory of a built release')
@@ -157,3 +158,4 @@ try {
   await nats.stop()
   rmSync(directory, { recursive: true, force: true })
 }
+await upgradeBank(OLD)

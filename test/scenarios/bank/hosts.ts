@@ -1,0 +1,93 @@
+/** Where the bank runs: in one process on virtual time, or on two members that are killed. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import * as perdure from 'perdure'
+import { startNatsServer } from 'perdure/testing'
+import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
+import { ChildProgram } from '../../support/child-program.js'
+import { testLimits } from '../../support/timeouts.js'
+import { type Bank, type Build, bankOf, type Service } from './actors.js'
+import type { Setting } from './member.js'
+
+export interface Host extends AsyncDisposable {
+  readonly client: perdure.Client
+  readonly bank: Bank
+  setDown(service: Service, isDown: boolean): void
+  pass(ticks: number): Promise<void>
+  /** Kills all processes, and starts them with the changes. With `downMs`, none runs for so long. */
+  restart(changes: Partial<Build>, downMs?: number): Promise<void>
+}
+
+export const THIS_BUILD = new URL('../../../bundle/index.js', import.meta.url).href
+const MEMBER = new URL('./member.js', import.meta.url)
+const logger = { warn() {}, error() {} }
+
+/** Its wallets never learn of tips, since its definitions are made once. */
+export function embeddedHost(): Host {
+  const tickMs = 20_000
+  const build: Build = { hasSends: true }
+  const down: Partial<Record<Service, boolean>> = {}
+  const bank = bankOf(perdure, build, { tickMs, isDown: service => down[service] === true })
+  const client = new VirtualTimeRuntime({ actors: Object.values(bank), logger })
+  return {
+    client,
+    bank,
+    setDown: (service, isDown) => Object.assign(down, { [service]: isDown }),
+    pass: ticks => client.advance(ticks * tickMs),
+    async restart(changes, downMs = 0) {
+      Object.assign(build, changes)
+      client.clock.moveTo(client.clock.now() + downMs)
+      await client.crash()
+    },
+    [Symbol.asyncDispose]: () => client.stop(),
+  }
+}
+
+/** @param first URL of the build of Perdure on which the members begin */
+export async function clusterHost(first = THIS_BUILD) {
+  const tickMs = 400
+  const server = await startNatsServer()
+  const directory = mkdtempSync(join(tmpdir(), 'perdure-bank-'))
+  const build: Build = { hasSends: first === THIS_BUILD }
+  const names = ['a', 'b']
+  const members = new Map<string, ChildProgram>()
+  const killAll = () => Promise.all([...members.values()].map(member => member.end()))
+
+  async function replace(name: string, signal?: NodeJS.Signals, url = THIS_BUILD): Promise<void> {
+    await members.get(name)?.end(signal)
+    const setting: Setting = { perdure: url, build, tickMs, servers: server.url, directory, name }
+    members.set(name, await ChildProgram.start(MEMBER, [JSON.stringify(setting)]))
+  }
+
+  for (const name of names) await replace(name, undefined, first)
+  const bank = bankOf(perdure, { hasSends: true, hasTips: true }, { tickMs, isDown: () => false })
+  const client = await perdure.connect({
+    servers: server.url,
+    actors: Object.values(bank),
+    limits: testLimits,
+    logger,
+  })
+  const host: Host = {
+    client,
+    bank,
+    setDown(service, isDown) {
+      if (isDown) writeFileSync(join(directory, service), '')
+      else rmSync(join(directory, service), { force: true })
+    },
+    pass: ticks => delay(ticks * tickMs),
+    async restart(changes, downMs) {
+      Object.assign(build, changes)
+      if (downMs !== undefined) await killAll().then(() => delay(downMs))
+      for (const name of names) await replace(name)
+    },
+    async [Symbol.asyncDispose]() {
+      await client.close()
+      await killAll()
+      await server.stop()
+      rmSync(directory, { recursive: true, force: true })
+    },
+  }
+  return { ...host, names, servers: server.url, replace }
+}

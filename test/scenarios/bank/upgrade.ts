@@ -1,0 +1,28 @@
+/** Takes the bank from a built checkout of a release to this one, with payments under way: part of `npm run test:upgrade -- DIR`. */
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { withCluster } from '../../../runtime/tools/cli/sources/source.js'
+import { until } from '../../support/until.js'
+import { audit } from './audit.js'
+import { Business } from './business.js'
+import { clusterHost } from './hosts.js'
+
+/** @param release URL of its main module */
+export async function upgradeBank(release: string): Promise<void> {
+  await using host = await clusterHost(release)
+  const business = new Business(host, 1)
+  await business.plainRound()
+  // So messages and calls wait in the clerks' mailboxes during the upgrade.
+  host.setDown('archive', true)
+  for (const name of host.names) {
+    await business.plainRound()
+    await Promise.all([host.replace(name, 'SIGTERM'), business.plainRound()])
+  }
+  const tables = () => withCluster({ nats: host.servers }, cluster => cluster.tables())
+  await until(async () => (await tables()).format?.written === CURRENT_FORMAT || undefined)
+  await host.restart({ hasSends: true })
+  await business.troubledRounds(5)
+  console.log(
+    `the bank has all of its ${business.payments.length} payments:`,
+    await audit(host, business.payments),
+  )
+}
