@@ -1,23 +1,17 @@
 /** Runs the files of "Take a payment" with the real `stripe` package against a local stand-in. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, beforeEach, suite, test } from 'node:test'
-import { pathToFileURL } from 'node:url'
-import { transformSync } from 'esbuild'
-import { type ActorDefinition, type Client, NonRetryableError, type WorkflowLogic } from 'perdure'
+import { type Client, NonRetryableError } from 'perdure'
 import { explore } from 'perdure/testing'
 import type Stripe from 'stripe'
 import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
-import { blocksOf, readPage, root } from '../support/manual.js'
+import { importPage, type PageWorkflow } from '../support/import-page.js'
 import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '../support/stripe-stand-in.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 
-type Workflow = ActorDefinition<WorkflowLogic<unknown, unknown, { type: string }, object, { type: string }>>
-
 interface PageExports {
-  checkout: Workflow
-  repayment: Workflow
+  checkout: PageWorkflow
+  repayment: PageWorkflow
   stripe: Stripe
   shop: object
   buy(runtime: Client, order: string, cart: object): Promise<unknown>
@@ -32,25 +26,16 @@ let account: StripeAccount
 const held = new Set<string>()
 
 /** Changes only the secrets, the address of Stripe, and the timeout, which a busy machine could exceed. */
-async function loadPage(port: number): Promise<PageExports> {
-  const folder = mkdtempSync(join(root, 'dist', 'payments-'))
+function loadPage(port: number): Promise<PageExports> {
   const local = `host: '127.0.0.1', port: ${port}, protocol: 'http', telemetry: false,`
-  const files = blocksOf(readPage('docs/guides/payments.md')).filter(({ title }) => title.endsWith('.ts'))
-  try {
-    const urls = files.map(({ title, code }) => {
-      const source = code
-        .replace('process.env.STRIPE_SECRET_KEY!, {', `'sk_test_local', { ${local}`)
-        .replace('timeout: 20_000', `timeout: ${TIMEOUT_MS}`)
-        .replace('process.env.STRIPE_WEBHOOK_SECRET!', `'${WEBHOOK_SECRET}'`)
-      assert.equal(source.includes('new Stripe('), source.includes(local), 'a client would reach Stripe')
-      const path = join(folder, title.replace(/ts$/, 'js'))
-      writeFileSync(path, transformSync(source, { loader: 'ts' }).code)
-      return pathToFileURL(path).href
-    })
-    return Object.assign({}, ...(await Promise.all(urls.map(url => import(url)))))
-  } finally {
-    rmSync(folder, { recursive: true })
-  }
+  return importPage('docs/guides/payments.md', code => {
+    const source = code
+      .replace('process.env.STRIPE_SECRET_KEY!, {', `'sk_test_local', { ${local}`)
+      .replace('timeout: 20_000', `timeout: ${TIMEOUT_MS}`)
+      .replace('process.env.STRIPE_WEBHOOK_SECRET!', `'${WEBHOOK_SECRET}'`)
+    assert.equal(source.includes('new Stripe('), source.includes(local), 'a client would reach Stripe')
+    return source
+  })
 }
 
 function resetWorld(): void {

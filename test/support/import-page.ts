@@ -1,0 +1,27 @@
+/** Loads the code of a page of the manual, so that a test runs what readers copy. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { transformSync } from 'esbuild'
+import type { ActorDefinition, WorkflowLogic } from '../../runtime/index.js'
+import { blocksOf, readPage, root } from './manual.js'
+
+export type PageWorkflow = ActorDefinition<
+  WorkflowLogic<unknown, unknown, { type: string }, object, { type: string }>
+>
+
+/** Returns the exports of all blocks that are titled with the name of a file. */
+export async function importPage<Exports>(page: string, edit = (code: string) => code): Promise<Exports> {
+  const folder = mkdtempSync(join(root, 'dist', 'page-'))
+  const files = blocksOf(readPage(page)).filter(({ title }) => title.endsWith('.ts'))
+  try {
+    const urls = files.map(({ title, code }) => {
+      const path = join(folder, title.replace(/ts$/, 'js'))
+      writeFileSync(path, transformSync(edit(code), { loader: 'ts' }).code)
+      return pathToFileURL(path).href
+    })
+    return Object.assign({}, ...(await Promise.all(urls.map(url => import(url)))))
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+}
