@@ -1,0 +1,89 @@
+/** Runs the files of "Recipes". The one that needs PostgreSQL is in test/integration/outbox. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Client } from 'perdure'
+import { createTestRuntime } from 'perdure/testing'
+import { importPage, type PageWorkflow } from '../support/import-page.js'
+
+const page = await importPage<
+  Record<'slot' | 'video' | 'contract' | 'branch' | 'plan', PageWorkflow> & {
+    encoder: { submit(file: string): unknown }
+    signer: { request(url: string): unknown }
+    builder: { run(action: string, commit: string): unknown }
+    onEncoded(runtime: Client, id: string, url: string): Promise<unknown>
+    onSigned(runtime: Client, key: string, secret: string, by: string): Promise<number>
+  }
+>('docs/guides/recipes.md')
+const logger = { warn() {}, error() {} }
+
+test('a webhook finds its run, whether it comes early, late or twice', async () => {
+  await using runtime = await createTestRuntime({ actors: [page.slot, page.video], logger })
+  const webhook = (id: string) => page.onEncoded(runtime, id, `${id}.mp4`)
+  page.encoder.submit = file => `v-${file}`
+  await webhook('v-early')
+  const files = ['early', 'late', 'never']
+  for (const file of files) await runtime.actor(page.video, file).start(file)
+  await runtime.advance('1h')
+  await runtime.crash()
+  for (const id of ['v-late', 'v-late', 'v-early']) await webhook(id)
+  await runtime.advance('7d')
+  const results = files.map(file =>
+    runtime
+      .actor(page.video, file)
+      .output()
+      .catch(error => error.cause.code),
+  )
+  assert.deepEqual(await Promise.all(results), ['v-early.mp4', 'v-late.mp4', 'NotHandled'])
+})
+
+test('the URL of a request whose response was lost is accepted, and no other', async () => {
+  await using runtime = await createTestRuntime({ actors: [page.contract], logger })
+  const urls: string[] = []
+  page.signer.request = url => assert.ok(urls.push(url) > 1, 'socket hang up')
+  await runtime.actor(page.contract, 'c').start()
+  await runtime.advance('1h')
+  await runtime.crash()
+  assert.deepEqual(urls, [urls[0], urls[0]])
+  const secret = urls[0]!.split('/').at(-1)!
+  assert.equal(await page.onSigned(runtime, 'c', 'wrong', 'eve'), 404)
+  assert.equal(await page.onSigned(runtime, 'other', secret, 'eve'), 404)
+  for (const _ of [1, 2]) assert.equal(await page.onSigned(runtime, 'c', secret, 'ann'), 200)
+  assert.equal(await runtime.actor(page.contract, 'c').output(), 'ann')
+})
+
+test('the newest push is built once the replaced build is removed', async () => {
+  await using runtime = await createTestRuntime({ actors: [page.branch], logger })
+  const done: string[] = []
+  let isDown = false
+  page.builder.run = (action, commit) =>
+    isDown ? assert.fail('status 503') : done.push(`${action} ${commit}`)
+  const push = (commit: string) => runtime.actor(page.branch, 'main').send({ type: 'PUSH', ...{ commit } })
+  await push('a')
+  await runtime.advance('1m')
+  isDown = true
+  for (const commit of ['b', 'c']) await push(commit)
+  await runtime.crash()
+  await push('d')
+  isDown = false
+  await runtime.advance('2h')
+  await push('e')
+  await runtime.advance('2h')
+  assert.deepEqual(done, ['stage a', 'remove a', 'stage d', 'publish d', 'stage e', 'publish e'])
+})
+
+test('an outage and a crash do not move the later dates of a plan', async () => {
+  let [isDown, reminders] = [false, 0]
+  const activities = { remind: async () => (isDown ? assert.fail('status 503') : reminders++) }
+  await using runtime = await createTestRuntime({ actors: [page.plan], activities, logger })
+  await runtime.actor(page.plan, 'p').start(new Date('2026-01-11T00:00Z'))
+  await runtime.advance('39d')
+  isDown = true
+  await runtime.advance('26h')
+  await runtime.crash()
+  isDown = false
+  await runtime.advance('119d')
+  await runtime.advance(22 * 3_600_000 - 1)
+  assert.equal(reminders, 5)
+  await runtime.advance(1)
+  assert.equal(reminders, 6)
+})
