@@ -214,6 +214,18 @@ suite('the guide to payments', () => {
     assert.equal(it.runtime.calls('alert').length, 2)
   })
 
+  test('asks for no repayment of a refund that has failed because of a dispute', async () => {
+    const alerts: string[] = []
+    Object.assign(page.shop, { alert: (text: string) => alerts.push(text) })
+    await using it = await purchase()
+    await it.deliver('refund.failed', { id: 're_1', failure_reason: 'charge_for_pending_refund_disputed' })
+    await it.deliver('refund.failed', { id: 're_2', failure_reason: 'expired_or_canceled_card' })
+    assert.deepEqual(alerts, [
+      'the refund re_1 has failed: answer the dispute, and do not repay',
+      'the refund re_2 has failed: repay it another way',
+    ])
+  })
+
   test('ships or gives everything back, with a crash, repeat, failure or cancellation anywhere', async () => {
     const ends = new Set<string>()
     await explore(() => ({

@@ -144,7 +144,7 @@ export async function serveStripe(account: () => StripeAccount): Promise<{ port:
 
 export function signedWebhook(
   type: string,
-  object: { id: string },
+  object: { id: string; failure_reason?: string },
   secret: string = WEBHOOK_SECRET,
 ): Request {
   const body = JSON.stringify({ id: `evt_${type}_${object.id}`, object: 'event', type, data: { object } })
