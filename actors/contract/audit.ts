@@ -3,6 +3,9 @@
 import { CALLER_CHANNELS } from '../model/caller.js'
 import { type Described, described, integer, number, object, oneOf, type Role, string } from './schema.js'
 
+/** The `address` in the records of `pause` and `resume`. */
+export const WHOLE_RUNTIME = 'perdure:runtime/all'
+
 export const auditFilter = {
   type: described(string, 'Only operations on actors of this type.'),
   key: described(
@@ -27,7 +30,7 @@ export const AuditView = object(
     address: described(string, 'Absent once the actor is erased.'),
     actorHash: described(string, 'Of an erasure: a hash of the address, by which a restore finds the actor.'),
     seq: described(integer, "The entry in the actor's history."),
-    detail: described(string, 'Such as the type of an event.'),
+    detail: described(string, 'Such as the type of an event, or the debts that were dropped.'),
   },
 )
 export type AuditView = Described<typeof AuditView>

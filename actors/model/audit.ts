@@ -40,7 +40,7 @@ export interface AuditRecord {
   readonly address?: Address
   /** The entry that applied the operation. */
   readonly seq?: number
-  /** A short detail, such as the type of an event. It never contains a payload. */
+  /** A short detail, such as the type of an event or the debts that were dropped. It never contains a payload. */
   readonly detail?: string
 }
 

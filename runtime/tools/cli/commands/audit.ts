@@ -2,6 +2,7 @@
 import { basename, resolve } from 'node:path'
 import { Command, Option } from 'commander'
 import type { AuditView } from '../../../../actors/contract/audit.js'
+import { WHOLE_RUNTIME } from '../../../../actors/contract/audit.js'
 import { idOf, rootOf } from '../../../../actors/model/address.js'
 import { address, nonEmpty, parseInteger } from '../input/arguments.js'
 import { serversOf } from '../input/cluster-flags.js'
@@ -74,7 +75,8 @@ async function pathsOf(flags: Flags): Promise<readonly string[]> {
 }
 
 function auditLine({ at, operation, type, address, caller, via, detail, reason }: AuditView): string {
-  const what = [operation, address ?? `${type}/(erased)`, ...(detail === undefined ? [] : [`(${detail})`])]
+  const subject = address === WHOLE_RUNTIME ? 'the runtime' : (address ?? `${type}/(erased)`)
+  const what = [operation, subject, ...(detail === undefined ? [] : [`(${detail})`])]
   const why = reason === undefined ? '' : `: ${reason}`
   return `${formatTime(at)}  ${what.join(' ')} ${formatCaller({ name: caller, via })}${why}`
 }

@@ -13,7 +13,7 @@ import {
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
 } from '../../../../actors/model/problem.js'
-import { OUTCOME_LEGEND, STUCK_MS, shellWord } from '../../../../actors/model/settlement.js'
+import { STUCK_MS, shellWord } from '../../../../actors/model/settlement.js'
 import { ownFramesFirst } from '../../../core/util/stack-frames.js'
 import { sourceAdvice, sourceText } from '../../../core/views/source-text.js'
 import { stuckGroupText } from '../../../core/views/stuck-group.js'
@@ -55,6 +55,9 @@ const KINDS = {
   failed: 'failed',
   deadLetter: 'dead letter',
 }
+
+/** The calls of a problem are settled without a result. */
+const OUTCOME_LEGEND = 'OUTCOME is done, failed, sameKey or newKey'
 
 export function problemsCommand(): Command {
   const list = new Command('list')

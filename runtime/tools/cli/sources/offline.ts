@@ -19,9 +19,9 @@ import { runningHolder } from '../../../api/control/socket-path.js'
 import { offlineApi } from '../../../api/verbs/offline-api.js'
 import { requestedPause } from '../../../api/verbs/pause-verbs.js'
 import { thisProcess } from '../../../compose.js'
-import { Bindings, bindHistories } from '../../../core/engine/index.js'
+import { Bindings, bindHistories, pauseRecord } from '../../../core/engine/index.js'
 import { admitReason } from '../../../core/handle/admission.js'
-import { commitOperation, eraseOffline } from '../../../core/shard/offline-operations.js'
+import { commitOffline, commitOperation, eraseOffline } from '../../../core/shard/offline-operations.js'
 import { readPause, writePause } from '../../../core/shard/pause-file.js'
 import { mintCommandId } from '../../../core/util/command-id.js'
 import { packageVersion } from '../../../core/util/package-version.js'
@@ -74,6 +74,8 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
     } as const
     return withLockedJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
+  const audit = (operation: 'pause' | 'resume', caller: Caller | undefined, journal: Journal) =>
+    commitOffline({ audit: [pauseRecord(operation, caller, clock.now())] }, { journal, clock, limits })
   return {
     quarantine: async ({ address, reason, caller }) =>
       commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }, caller),
@@ -83,14 +85,16 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
       ),
     compact: () => rewrite(journal => journal.compact()),
     pause: (request = {}) =>
-      withLockedJournal(path, clock, async () => {
+      withLockedJournal(path, clock, async journal => {
         writePause(path, requestedPause(request, clock.now()))
+        await audit('pause', callerOf(request), journal)
         return { running: 0 }
       }),
-    resume: () =>
-      withLockedJournal(path, clock, async () => {
+    resume: (request = {}) =>
+      withLockedJournal(path, clock, async journal => {
         const wasPaused = readPause(path) !== undefined
         writePause(path, undefined)
+        await audit('resume', callerOf(request), journal)
         return { wasPaused }
       }),
     async release(request) {

@@ -5,6 +5,7 @@ import { call } from '../api/client.js'
 import { useLoaded, useQuery } from '../api/queries.js'
 import { Loaded, messageOf, Notice } from '../ui/states.js'
 import { formatCount, plural, Text } from '../ui/text.js'
+import { Debts } from './debts.js'
 
 const SAMPLE_ACTORS = 50
 const EVERY_MS = 10_000
@@ -21,6 +22,7 @@ export function UpgradeOfActor({ address }: { address: string }) {
               : ", by that version's migrate function."}
           </p>
           <Repeats previews={[preview]} />
+          {preview.by !== 'replay' && <Debts address={address} keeps={['event']} />}
           {preview.problem !== undefined && (
             <Notice tone={preview.status === 'busy' ? 'neutral' : 'danger'}>
               <Text lines>{messageOf(preview.problem)}</Text>

@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks'
 import type { TimelineRow } from '../../../../../actors/contract/timeline.js'
 import type { ActorView, PendingView, TimerView } from '../../../../../actors/contract/views.js'
 import { childIdOf, parentOf, typeOf } from '../../../../../actors/model/address.js'
+import { KEY_CAVEAT } from '../../../../../actors/model/settlement.js'
 import { useCommands } from '../../api/commands.js'
 import { useAction } from '../../api/queries.js'
 import { href } from '../../links.js'
@@ -203,7 +204,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       <div class="small muted">
         Began <Ago at={since} />
         {attempt > 1 && ` · ${number}`}
-        {step.idempotencyKey !== undefined && <Text>{` · key ${step.idempotencyKey}`}</Text>}
+        {step.idempotencyKey !== undefined && <Text>{` · key ${step.idempotencyKey} (${KEY_CAVEAT})`}</Text>}
         {dueAt !== undefined && (
           <>
             {' '}
@@ -247,6 +248,7 @@ function Step({ actor, step }: { actor: ActorView; step: PendingView }) {
       {hasBody && (
         <>
           {error !== undefined && <Thrown error={{ ...error, stack }} />}
+          {step.input !== undefined && <Json value={{ input: step.input }} />}
           {heartbeat !== undefined && <Json value={{ heartbeat }} />}
           <ActionError error={retry.error} />
         </>

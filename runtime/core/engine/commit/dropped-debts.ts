@@ -1,0 +1,157 @@
+/**
+ * Finds the debts that a cancellation, termination, reset, migration or reopening drops, by comparing the actor before and after its step.
+ * They are named in the log, the audit record and the reply, and decide nothing.
+ *
+ * The children that the step stops get their commands after that reply is made. So each stop is tried on a copy of its child.
+ */
+
+import { digest } from '../../../../actors/codec/digest.js'
+import { endRequestIn } from '../../../../actors/contract/command-verbs.js'
+import { isBuiltIn } from '../../../../actors/model/address.js'
+import { ERASED } from '../../../../actors/model/audit.js'
+import type { ActorEvent, Command } from '../../../../actors/model/command.js'
+import type { JournalEntry } from '../../../../actors/model/commit.js'
+import { type Debt, DROPPED } from '../../../../actors/model/debt.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { applyCommand } from '../step/apply-command.js'
+import {
+  callsInDoubt,
+  DEBTORS_MAX,
+  eventDebts,
+  eventsIn,
+  failedUndos,
+  limitedDebts,
+  mayOwe,
+  openUndos,
+  type QueuedEvents,
+  unreceivedBy,
+} from '../step/debts.js'
+import type { Applied } from '../step/step-result.js'
+import { auditDropped } from './audit-records.js'
+import type { Extension } from './extension.js'
+import type { OpenCommit } from './open-commit.js'
+
+type Dropping = 'cancel' | 'terminate' | 'reset' | 'upgrade' | 'start' | 'spawn'
+
+export function droppedDebts(queued: () => QueuedEvents): Extension {
+  return {
+    drops(step, open) {
+      const { address } = step.entry
+      const how = droppingIn(step.entry)
+      const before = how && !isBuiltIn(address) ? open.tryActor(address) : undefined
+      if (how === undefined || before === undefined) return undefined
+      const debts = [droppedBy(how, before, step, queued())]
+      let stops = step.sends.filter(isStop)
+      for (let index = 0; index < Math.min(stops.length, DEBTORS_MAX); index++) {
+        const trial = triedStop(stops[index]!, open, queued())
+        debts.push(trial.debts)
+        if (stops.length <= DEBTORS_MAX) stops = stops.concat(trial.stops)
+      }
+      const dropped = limitedDebts(address, debts.flat(), stops.length > DEBTORS_MAX)
+      return dropped.length === 0 ? undefined : dropped
+    },
+  }
+}
+
+/** Call it once the entry has its audit record, if any. An erasure reports its debts itself, without the key. */
+export function reportDropped(entry: JournalEntry, dropped: readonly Debt[], open: OpenCommit): void {
+  const operation = droppingIn(entry)
+  if (operation === 'terminate' && endRequestIn(entry.command)?.reason === ERASED) return
+  const line = { level: 'warn', fields: { operation, dropped }, message: DROPPED } as const
+  open.deferred.push({ address: entry.address, line })
+  auditDropped(entry, dropped, open)
+}
+
+/** A retry and an upgrade by replay keep everything. A start or spawn that is not a first entry replaces an ended actor. */
+function droppingIn({ command, seq, outcome }: JournalEntry): Dropping | undefined {
+  const replaces = seq > 1 && outcome === 'applied'
+  if (command.kind !== 'operator') return command.kind === 'start' && replaces ? 'start' : undefined
+  const { order: operation, sender } = command
+  if (operation.type === 'spawn') return replaces ? 'spawn' : undefined
+  if (sender !== undefined) return undefined
+  if (operation.type === 'reset') return operation.end === undefined ? 'reset' : undefined
+  if (operation.type === 'upgrade') return 'migrated' in operation ? 'upgrade' : undefined
+  return endRequestIn(command)?.type
+}
+
+function isStop(command: Command): boolean {
+  return command.kind === 'operator' && command.order.type === 'stop'
+}
+
+function triedStop(
+  stop: Command,
+  open: OpenCommit,
+  queued: QueuedEvents,
+): { debts: Debt[]; stops: Command[] } {
+  const nothing = { debts: [], stops: [] }
+  const child = open.tryActor(stop.target)
+  if (child === undefined) return nothing
+  const { record, binding } = child
+  const cleansUp = stop.kind === 'operator' && 'cleansUp' in stop.order
+  // Most children of a wide tree only wait, and need no trial.
+  const atStake = record.children.length + callsInDoubt(child).length + unreceivedBy(child).length
+  if (cleansUp && atStake === 0) return nothing
+  try {
+    const step = applyCommand(revive(record, binding), stop, open.stepDeps())
+    if (step.kind !== 'applied') return nothing
+    const debts = droppedBy(cleansUp ? 'cancel' : 'terminate', child, step, queued)
+    return { debts, stops: step.sends.filter(isStop) }
+  } catch {
+    // The child's own step reports that.
+    return nothing
+  }
+}
+
+function droppedBy(how: Dropping, before: ActorInstance, step: Applied, queued: QueuedEvents): Debt[] {
+  if (!mayOwe(before.record)) return []
+  // The failure of a child is its parent's to handle, except that of a compensation.
+  if (how === 'spawn') return failedUndos(before)
+  const { instance: after, entry } = step
+  const isOver = !mayOwe(after.record)
+  const lost = (debtsOf: (actor: ActorInstance) => Debt[]): Debt[] => {
+    const owed = debtsOf(before)
+    return isOver || how === 'start' || owed.length === 0 ? owed : without(owed, debtsOf(after))
+  }
+  // The code that would have received them is stopped, however long the cleanup takes.
+  const losesAllEvents = how === 'cancel' ? !isCancelled(before) && (isOver || isCancelled(after)) : isOver
+  const events = losesAllEvents
+    ? [...unreceivedBy(before), ...(queued.get(entry.address)?.events ?? [])]
+    : how === 'reset' || how === 'start'
+      ? replacedEvents(before, step)
+      : []
+  return [
+    ...lost(failedUndos),
+    // A cancellation runs the compensations.
+    ...(how === 'cancel' ? [] : lost(openUndos)),
+    // A migrated run takes over the mailbox, and may receive from it before it ends.
+    ...eventDebts(entry.address, how === 'upgrade' && isOver ? (entry.unreceived ?? []) : events),
+    ...lost(callsInDoubt),
+  ]
+}
+
+function isCancelled({ binding, state }: ActorInstance): boolean {
+  return binding.logic.isCancelled?.(state) === true
+}
+
+/** For debts of one kind. Calls are told apart by their keys, while compensations can only be counted. */
+function without(owed: readonly Debt[], kept: readonly Debt[]): Debt[] {
+  const counts = new Map(kept.map(({ idempotencyKey, count = 0 }) => [idempotencyKey, count]))
+  return owed.flatMap(debt => {
+    const left = counts.get(debt.idempotencyKey)
+    if (left === undefined) return debt
+    return debt.count !== undefined && debt.count > left ? { ...debt, count: debt.count - left } : []
+  })
+}
+
+/** The events that the actor neither has nor gets after a step that has replaced its state. */
+function replacedEvents(before: ActorInstance, { instance, released }: Applied): ActorEvent[] {
+  const kept = new Map<unknown, number>()
+  for (const hash of [...unreceivedBy(instance), ...eventsIn(released)].map(event => digest(event)))
+    kept.set(hash, (kept.get(hash) ?? 0) + 1)
+  return unreceivedBy(before).filter(event => {
+    const hash = digest(event)
+    const count = kept.get(hash) ?? 0
+    kept.set(hash, count - 1)
+    return count <= 0
+  })
+}
