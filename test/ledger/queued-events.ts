@@ -1,4 +1,5 @@
 /** A stream brings an actor more notes than it has room for. Whatever follows, each is read in order, can be found, or is erased. */
+import type { Debt } from 'perdure'
 import { until } from '../support/until.js'
 import { RECORD_BYTES_MAX } from './actors/parts.js'
 import { LAST_NOTE, refusedTallies } from './actors/tally.js'
@@ -42,6 +43,9 @@ export async function overflow(
   const count = Math.min(6, deployCommandsMax / 2)
   await meanwhile()
   await until(async () => (await queued()) === count || undefined)
+
+  const { debts } = await until(() => scene.http<{ debts: Debt[] }>(`/actors/${address}/debts`))
+  expect(1, 'the unreceived notes', debts.find(({ kind }) => kind === 'event')?.count, 6 + count)
 
   if (fate === 'retried') refusedTallies.add(key)
   // Requests are repeated, since shards move back after a member's failure.

@@ -11,6 +11,7 @@ import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
 import { catchUp } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
+import { DROPPING, dropDebts } from './debts.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
 import { moveIn } from './moving-in.js'
@@ -620,6 +621,12 @@ const payroll: Row = {
   run: (scene, { pick }) => playPayroll(scene, pick(PAYROLL_SEEDS)!),
 }
 
+const debts: Row = {
+  weight: 1,
+  needsNewNames: true,
+  run: (scene, { pick }) => dropDebts(scene, pick(DROPPING)!),
+}
+
 const table = {
   ...clients,
   ...outsideWorld,
@@ -636,6 +643,7 @@ const table = {
   catchesUp,
   beginsWork,
   payroll,
+  debts,
   pause,
 }
 

@@ -1,7 +1,8 @@
-/** Plans of payrolls alone (settlements.ts), since few of the usual seeds draw one. */
+/** Plans of payrolls alone (settlements.ts, debts.ts), since few of the usual seeds draw one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isFull } from '../support/effort.js'
+import { DROPPING } from './debts.js'
 import type { HostKind } from './hosts.js'
 import { drawPlan, type Move } from './plan.js'
 import { play } from './play.js'
@@ -9,13 +10,16 @@ import { play } from './play.js'
 const SEEDS_MAX = 300
 
 /** Plays that many seeds, and then more until all that is expected has happened. */
-async function playSeeds(host: HostKind, seeds: number, expected: readonly RegExp[]): Promise<void> {
+async function playSeeds(
+  host: HostKind,
+  seeds: number,
+  expected: readonly RegExp[],
+  row: Move['row'] = 'payroll',
+): Promise<void> {
   let missing = expected
   for (let seed = 1; seed <= seeds || missing.length > 0; seed++) {
     assert.ok(seed <= SEEDS_MAX, `no line matches ${missing}`)
-    const moves = [0, 1, 2].map(
-      (index): Move => ({ row: 'payroll', key: 'a', step: 'a', choice: 3 * seed + index }),
-    )
+    const moves = [0, 1, 2].map((index): Move => ({ row, key: 'a', step: 'a', choice: 3 * seed + index }))
     const plan = { ...drawPlan(seed, host), hasNewNames: true, groups: [], moves, verifies: isFull }
     const { lines, findings } = await play(plan)
     assert.deepEqual(findings, [], [`seed ${seed}`, ...lines, ...findings].join('\n'))
@@ -32,3 +36,11 @@ test('no transfer takes effect twice, however its call is paused and settled', (
 
 test('nor on a data directory, with restarts and restores', () =>
   playSeeds('directory', isFull ? 3 : 1, [/restore: done/]))
+
+test('an operation names the transfers in doubt that it drops', () =>
+  playSeeds(
+    'virtual',
+    2,
+    DROPPING.map(operation => new RegExp(`${operation} .* 2 in doubt`)),
+    'debts',
+  ))

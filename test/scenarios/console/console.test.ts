@@ -10,6 +10,7 @@ import { actorTasks } from './actor.js'
 import { auditTasks } from './audit.js'
 import { builtInTasks } from './built-ins.js'
 import { connectionTasks } from './connection.js'
+import { debtTasks } from './debts.js'
 import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
 import { repairTasks } from './repairs.js'
@@ -31,6 +32,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   actor: actorTasks,
   repairs: repairTasks,
   settle: settleTasks,
+  debts: debtTasks,
   upgrade: upgradeTasks,
 
   types: typeTasks,

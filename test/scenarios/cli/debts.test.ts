@@ -1,0 +1,48 @@
+/** What the command line says about debts, with a runtime and without one. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createRuntime } from '../../../runtime/index.js'
+import { inShort, keptLines, owingWithdrawal, withdrawal } from '../../support/debtors.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { testLimits } from '../../support/timeouts.js'
+import { perdure } from './terminal.js'
+
+test('commands show debts, and warn of those that they drop', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  {
+    await using runtime = await createRuntime({
+      actors: [withdrawal],
+      path,
+      logger: keptLines(),
+      limits: testLimits,
+    })
+    for (const key of 'abc') await owingWithdrawal(runtime, key)
+    assert.match(
+      (await perdure(path, 'why', 'withdrawal/a')).stdout,
+      /its input is {"cents":8517.*done --result JSON/s,
+    )
+    assert.match(
+      (await perdure(path, 'get', 'withdrawal/a')).stdout,
+      /input +transfer: {"cents":8517.*the key is Perdure's.*owes +1 compensation.*owes +2 events 'CREDIT'.*owes +a call of 'transfer'.*--result/s,
+    )
+    const canceled = await perdure(path, 'cancel', 'withdrawal/a', 'stuck')
+    assert.equal(canceled.code, 0)
+    assert.match(canceled.stderr, /warning: dropped a call of 'transfer' that may have taken effect/)
+    assert.match(
+      (await perdure(path, 'settle', 'withdrawal/b', 'transfer', 'done', 'paid')).stderr,
+      /without a result/,
+    )
+  }
+  const { debts } = JSON.parse((await perdure(path, 'get', 'withdrawal/c', '--json')).stdout)
+  assert.deepEqual(inShort(debts), ['event CREDIT 2', 'call transfer'])
+  assert.match(
+    (await perdure(path, 'erase', 'withdrawal/c')).stderr,
+    /any compensations.*2 events.*'transfer'/s,
+  )
+  for (const verb of ['pause', 'resume']) await perdure(path, verb)
+  assert.match(
+    (await perdure(path, 'audit')).stdout,
+    /resume the runtime by .*\n.*pause the runtime by .*\n.*erase withdrawal\/\(erased\) \(dropped .* a call that may/,
+  )
+})
