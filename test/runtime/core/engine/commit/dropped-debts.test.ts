@@ -11,6 +11,7 @@ import {
   each,
   NonRetryableError,
   saga,
+  sends,
   sleep,
   step,
   undo,
@@ -146,6 +147,37 @@ test('a reset drops the events that came after its entry, also delayed ones', as
     'event REMIND 1',
   ])
 })
+
+for (const hasFailed of [false, true])
+  test(`the credits for a ${hasFailed ? 'failed' : 'busy'} ledger are debts, in its mailbox and in its queue`, async t => {
+    const ledger = defineWorkflow({
+      type: 'ledger',
+      version: '1',
+      create: () => undefined,
+      *run() {
+        yield* sleep('1h')
+        throw new NonRetryableError('closed')
+      },
+    })
+    const payer = defineWorkflow({
+      type: 'payer',
+      version: '1',
+      actors: { credit: sends(ledger) },
+      *run({ credit }) {
+        yield* credit({ key: 'l', event: { type: 'CREDIT', memo: 'x'.repeat(4_000) } })
+      },
+    })
+    const limits = { stateBytesMax: 16_000 }
+    const { runtime, debts } = await start(t, { actors: [ledger, payer], limits })
+    for (const key of 'abcde') await runtime.actor(payer, key).start()
+    await runtime.advance(hasFailed ? '2h' : '1m')
+    assert.deepEqual(await debts('ledger/l'), ['event CREDIT 5'])
+    assert.deepEqual(inShort((await runtime.actor(ledger, 'l').terminate('r')).dropped), ['event CREDIT 5'])
+    await runtime.advance('1m')
+    const letters = []
+    for await (const { address } of runtime.deadLetters.list()) letters.push(address)
+    assert.deepEqual(letters, ['ledger/l', 'ledger/l'])
+  })
 
 test('a failed compensation is named once, by whatever dismisses it', async t => {
   const { runtime, payoutOf, payrollOf, audit, debts } = await start(t)
