@@ -70,7 +70,8 @@ export class Deploy {
       const { context, key, durableModel } = parcel
       if (context.scans.join() !== scans) fail(`after the deploy, ${address} has the scans ${context.scans}`)
       const { version } = durableModel.records.get(address)!
-      if (release === 'new' && version !== '2')
+      // The manual states the exception: such a member cannot tell the deploy from a rollback.
+      if (release === 'new' && version !== '2' && !this.#deps.members.startedUnaware.has(address))
         fail(`${address} was started by a client with version 2, and runs version ${version}`)
       const labels = entriesOf(evidence, `label/${key}`).filter(({ command }) => command.kind === 'start')
       if (version === '2' && (labels.length !== 1 || context.label !== `for ${key}`))
