@@ -35,6 +35,7 @@ test('the operations of those seeds took effect', async () => {
     [/cancels .*: done/, 'cancel'],
     [/moves in from XState/, 'movesIn'],
     [/records a late event/, 'lateEvent'],
+    [/uploads .* whose last holder expires/, 'uploads'],
     [/erases .*: done/, 'erase'],
     [/a batch sends .* [1-9] applied/, 'sendToAll'],
     [/a deploy of a changed .*: accepted/, 'changedList'],

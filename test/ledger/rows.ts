@@ -23,6 +23,7 @@ import { sagaRows } from './saga-trouble.js'
 import { type Actor, idOf, type Request, type Scene } from './scene.js'
 import { playPayroll } from './settlements.js'
 import { beginWork } from './unbegun-work.js'
+import { upload } from './uploads.js'
 
 /** What is drawn for a row, which uses the parts that it needs. */
 export interface Draw {
@@ -584,6 +585,14 @@ const lateEvent: Row = {
     sendLate(scene, () => (draw.pick([true, false]) ? machine.crash.run(scene) : sends(scene, draw))),
 }
 
+const uploads: Row = {
+  weight: 2,
+  // A cluster sweeps its blobs too seldom for a plan: test/integration/cluster/blob-races.test.ts has its cases.
+  hosts: ['virtual', 'directory'],
+  run: async scene =>
+    scene.host.setup.hasRetention ? upload(scene, () => machine.crash.run(scene)) : undefined,
+}
+
 const beginsWork: Row = {
   weight: 1.5,
   needsNewNames: true,
@@ -645,6 +654,7 @@ const table = {
   payroll,
   debts,
   pause,
+  uploads,
 }
 
 export type RowName = keyof typeof table

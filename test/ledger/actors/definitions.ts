@@ -37,7 +37,17 @@ import { tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
 export type Definitions = Record<
-  RootType | 'job' | 'errand' | 'teller' | 'charge' | 'tally' | 'voucher' | 'invoice' | 'parcel' | 'payroll',
+  | RootType
+  | 'job'
+  | 'letter'
+  | 'errand'
+  | 'teller'
+  | 'charge'
+  | 'tally'
+  | 'voucher'
+  | 'invoice'
+  | 'parcel'
+  | 'payroll',
   AnyDefinition
 >
 
@@ -110,6 +120,15 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         },
         *run({ debit }, input: unknown) {
           return yield* debit(input)
+        },
+      }),
+      letter: asWorkflow({
+        ...after('letter'),
+        ...(kept && { retainMs: 1 }),
+        type: 'letter',
+        types: { events: {} as { type: 'END' } },
+        *run({ receive }, _: Blob) {
+          yield* receive('END')
         },
       }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
