@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { order, riskProfileActor } from '../support/edited-orders.js'
+import { order, riskProfile } from '../support/edited-orders.js'
 
 const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
 const editedOrders = fileURLToPath(new URL('../support/edited-orders.js', import.meta.url))
@@ -49,15 +49,15 @@ describe('perdure demo', () => {
         'm',
       ).exec(edited.stdout)?.[1]
     assert.match(differing(order.type) ?? '', /^\(unchanged\) now, and led to .*charging/)
-    assert.equal(differing(riskProfileActor.type), undefined, 'only what was edited differs')
+    assert.equal(differing(riskProfile.type), undefined, 'only what was edited differs')
     // A different structure: a runtime would refuse it at startup, so verify does too.
     const module = join(directory, 'restructured.mjs')
     const library = JSON.stringify(main.replace('main.js', 'index.js'))
-    const definition = "defineActor({ type: 'order', version: '1', store: { context: {}, on: {} } })"
+    const definition = "defineActor({ type: 'order', version: '3', store: { context: {}, on: {} } })"
     writeFileSync(module, `import { defineActor } from ${library}\nexport const order = ${definition}`)
     const restructured = perdure('verify', path, '--actors', module)
     assert.equal(restructured.status, 2, restructured.stdout + restructured.stderr)
-    assert.match(restructured.stderr, /order@1 has another structure .*'previous'/)
+    assert.match(restructured.stderr, /order@3 has another structure .*'previous'/)
     const nothing = perdure('verify', path, '--actors', main.replace('main.js', 'index.js'))
     assert.equal(nothing.status, 2)
     assert.match(nothing.stderr, /exports no actor definitions/)

@@ -11,7 +11,7 @@
  */
 
 import { activity } from 'perdure'
-import { assign, type PromiseActorLogic, setup } from 'xstate'
+import { type AnyEventObject, assign, type PromiseActorLogic, setup } from 'xstate'
 
 /** The result of reasoning: the answer, or an action to run first. */
 export type Thought<Answer, Action> = { readonly answer: Answer } | { readonly action: Action }
@@ -37,6 +37,11 @@ interface AgentParts<Task, Percept, Answer, Action, Result> {
   readonly reason:
     | PromiseActorLogic<Thought<Answer, Action>, Percept>
     | ((percept: Percept) => Thought<Answer, Action>)
+  /** For the percepts that it `covers`, a pure function takes the place of `reason`, and saves the commit of an activity. */
+  readonly shortcut?: {
+    readonly covers: (percept: Percept) => boolean
+    readonly reason: (percept: Percept) => Thought<Answer, Action>
+  }
   /** Absent for an agent without actions. */
   readonly act?: PromiseActorLogic<Result, Action>
   readonly turnsMax: number
@@ -53,9 +58,15 @@ export function createAgent<Task, Percept, Answer, Action = never, Result = neve
 ) {
   type Context = AgentContext<Task, Percept, Answer, Action, Result>
   type Thinking = Thought<Answer, Action>
-  const { id, perceive, reason, act = refusing(id, 'acts'), turnsMax } = parts
-  const keepThought = ({ turns }: Context, thought: Thinking) => ({ thought, turns: turns + 1 })
+  const { id, perceive, reason, shortcut, act = refusing(id, 'acts'), turnsMax } = parts
   const keepResult = ({ results }: Context, result: Result) => ({ results: [...results, result] })
+  const byShortcut = ({ covers, reason }: NonNullable<typeof shortcut>) => ({
+    guard: ({ context }: { context: Context }) => covers(context.percept!),
+    target: 'weighing',
+    actions: assign<Context, AnyEventObject, undefined, AnyEventObject, never>(({ context }) =>
+      keepThought(context, reason(context.percept!)),
+    ),
+  })
   return setup({
     types: {} as { input: Task; context: Context; output: AgentOutcome<Answer> },
     actors: {
@@ -75,7 +86,7 @@ export function createAgent<Task, Percept, Answer, Action = never, Result = neve
     states: {
       perceiving: {
         entry: assign({ percept: ({ context: { task, results } }) => perceive(task, results) }),
-        always: 'reasoning',
+        always: shortcut ? [byShortcut(shortcut), 'reasoning'] : 'reasoning',
       },
       reasoning:
         typeof reason === 'function'
@@ -116,6 +127,10 @@ export function createAgent<Task, Percept, Answer, Action = never, Result = neve
       exhausted: { type: 'final' },
     },
   })
+}
+
+function keepThought<Thinking>({ turns }: { readonly turns: number }, thought: Thinking) {
+  return { thought, turns: turns + 1 }
 }
 
 function outcomeOf<Answer, Action>(context: {

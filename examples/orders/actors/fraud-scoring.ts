@@ -20,7 +20,7 @@ export interface FraudVerdict {
   /** From 0 to 1, with four digits. */
   readonly probability: number
   /** The signals that increased the probability, strongest first, with their contributions to `z`. */
-  readonly reasons: readonly { readonly signal: SignalName; readonly weight: number }[]
+  readonly reasons: readonly { readonly signal: string; readonly weight: number }[]
   readonly model: string
 }
 

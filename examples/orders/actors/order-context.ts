@@ -49,7 +49,7 @@ export interface OrderOutput {
   readonly overdue: boolean
   /** Reason for a cancellation or rejection. */
   readonly reason: string | undefined
-  /** Compensations settled by an operator, such as `refund o-1:charge:1`. */
+  /** Compensations that were left to the staff, such as `refund o-1:charge:1`. */
   readonly byHand: readonly string[]
 }
 

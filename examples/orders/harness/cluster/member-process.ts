@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import { createRuntime } from 'perdure'
-import { orderV1, riskProfileActor } from '../../actors/order-actors.js'
+import { order, riskProfile } from '../definitions.js'
 import { openExternalServices } from '../external-services.js'
 import { reviewAnswer, reviewAnswerId } from '../reviewer.js'
 import { type MemberProgram, READY } from './member-fleet.js'
@@ -16,7 +16,7 @@ const minuteMs = 60_000
 const { directory, gatewayPort, answerMsMax, cluster } = JSON.parse(process.argv[2] ?? '{}') as MemberProgram
 const external = openExternalServices({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
 const runtime = await createRuntime({
-  actors: [orderV1, riskProfileActor],
+  actors: [order, riskProfile],
   services: external.services,
   path: join(directory, 'journal'),
   cluster,
@@ -34,9 +34,9 @@ process.send?.(READY)
 
 /** Reviews that the demo's reviewer would not answer are approved, since their deadline is a day away in real time. */
 async function review(orderId: string): Promise<void> {
-  const order = runtime.actor(orderV1, orderId)
-  const askedAt = (await order.getSnapshot())?.context.review?.askedAt
+  const actor = runtime.actor(order, orderId)
+  const askedAt = (await actor.getSnapshot())?.context.review?.askedAt
   if (askedAt === undefined) return
   const answer = reviewAnswer(orderId, askedAt) ?? { type: 'APPROVE', at: askedAt + minuteMs, by: 'bob' }
-  await order.send(answer, { id: reviewAnswerId(orderId) })
+  await actor.send(answer, { id: reviewAnswerId(orderId) })
 }

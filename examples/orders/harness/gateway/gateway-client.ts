@@ -41,12 +41,12 @@ export class GatewayClient {
   }
 
   /** @throws RefusedError, NoAnswerError, or the error of the connection. */
-  async charge({ key, orderId, amount }: Charge, signal: AbortSignal): Promise<{ receiptId: string }> {
+  async charge({ key, orderId, amount }: Charge, signal?: AbortSignal): Promise<{ receiptId: string }> {
     return (await this.#post('/charges', { key, orderId, amount }, signal)) as { receiptId: string }
   }
 
   /** @throws as `charge`. */
-  async refund({ key, amount }: Refund, signal: AbortSignal): Promise<{ refunded: boolean }> {
+  async refund({ key, amount }: Refund, signal?: AbortSignal): Promise<{ refunded: boolean }> {
     return (await this.#post('/refunds', { key, amount }, signal)) as { refunded: boolean }
   }
 
@@ -55,13 +55,13 @@ export class GatewayClient {
   }
 
   /** Ends the request with `destroy`, which costs less than combining two signals for its option `signal`. */
-  async #post(path: string, body: object, signal: AbortSignal): Promise<unknown> {
-    signal.throwIfAborted()
+  async #post(path: string, body: object, signal?: AbortSignal): Promise<unknown> {
+    signal?.throwIfAborted()
     const posting = this.#send(path, JSON.stringify(body))
-    const abort = () => posting.destroy(signal.reason)
+    const abort = () => posting.destroy(signal?.reason)
     const giveUp = () => posting.destroy(new NoAnswerError(path, this.#answerMsMax))
     const deadline = setTimeout(giveUp, this.#answerMsMax)
-    signal.addEventListener('abort', abort)
+    signal?.addEventListener('abort', abort)
     try {
       const { status, text } = await answerTo(posting)
       if (status === 200) return JSON.parse(text)
@@ -69,7 +69,7 @@ export class GatewayClient {
       throw new Error(`gateway: POST ${path} was answered ${status}: ${text}`)
     } finally {
       clearTimeout(deadline)
-      signal.removeEventListener('abort', abort)
+      signal?.removeEventListener('abort', abort)
     }
   }
 

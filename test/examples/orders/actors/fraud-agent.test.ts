@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { createActor, toPromise } from 'xstate'
-import { fraudAgent, fraudAgent2 } from '../../../../examples/orders/actors/fraud-agent.js'
-import { model1, model2 } from '../../../../examples/orders/actors/fraud-models.js'
+import { fraudAgent } from '../../../../examples/orders/actors/fraud-agent.js'
+import { model2 } from '../../../../examples/orders/actors/fraud-models.js'
 import { scoreFraud } from '../../../../examples/orders/actors/fraud-scoring.js'
 import type { FraudCase } from '../../../../examples/orders/actors/fraud-signals.js'
 import { noon } from './order-life.js'
@@ -28,14 +28,10 @@ const suspicious: FraudCase = {
   },
 }
 
-for (const [agent, model] of [
-  [fraudAgent, model1],
-  [fraudAgent2, model2],
-] as const)
-  it(`the fraud agent concludes in one turn with the verdict of ${model.name}`, async () => {
-    const actor = createActor(agent, { input: suspicious })
-    actor.start()
-    const outcome = await toPromise(actor)
-    assert.deepEqual(outcome, { status: 'concluded', answer: scoreFraud(model, suspicious), turns: 1 })
-    assert.equal(outcome.status === 'concluded' && outcome.answer.decision, 'reject')
-  })
+it('the fraud agent concludes in one turn with the verdict of the bundled model', async () => {
+  const actor = createActor(fraudAgent, { input: suspicious })
+  actor.start()
+  const outcome = await toPromise(actor)
+  assert.deepEqual(outcome, { status: 'concluded', answer: scoreFraud(model2, suspicious), turns: 1 })
+  assert.equal(outcome.status === 'concluded' && outcome.answer.decision, 'reject')
+})

@@ -7,10 +7,11 @@ import { createAgent, type Thought } from '../../../../examples/orders/actors/ag
 import type { FraudVerdict } from '../../../../examples/orders/actors/fraud-scoring.js'
 import type { FraudCase } from '../../../../examples/orders/actors/fraud-signals.js'
 import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import type { OrderServices } from '../../../../examples/orders/actors/order-activities.js'
+import type { OrderServices, RefundRequest } from '../../../../examples/orders/actors/order-activities.js'
 import type { RiskFeatures } from '../../../../examples/orders/actors/risk-features.js'
 import type { RiskProfileEvent } from '../../../../examples/orders/actors/risk-profile.js'
 import { activity, defineMachine } from '../../../../machines/index.js'
+import { NonRetryableError } from '../../../../runtime/index.js'
 import { answers, type Deed, type Reply } from './pipeline-moves.js'
 
 interface Asked {
@@ -19,14 +20,8 @@ interface Asked {
   settle(answer: Reply): void
 }
 
-/** An error that is non-retryable for the given service. */
-function outOfOrder(deed: Deed): Error {
-  const isUndoing = deed === 'refund' || deed === 'cancelBooking'
-  return Object.assign(new Error('out of order'), { code: isUndoing ? 'AlreadyHandedOver' : 'CardDeclined' })
-}
-
 /** Attempts lost in a crash count, so the limit is high enough never to be reached. */
-const untilDeclined = { retry: { attempts: 1_000, initialMs: 50, nonRetryable: ['CardDeclined'] } }
+const untilDeclined = { retry: { attempts: 1_000, initialMs: 50 } }
 
 export class PipelineFixture {
   #asked: Asked[] = []
@@ -48,6 +43,8 @@ export class PipelineFixture {
     return defineMachine({
       machine: orderMachine.provide({
         actors: {
+          // Only an operator can end the order's own refund with an error.
+          refund: activity(({ input }: { input: RefundRequest }) => this.services.refund(input)),
           askRiskProfile: activity(
             ({
               input: { key },
@@ -121,7 +118,7 @@ export class PipelineFixture {
   #ask<Result>(deed: Deed, key: string, result: (answer: Reply) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       const settle = (answer: Reply) => {
-        if (answer === 'fail') return reject(outOfOrder(deed))
+        if (answer === 'fail') return reject(new NonRetryableError('out of order'))
         this.effects.add(`${deed} ${key}`)
         resolve(result(answer))
       }

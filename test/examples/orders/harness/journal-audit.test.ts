@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, before, describe, it } from 'node:test'
 import type { OrderServices } from '../../../../examples/orders/actors/order-activities.js'
-import { orderV1 as orders, riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
+import { order as orders, riskProfile } from '../../../../examples/orders/harness/definitions.js'
 import { auditJournal } from '../../../../examples/orders/harness/journal-audit.js'
 import type { OrderCommand } from '../../../../examples/orders/harness/order-record.js'
 import { GeneratedSource } from '../../../../examples/orders/harness/order-source.js'
@@ -23,7 +23,7 @@ const services: OrderServices = {
 
 /** Runs 60 orders generated from a seed, and leaves their journal in `path`. */
 async function run(path: string, seed: number): Promise<GeneratedSource> {
-  const runtime = await createEventTimeRuntime({ actors: [orders, riskProfileActor], services, path })
+  const runtime = await createEventTimeRuntime({ actors: [orders, riskProfile], services, path })
   const source = new GeneratedSource(60, seed)
   const applied: Promise<unknown>[] = []
   for await (const { id, orderId, event } of source.commands())

@@ -4,12 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
-import { orderMachine } from '../../../../examples/orders/actors/order.js'
 import {
-  riskProfileActor,
+  riskProfileV1,
   orderV1 as v1,
   orderV2 as v2,
-} from '../../../../examples/orders/actors/order-actors.js'
+} from '../../../../examples/orders/actors/earlier-versions.js'
 import { instantServices } from '../../../../examples/orders/harness/instant-services.js'
 import { openJournal } from '../../../../journal/index.js'
 import { type AnyDefinition, defineActor, defineMachine } from '../../../../machines/index.js'
@@ -24,7 +23,7 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))
   after(() => rmSync(path, { recursive: true }))
   const deploy = (order: AnyDefinition) =>
-    createRuntime({ actors: [order, riskProfileActor], services: instantServices, path })
+    createRuntime({ actors: [order, riskProfileV1], services: instantServices, path })
 
   /** Orders by version and status, as `order@1 active: 3`. */
   function counts(): string[] {
@@ -72,7 +71,7 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
   it('leaves a journal that verifies under the new definition', () => {
     const journal = openJournal({ path, readOnly: true })
     try {
-      const { actors, differences } = verifyJournal(journal, new Bindings([v2, riskProfileActor]), limits)
+      const { actors, differences } = verifyJournal(journal, new Bindings([v2, riskProfileV1]), limits)
       assert.deepEqual(differences, [])
       assert.ok(actors >= 5)
     } finally {
@@ -82,7 +81,7 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
 
   it('may change its structure under the same version, which the deprecated name refuses with advice', async () => {
     const changed = {
-      machine: orderMachine.provide({
+      machine: v1.machine.provide({
         delays: { reviewTerm: 1_000 },
       }),
       version: '2',
@@ -100,7 +99,7 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
 it('refunds a paid order that an operator cancels', async t => {
   const refund = t.mock.fn(instantServices.refund)
   await using runtime = await createTestRuntime({
-    actors: [v1, riskProfileActor],
+    actors: [v1, riskProfileV1],
     services: { ...instantServices, refund },
   })
   const handle = runtime.actor(v1, 'o')

@@ -1,11 +1,8 @@
 /** The circuit breaker in isolation: when it opens, and when it stays closed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import {
-  CircuitBreaker,
-  type CircuitName,
-} from '../../../../../examples/orders/harness/gateway/circuit-breaker.js'
-import { RefusedError } from '../../../../../examples/orders/harness/gateway/gateway-client.js'
+import { RefusedError } from '../../../../examples/orders/harness/gateway/gateway-client.js'
+import { CircuitBreaker, type CircuitName } from '../../../../examples/orders/service/circuit-breaker.js'
 
 const fails = () => Promise.reject(new Error('down'))
 
@@ -18,7 +15,7 @@ describe('a circuit breaker', () => {
     const turnedAway = breaker.run(async () => asked++)
     await assert.rejects(turnedAway, {
       code: 'BrokenCircuit',
-      message: 'gateway: not asked, since its circuit is open',
+      message: 'not asked, since the circuit of its provider is open',
     })
     assert.deepEqual([asked, states, breaker.state], [0, ['open'], 'open'])
   })

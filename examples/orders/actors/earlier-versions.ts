@@ -1,0 +1,123 @@
+/**
+ * Versions that only stored directories still need, since an actor keeps the version with which it started. They have the states of
+ * today's order, but an outage cancels them. A new project can delete this file, and `previous` in definitions.ts.
+ */
+import { createStore } from '@xstate/store'
+import { type ActivityArguments, activity, defineMachine, defineStore, each } from 'perdure'
+import { createAgent } from './agent.js'
+import { model1, model2 } from './fraud-models.js'
+import { type FraudModel, type FraudVerdict, scoreFraud } from './fraud-scoring.js'
+import type { FraudCase } from './fraud-signals.js'
+import { orderMachine } from './order.js'
+import type {
+  BookingRequest,
+  ChargeRequest,
+  Notice,
+  RefundRequest,
+  ReviewRequest,
+} from './order-activities.js'
+import { orderOptions } from './order-options.js'
+import { featuresAt, filePurchase } from './risk-features.js'
+import {
+  emptyProfile,
+  type RiskProfile,
+  type RiskProfileEvent,
+  riskProfileType,
+  riskQuestion,
+} from './risk-profile.js'
+
+/**
+ * Retried for half an hour; then the order is cancelled. The limit is a time and not a number of attempts, since attempts
+ * lost in a crash count too.
+ */
+const policy = {
+  retry: { attempts: 1_000, initialMs: 50, factor: 2, maxMs: 2_000, nonRetryable: ['CardDeclined'] },
+  attemptMs: 10_000,
+  overallMs: 30 * 60_000,
+}
+
+/** Refunds are retried for some eight hours before an operator has to act. */
+const compensationPolicy = {
+  retry: { attempts: 1_000, initialMs: 50, factor: 2, maxMs: 30_000, nonRetryable: ['AlreadyHandedOver'] },
+  attemptMs: 10_000,
+}
+
+const activities = {
+  charge: activity(
+    ({ input, signal, services }: ActivityArguments<ChargeRequest>) => services.charge(input, signal),
+    policy,
+  ),
+  notify: activity(
+    ({ input, signal, services }: ActivityArguments<Notice>) => services.notify(input, signal),
+    policy,
+  ),
+  askReviewer: activity(
+    ({ input, signal, services }: ActivityArguments<ReviewRequest>) => services.askReviewer(input, signal),
+    policy,
+  ),
+  bookAll: each(
+    activity(
+      ({ input, signal, services }: ActivityArguments<BookingRequest>) => services.book(input, signal),
+      policy,
+    ),
+  ),
+  refund: activity(
+    ({ input, signal, services }: ActivityArguments<RefundRequest>) => services.refund(input, signal),
+    compensationPolicy,
+  ),
+  cancelBooking: activity(
+    ({ input, signal, services }: ActivityArguments<BookingRequest>) => services.cancelBooking(input, signal),
+    compensationPolicy,
+  ),
+}
+
+function machineWith(model: FraudModel): typeof orderMachine {
+  const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({
+    id: 'fraud',
+    perceive: facts => facts,
+    reason: facts => ({ answer: scoreFraud(model, facts) }),
+    turnsMax: 1,
+  })
+  return orderMachine.provide({
+    actors: { ...activities, fraudAgent },
+    guards: {
+      isCompensated: ({ context }) => context.compensations.length === 0 && context.unresolved.length === 0,
+    },
+  })
+}
+
+export const orderV1 = defineMachine({
+  ...orderOptions,
+  machine: machineWith(model1),
+  version: '1',
+  exportEvents: true,
+})
+
+export const orderV2 = defineMachine({
+  ...orderOptions,
+  machine: machineWith(model2),
+  version: '2',
+  previous: [orderV1],
+})
+
+/** It does not count the purchases that have overtaken one. */
+export const riskProfileV1 = defineStore({
+  store: createStore({
+    context: emptyProfile,
+    on: {
+      PURCHASE: (profile: RiskProfile, { at, amount }: Omit<RiskProfileEvent, 'type'>): RiskProfile => {
+        const firstAt = Math.min(profile.firstAt ?? at, at)
+        const earlier = profile.purchases.filter(([time]) => time <= at)
+        return {
+          purchases: filePurchase(profile.purchases, [at, amount]),
+          firstAt,
+          features: featuresAt(earlier, at, firstAt),
+        }
+      },
+    },
+  }),
+  type: riskProfileType,
+  create: () => undefined,
+  version: '1',
+  selectors: { [riskQuestion]: snapshot => snapshot.context.features },
+})
