@@ -25,6 +25,7 @@ import { subscription } from '../../examples/workflows/subscription.js'
 import { reminder } from '../../examples/workflows/timer.js'
 import type { AnyDefinition } from '../../machines/index.js'
 import { slowTest } from '../support/effort.js'
+import { listeningLogger } from '../support/engine-fixture.js'
 import { sourceRoot } from '../support/source-root.js'
 import { TIMEOUT_MS } from '../support/timeouts.js'
 
@@ -34,8 +35,14 @@ const DAY = 24 * HOUR
 const quiet = async () => {}
 
 async function opened(actors: readonly AnyDefinition[], activities?: TestRuntimeOptions['activities']) {
-  const runtime = await createTestRuntime({ actors, activities })
+  const logger = listeningLogger()
+  const runtime = await createTestRuntime({ actors, activities, logger })
   return Object.assign(runtime, {
+    /** No example may lose a message. */
+    async [Symbol.asyncDispose]() {
+      await runtime.stop()
+      assert.doesNotMatch(logger.logged.join('\n'), /dead letters|had no effect|^the run has/m)
+    },
     /** Advances time in steps, with a crash before each. Running activities have finished by then. */
     async pass(ms: number, steps = 4) {
       await runtime.advance(0)

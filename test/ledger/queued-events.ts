@@ -8,7 +8,14 @@ import type { Scene } from './scene.js'
 import { drainStream } from './stream.js'
 
 export const QUEUE_FATES = ['opened', 'retried', 'canceled', 'erased'] as const
-const NAMES = Array.from({ length: 12 }, (_, index) => `note-${index}`)
+export const NAMES = Array.from({ length: 12 }, (_, index) => `note-${index}`)
+
+export async function queuedFor(scene: Scene, address: string): Promise<number> {
+  const { system } = await scene.http<{
+    system: { queuedEvents?: { longest: { actor: string; count: number }[] } }
+  }>('/system')
+  return system.queuedEvents?.longest.find(({ actor }) => actor === address)?.count ?? 0
+}
 
 export async function overflow(
   scene: Scene,
@@ -23,12 +30,7 @@ export async function overflow(
   const handle = () => host.client.actor(host.definitions.tally, key)
   const publish = (name: string, secret = '') =>
     stream.js.publish(`orders.${key}`, JSON.stringify({ type: 'tally', key, name, secret }))
-  const queued = async () => {
-    const { system } = await scene.http<{
-      system: { queuedEvents?: { longest: { actor: string; count: number }[] } }
-    }>('/system')
-    return system.queuedEvents?.longest.find(({ actor }) => actor === address)?.count ?? 0
-  }
+  const queued = () => queuedFor(scene, address)
   const letters = async () => (await deadLettersOf(scene)).filter(letter => letter.address === address)
   const expect = (promise: number, what: string, found: unknown, expected: unknown): void => {
     if (String(found) !== String(expected))

@@ -14,6 +14,7 @@ import { correctionRows } from './corrections.js'
 import { DROPPING, dropDebts } from './debts.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
+import { messageRows } from './messages.js'
 import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
@@ -649,6 +650,7 @@ const table = {
   movesIn,
   lateEvent,
   queuedEvents,
+  ...messageRows(machine.crash.run),
   catchesUp,
   beginsWork,
   payroll,

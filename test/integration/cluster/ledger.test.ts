@@ -31,3 +31,18 @@ test('and when shards return to members that have deleted their journals', async
   assert.deepEqual(findings, [], lines.join('\n'))
   assert.match(lines.join(), /their journals are deleted/)
 })
+
+test('and for queued messages and calls', async () => {
+  const { lines, findings } = await play({
+    ...drawPlan(1, 'cluster'),
+    ...{ hasNewNames: true, limits: {}, groups: [] },
+    moves: (['sendsNotes', 'queuedCalls'] as const).flatMap(row =>
+      [0, 1].map(choice => ({ row, key: 'a', step: 'a', choice })),
+    ),
+  })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(
+    lines.join(),
+    /sends, and is opened.*sends, and is canceled.*calls, and is opened.*calls, and is canceled/,
+  )
+})

@@ -1,4 +1,4 @@
-/** Three kinds of orders with a deadline, and a runtime that gets their payments from a source and an outbox. */
+/** Five kinds of orders with a deadline, and a runtime that gets their payments from a source and an outbox. */
 
 import { assign, sendTo, setup } from 'xstate'
 import type { PostgresOutbox } from '../../../runtime/addons/outbox/postgres/index.js'
@@ -71,8 +71,39 @@ const tab = defineMachine({
   }),
 })
 
+/** It takes the payments itself, until its child's deadline. */
+const seat = defineMachine({
+  machine: setup({ types: machineTypes, actors: { till } }).createMachine({
+    id: 'seat',
+    context: ({ input }) => ({ deadline: input, paid: [] }),
+    initial: 'held',
+    states: {
+      held: {
+        invoke: { id: 'till', src: 'till', input: ({ context }) => context.deadline, onDone: 'released' },
+        on: { PAID: { actions: assign({ paid: ({ context, event }) => [...context.paid, event.n] }) } },
+      },
+      released: { type: 'final' },
+    },
+    output: ({ context }) => context.paid,
+  }),
+})
+
+/** Its first payment races against the deadline of its grandchild. */
+const trip = defineWorkflow({
+  type: 'trip',
+  types,
+  actors: { seat },
+  *run({ seat, receive, race }, deadline: number) {
+    const won = yield* race({ paid: receive('PAID'), released: seat(deadline) })
+    return won.first === 'paid' ? [won.value.n] : []
+  },
+})
+
+/** Below each type of order, the child that has its deadline. */
+export const TILLS: Readonly<Record<string, string>> = { tab: 'till', seat: 'till', trip: 'seat/till' }
+
 /** They all take the same input and events. */
-export const actors = [order, auction, tab] as (typeof order)[]
+export const actors = [order, auction, tab, seat, trip] as (typeof order)[]
 export const logger = { warn() {}, error() {} }
 
 export interface Setting {

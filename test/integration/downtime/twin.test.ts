@@ -19,7 +19,7 @@ import { inTransaction, type PostgresServer, startPostgres } from '../../support
 import { apiOf, rawStream, sourceIs } from '../../support/source-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 import { ended, until } from '../../support/until.js'
-import { actors, logger, openShop, type Paid, type Setting } from './shop.js'
+import { actors, logger, openShop, type Paid, type Setting, TILLS } from './shop.js'
 
 type Input = 'source' | 'outbox' | 'commands'
 type Absence = 'stopped' | 'killed' | 'paused' | 'moved' | 'restored' | 'restored to a directory'
@@ -41,7 +41,7 @@ interface Payment {
 type Outcomes = Record<string, number[]>
 
 const SPAN_MS = 1_000
-const ORDERS = 18
+const ORDERS = 30
 
 let postgres: PostgresServer
 before(async () => {
@@ -161,12 +161,15 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
     const { orders, payments } = draw(seed, inputs, from)
     await Promise.all(orders.map(order => handleOf(client, order).start(order.deadline)))
     // A child starts after its parent's reply. If a kill came between, its `after` would begin only after the downtime.
-    for (const { kind, key } of orders)
-      if (actors[kind]!.type === 'tab')
+    for (const { kind, key } of orders) {
+      const { type } = actors[kind]!
+      if (type in TILLS)
         await until(
           async () =>
-            (await apiOf(client).why({ address: `tab/${key}/till` })) ?? (Date.now() >= from || undefined),
+            (await apiOf(client).why({ address: `${type}/${key}/${TILLS[type]}` })) ??
+            (Date.now() >= from || undefined),
         )
+    }
     const stored: Payment[] = []
     for (const payment of payments)
       if (payment.at < from) stored.push({ ...payment, at: await store(payment) })

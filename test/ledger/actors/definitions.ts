@@ -33,7 +33,7 @@ import {
 } from './parts.js'
 import { payroll } from './payroll.js'
 import type { RootType } from './programs.js'
-import { tallyOf } from './tally.js'
+import { courierOf, tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
 export type Definitions = Record<
@@ -44,6 +44,7 @@ export type Definitions = Record<
   | 'teller'
   | 'charge'
   | 'tally'
+  | 'courier'
   | 'voucher'
   | 'invoice'
   | 'parcel'
@@ -133,6 +134,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       tally: tallyOf(asWorkflow, after('tally')),
+      courier: courierOf(asWorkflow, after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),

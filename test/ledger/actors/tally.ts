@@ -1,5 +1,5 @@
-/** A workflow that reads no note until it is opened, so that stored notes queue for it. */
-import { activity, type defineWorkflow, NonRetryableError } from 'perdure'
+/** A workflow that reads no note until it is opened, so that notes queue for it, and another that sends it some. */
+import { activity, calls, type defineWorkflow, NonRetryableError, sends } from 'perdure'
 
 /** The keys of the tallies that cannot be opened. */
 export const refusedTallies = new Set<string>()
@@ -15,13 +15,43 @@ export function tallyOf(define: typeof defineWorkflow, versioned: { version: str
     type: 'tally',
     types: { events: {} as { type: 'OPEN' } | { type: 'NOTE'; name: string } },
     actors: { open },
-    *run({ receive, open, continueAsNew, key }, names: readonly string[]) {
+    *run({ receive, reply, open, continueAsNew, key }, names: readonly string[]) {
       if (names.length === 0) {
         yield* receive('OPEN', { timeoutMs: '30d' })
         yield* open(key)
       }
-      const { name } = yield* receive('NOTE')
+      const note = yield* receive('NOTE')
+      const { name } = note
+      reply(note, name)
       return name === LAST_NOTE ? names : yield* continueAsNew([...names, name])
+    },
+  })
+}
+
+interface Round {
+  readonly verb: 'sends' | 'calls'
+  readonly key: string
+  readonly names: readonly string[]
+  readonly bytes: number
+}
+
+/** Returns the last reply, or 'error'. */
+export function courierOf(define: typeof defineWorkflow, versioned: { version: string }) {
+  return define({
+    ...versioned,
+    type: 'courier',
+    actors: { sends: sends('tally'), calls: calls('tally') },
+    *run(tools, { verb, key, names, bytes }: Round) {
+      let reply: unknown
+      try {
+        for (const name of names) {
+          const event = { type: 'NOTE', name, text: 'x'.repeat(bytes) }
+          reply = yield* tools[verb]({ key, event })
+        }
+      } catch {
+        return 'error'
+      }
+      return reply
     },
   })
 }

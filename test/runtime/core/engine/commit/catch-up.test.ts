@@ -361,3 +361,40 @@ test('a suspended actor holds a message with the time of its cause', async t => 
   assert.equal(await bidsOf('a'), 2)
   assertRefolds(rt)
 })
+
+const hold = defineWorkflow({
+  type: 'hold',
+  actors: { auction },
+  *run({ auction }) {
+    yield* auction(HOUR_MS)
+  },
+})
+
+/** It takes the payments itself, until the deadline of its grandchild. */
+const seat = defineWorkflow({
+  type: 'seat',
+  types,
+  actors: { hold },
+  *run({ hold, receive, race }) {
+    let paid = 0
+    function* count() {
+      while (yield* receive('PAID')) paid++
+    }
+    yield* race({ held: hold(), counted: count() })
+    return paid
+  },
+})
+
+for (const count of [1, 40])
+  test(`no late or direct event passes the deadline of a descendant, with ${count} actors`, async t => {
+    const { rt, report, stored } = await fixture(t, [seat])
+    const seats = Array.from({ length: count + 1 }, (_, n) => rt.actor(seat, `s-${n}`))
+    await Promise.all(seats.map(actor => actor.start()))
+    await rt.advance(0)
+    await crashFor(rt, 2 * HOUR_MS)
+    const backlog = [1, HOUR_MS - 1, HOUR_MS].flatMap(ms => seats.map(({ id }) => stored(id, ms)))
+    await Promise.allSettled([...backlog, seats[count]!.send({ type: 'PAID' })])
+    await report('read')
+    for (const actor of seats) assert.equal((await actor.getSnapshot())?.output, 2, actor.id)
+    assertRefolds(rt)
+  })

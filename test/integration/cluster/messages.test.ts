@@ -1,0 +1,54 @@
+/** Asks between shards. The ledger has their messages and queued calls. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fromPromise } from 'xstate'
+import { tagged } from '../../../machines/invoke/source-tag.js'
+import { defineWorkflow } from '../../../runtime/index.js'
+import { serverFor } from '../../support/nats/nats-fixture.js'
+import { runningMember } from '../../support/running-member.js'
+import { ended } from '../../support/until.js'
+import { creditOf, wallet } from '../../support/wallets.js'
+
+/** An `asks` whose default timeout is over before any other shard can answer. */
+function overdueAsk(actorType: string) {
+  const source = { kind: 'ask', actorType, selector: 'cents', timeoutMs: 1, hasDefaultTimeout: true } as const
+  return tagged(
+    fromPromise<number, object>(async () => 0),
+    source,
+    source,
+  )
+}
+
+const broken = defineWorkflow({
+  type: 'broken',
+  create: () => undefined,
+  selectors: { cents: () => 0 },
+  *run({ receive }) {
+    yield* receive('CREDIT')
+    throw new TypeError('a bug')
+  },
+})
+
+const payroll = defineWorkflow({
+  type: 'payroll',
+  actors: { healthy: overdueAsk('wallet'), suspended: overdueAsk('broken') },
+  *run(tools, name: 'healthy' | 'suspended') {
+    const results = yield* tools.allSettled(
+      Array.from({ length: 20 }, (_, n) => tools[name](creditOf(`k-${n}`, 5))),
+    )
+    return [...new Set(results.map(result => Object(result).value ?? Object(result).reason.code))]
+  },
+})
+
+test('an overdue ask gets its answer from another shard, and times out only if its actor is suspended', async t => {
+  const { url } = await serverFor(t)
+  const member = await runningMember(t, [wallet, broken, payroll], { servers: url, name: 'asks', shards: 3 })
+  for (const [name, expected] of [
+    ['healthy', 5],
+    ['suspended', 'Timeout'],
+  ] as const) {
+    await member.actor(payroll, name).start(name)
+    assert.deepEqual(await ended(member.actor(payroll, name).output()), [expected])
+  }
+  await member.stop()
+})

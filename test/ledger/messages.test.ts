@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drawPlan } from './plan.js'
+import { play } from './play.js'
+
+for (const host of ['virtual', 'directory'] as const)
+  test(`the six promises hold for queued messages and calls (${host})`, async () => {
+    const { lines, findings } = await play({
+      ...drawPlan(1, host),
+      ...{ hasNewNames: true, limits: {}, groups: [] },
+      moves: (['sendsNotes', 'queuedCalls'] as const).flatMap(row =>
+        [0, 1].map(choice => ({ row, key: 'a', step: 'a', choice })),
+      ),
+    })
+    assert.deepEqual(findings, [], lines.join('\n'))
+    assert.match(
+      lines.join(),
+      /sends, and is opened.*sends, and is canceled.*calls, and is opened.*calls, and is canceled/,
+    )
+  })

@@ -1,0 +1,69 @@
+/** Other actors send or call a tally more often than it has room for. Each note is read once, can be found, or gives its caller an error. */
+import { until } from '../support/until.js'
+import { RECORD_BYTES_MAX } from './actors/parts.js'
+import { LAST_NOTE } from './actors/tally.js'
+import { deadLettersOf } from './operator.js'
+import { NAMES, queuedFor } from './queued-events.js'
+import type { Row } from './rows.js'
+import type { Scene } from './scene.js'
+
+export function messageRows(crash: Row['run']): Record<'sendsNotes' | 'queuedCalls', Row> {
+  const rowOf = (verb: 'sends' | 'calls'): Row => ({
+    weight: 0.5,
+    needsNewNames: true,
+    async run(scene, draw) {
+      const { activitiesRunningMax, deployCommandsMax } = scene.host.setup.limits
+      // The tally's activity would wait for the slots of late responses.
+      if ((activitiesRunningMax ?? deployCommandsMax) !== undefined) return undefined
+      return deliver(scene, verb, draw.pick([true, false])!, () => crash(scene, draw))
+    },
+  })
+  return { sendsNotes: rowOf('sends'), queuedCalls: rowOf('calls') }
+}
+
+async function deliver(
+  scene: Scene,
+  verb: 'sends' | 'calls',
+  isOpened: boolean,
+  meanwhile: () => Promise<unknown>,
+): Promise<string> {
+  const { host, findings } = scene
+  const key = scene.newId('tally')
+  const address = `tally/${key}`
+  const tally = () => host.client.actor(host.definitions.tally, key)
+  const courier = (names: readonly string[]) =>
+    host.client.actor(host.definitions.courier, `${key}-${names[0]}`)
+  // Six of them fit.
+  const bytes = (host.setup.limits.recordBytesMax ?? RECORD_BYTES_MAX) / 7.5
+  const send = (names: readonly string[]) => host.awaited(courier(names).start({ verb, key, names, bytes }))
+  const untilQueued = (count: number) =>
+    until(async () => (await queuedFor(scene, address)) === count || undefined)
+  const expect = (promise: number, what: string, found: unknown, expected: unknown): void => {
+    if (String(found) !== String(expected))
+      findings.push(`promise ${promise}: ${what} of ${address} are ${found} instead of ${expected}`)
+  }
+
+  await host.awaited(tally().start([]))
+  const rounds = verb === 'sends' ? [NAMES] : NAMES.map(name => [name])
+  for (const names of rounds) await send(names)
+  await meanwhile()
+  await untilQueued(6)
+  await host.awaited<unknown>(isOpened ? tally().send({ type: 'OPEN' }) : tally().cancel('a test'))
+  await untilQueued(0)
+  await send([LAST_NOTE])
+  const replies = await host.awaited(Promise.all(rounds.map(names => courier(names).output())))
+  if (verb === 'calls') expect(4, 'the replies', replies, isOpened ? NAMES : NAMES.map(() => 'error'))
+  if (isOpened) {
+    const read = (await host.awaited(tally().output())) as string[]
+    // Only the notes of one sender have an order.
+    if (verb === 'sends') expect(1, 'the notes', read, NAMES)
+    else expect(1, 'the notes', read.toSorted(), NAMES.toSorted())
+  }
+  const lost = verb === 'sends' && !isOpened ? [...NAMES.slice(6), LAST_NOTE] : []
+  const letters = await until(async () => {
+    const found = (await deadLettersOf(scene)).filter(letter => letter.address === address)
+    return found.length >= lost.length ? found : undefined
+  })
+  expect(1, 'the dead letters', letters.map(({ command }) => Object(command).event.name).sort(), lost.sort())
+  return `${address} has 6 queued ${verb}, and is ${isOpened ? 'opened' : 'canceled'}`
+}

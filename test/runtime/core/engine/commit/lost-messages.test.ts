@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createMachine, sendParent, setup } from 'xstate'
+import { z } from 'zod'
+import {
+  asks,
+  createRuntime,
+  defineMachine,
+  defineStore,
+  defineWorkflow,
+  ref,
+  sends,
+  sleep,
+  undo,
+  workflow,
+} from '../../../../../runtime/index.js'
+import {
+  assertRefolds,
+  deadLetters,
+  listeningLogger,
+  sendUnawaited,
+} from '../../../../support/engine-fixture.js'
+import { temporaryDirectory } from '../../../../support/journal-files.js'
+import { creditOf, wallet, withWallets } from '../../../../support/wallets.js'
+
+/** Sends events to the actors of that type by `sends`, or else by `sendTo`. */
+const senderTo = (type: string, isStep = true) =>
+  defineWorkflow({
+    type: `${isStep ? 'sends' : 'sendTo'}-${type}`,
+    version: '1',
+    reopen: 'ended',
+    actors: { tell: sends(type) },
+    *run({ tell, sendTo, key }, types: string[]) {
+      for (const event of types.map(name => ({ type: name })))
+        if (isStep) yield* tell({ key, event })
+        else sendTo(ref(type, key), event)
+    },
+  })
+
+const create = () => undefined
+const brief = { type: 'to', create, *run() {} }
+const store = { type: 'to', create, store: { context: {}, on: {} } }
+const machine = createMachine({
+  initial: 'free',
+  states: { free: { on: { NEWS: undefined } }, held: { on: { RELEASE: 'free', 'pay.*': 'free' } } },
+})
+const TYPES = ['NEWS', 'RELEASE', 'pay.card', 'payment']
+
+for (const [name, receiver, lost] of [
+  ['an ended workflow', defineWorkflow(brief), TYPES],
+  ["an ended workflow with 'ignore'", defineWorkflow({ ...brief, unhandled: 'ignore' }), TYPES],
+  ["an ended workflow with 'record'", defineWorkflow({ ...brief, unhandled: 'record' }), []],
+  ['an ended workflow of the deprecated name', workflow(brief), []],
+  ['a store without handlers', defineStore(store), TYPES],
+  ["a store with 'ignore'", defineStore({ ...store, unhandled: 'ignore' }), []],
+  ["a store with 'record'", defineStore({ ...store, unhandled: 'record' }), []],
+  ['a compiled machine', defineMachine({ type: 'to', create, machine }), ['payment']],
+  [
+    'an interpreted machine',
+    defineMachine({ type: 'to', create, machine, executor: 'reference' }),
+    ['payment'],
+  ],
+] as const)
+  test(`${name} gives warnings for sendTo and dead letters for sends: ${lost.join(', ') || 'none'}`, async t => {
+    const [plain, recorded] = [senderTo('to', false), senderTo('to')]
+    const { rt, logged } = withWallets(t, [receiver, plain, recorded])
+    for (const key of ['a', 'b']) await rt.actor(plain, key).start([...TYPES, ...TYPES])
+    await rt.advance('1m')
+    assert.deepEqual(
+      logged.map(line => /^'(.*)' for an actor of type 'to' had no effect/.exec(line)?.[1]),
+      lost,
+    )
+    assert.deepEqual(deadLetters(rt), [])
+    await rt.actor(recorded, 'a').start(TYPES)
+    await rt.advance('1m')
+    assert.deepEqual(
+      deadLetters(rt).map(({ command }) => Object(command).event.type),
+      lost,
+    )
+    assertRefolds(rt)
+  })
+
+test('asks, clients and children make no noise, and a stored event warns', async t => {
+  const child = createMachine({ entry: ['HELLO', 'OVER', 'BYE'].map(type => sendParent({ type })) })
+  const parent = defineMachine({
+    type: 'parent',
+    selectors: { one: () => 1 },
+    machine: setup({ actors: { child } }).createMachine({
+      initial: 'a',
+      states: { a: { invoke: { src: 'child' }, on: { OVER: 'b' } }, b: { type: 'final' } },
+    }),
+  })
+  const reader = defineWorkflow({
+    type: 'reader',
+    actors: { ended: asks('parent', 'one'), unknown: asks('wallet', 'cents') },
+    *run({ ended, unknown, all }) {
+      return yield* all([ended, unknown].map(ask => ask({ key: 'k', event: { type: 'PEEK' } })))
+    },
+  })
+  const { rt, logged, outputOf } = withWallets(t, [parent, reader])
+  await rt.actor(parent, 'k').start(undefined)
+  await rt.advance(0)
+  await rt.actor(reader, 'k').start()
+  await rt.actor(wallet, 'k').send({ type: 'TIP' } as never)
+  await rt.advance('1m')
+  assert.deepEqual([await outputOf(reader, 'k'), logged], [[1, 0], []])
+  for (const key of ['a', 'b']) sendUnawaited(rt.engine, `wallet/${key}`, { type: 'TIP' })
+  await rt.advance('1m')
+  assert.deepEqual([logged.length, deadLetters(rt)], [1, []])
+})
+
+test('the letter of an unknown type is applied after the deploy of its code, and a sendTo is counted', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const senders = [senderTo('to', false), senderTo('to')]
+  const options = { path, logger: listeningLogger(), metrics: true }
+  const old = defineStore({ ...store, version: '1', store: { context: { tips: 0 }, on: {} } })
+  let id = ''
+  {
+    await using runtime = await createRuntime({ ...options, actors: [old, ...senders] })
+    for (const sender of senders) await runtime.actor(sender, 'k').start(['TIP'])
+    for await (const letter of runtime.deadLetters.list()) id = letter.id
+    await assert.rejects(runtime.deadLetters.retry(id), /to\/k has no code for 'TIP'/)
+    assert.match(await runtime.metrics(), /^perdure_ignored_messages_total\{type="to"\} 1$/m)
+  }
+  const fixed = defineStore({
+    ...store,
+    version: '1',
+    store: { context: { tips: 0 }, on: { TIP: ({ tips }) => ({ tips: tips + 1 }) } },
+  })
+  await using runtime = await createRuntime({ ...options, actors: [fixed, ...senders] })
+  await runtime.deadLetters.retry(id)
+  assert.equal((await runtime.actor(fixed, 'k').getSnapshot())?.context.tips, 1)
+})
+
+test('retention spares the actors with undelivered messages, however many, and only as long as they have them', async t => {
+  const escrow = defineWorkflow({
+    type: 'escrow',
+    retainMs: '10m',
+    *run({ key }) {
+      if (key === 'compensated') yield* undo(() => sleep(1))
+      yield* sleep('1s')
+      if (key === 'failed' || key === 'compensated') throw new Error('no')
+    },
+  })
+  const pay = senderTo('escrow')
+  const { rt } = withWallets(t, [escrow, pay], { retentionShareMax: 2 })
+  const keys = ['a', 'b', 'c', 'd', 'compensated', 'failed']
+  for (const key of [...keys, 'unpaid']) await rt.actor(escrow, key).start()
+  await rt.advance('8m')
+  for (const key of keys) await rt.actor(pay, key).start(['CREDIT'])
+  await rt.advance('1h')
+  assert.deepEqual([await rt.count(escrow), deadLetters(rt).length], [6, 5])
+  for (const { id } of deadLetters(rt)) await rt.deadLetters.drop(id)
+  await rt.actor(escrow, 'failed').terminate('given up')
+  await rt.advance('1h')
+  assert.equal(await rt.count(escrow), 0)
+})
+
+test('the mailbox of a failed run becomes dead letters when its key is reopened, and they are parsed only once', async t => {
+  const inCents = z.number().transform(euros => euros * 100)
+  const lane = defineWorkflow({
+    type: 'lane',
+    reopen: 'ended',
+    input: inCents,
+    events: { JOB: z.object({ price: inCents }) },
+    actors: { credit: sends(wallet) },
+    *run({ receive, credit }, fee) {
+      const { price } = yield* receive('JOB')
+      yield* sleep('1s')
+      if (price === 0) throw new Error('refused')
+      yield* credit(creditOf('ann', price - fee))
+    },
+  })
+  const { rt, centsOf } = withWallets(t, [lane])
+  const actor = rt.actor(lane, 'l')
+  for (const price of [0, 2, 3]) await actor.send({ type: 'JOB', price }, { start: 1 })
+  await Promise.all([assert.rejects(actor.call({ type: 'JOB', price: 9 })), rt.advance('1m')])
+  await rt.crash()
+  assert.deepEqual(deadLetters(rt), [])
+  await actor.send({ type: 'JOB', price: 5 }, { start: 1 })
+  await rt.advance('1m')
+  for (const { id } of deadLetters(rt)) {
+    await rt.deadLetters.retry(id)
+    await rt.advance('1m')
+  }
+  assert.deepEqual([await centsOf('ann'), deadLetters(rt)], [700, []])
+  assertRefolds(rt)
+})
