@@ -62,7 +62,7 @@ export function decodeCommand(row: OutboxRow): Command {
 }
 
 function isOfClient(command: Command): boolean {
-  if (command.sender !== undefined) return false
+  if (command.sender !== undefined || 'sentHash' in command) return false
   if (command.kind === 'message') return typeof command.event.type === 'string'
   return command.kind === 'start' || endRequestIn(command)?.type === 'cancel'
 }
