@@ -20,7 +20,8 @@ export function listPages(folder: string = MANUAL_PATH): string[] {
 
 export function readPage(page: string, folder: string = MANUAL_PATH): string {
   const bytes = readFileSync(join(folder, page))
-  return new TextDecoder(encodingOf(bytes)).decode(bytes)
+  // Without `stream`, some versions of Node.js read Windows-1252 as Latin-1.
+  return new TextDecoder(encodingOf(bytes)).decode(bytes, { stream: true })
 }
 
 function encodingOf(bytes: Buffer): string {

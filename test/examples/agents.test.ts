@@ -1,9 +1,13 @@
 /** The example of `examples/agents`. */
 import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
+import { indexManual } from '../../examples/agents/manual-index.js'
 import { callsTools, modelAt, says, startModelServer } from '../../examples/agents/model-server.js'
 import { refunds } from '../../examples/agents/refunds.js'
+import { temporaryDirectory } from '../support/journal-files.js'
 
 test('refunds: a large refund waits for approval', async () => {
   const find = callsTools(['findOrder', { id: 'o-1' }])
@@ -26,4 +30,23 @@ test('refunds: a large refund waits for approval', async () => {
   await runtime.advance(0)
   assert.equal((await actor.output()).text, 'Refunded')
   assert.deepEqual(refunded, [20, 80])
+})
+
+test('retrieval finds all text of a folder, under its heading', t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  mkdirSync(join(path, 'old.md'))
+  assert.throws(() => indexManual(path), /has no Markdown or text files/)
+  const files = {
+    'leave.md': 'Everyone has thirty days.\n# Requests\n```sh\n# a comment\nsubmit\n```\n',
+    'old.md/NOTES.TXT': Buffer.from('Grüße', 'latin1'),
+    'windows.md': '\uFEFF# Printers\r\nAsk HR.\r\n',
+    'wide.md': Buffer.from('\uFEFF# Parking\r\nbicycles', 'utf16le'),
+  }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(path, name), text)
+  const search = indexManual(path)
+  assert.deepEqual(
+    ['thirty', 'submit', 'Grüße', 'hr', 'bicycle'].map(word => search(word)[0]?.source),
+    ['leave.md', 'leave.md: Requests', 'old.md/NOTES.TXT', 'windows.md: Printers', 'wide.md: Parking'],
+  )
 })

@@ -239,6 +239,37 @@ suite('the example workflows', () => {
     for (const actor of workers) assert.equal((await actor.getSnapshot())?.status, 'done')
   })
 
+  test('a lock is held for any time, and passes over canceled workers', async () => {
+    await using runtime = await opened([lock, worker])
+    const door = runtime.actor(lock, 'door')
+    const holder = async () => (await door.getSnapshot())?.context.holder
+    for (const key of ['a', 'b', 'c']) await runtime.actor(worker, key).start('door')
+    await runtime.actor(worker, 'a').quarantine('it stalls')
+    await runtime.actor(worker, 'b').cancel('not needed')
+    await runtime.pass(DAY)
+    assert.equal(await holder(), 'a')
+    await runtime.actor(worker, 'a').release()
+    await runtime.pass(HOUR)
+    assert.equal((await runtime.actor(worker, 'c').getSnapshot())?.status, 'done')
+    for await (const { error } of runtime.deadLetters.list()) assert.fail(error.message)
+  })
+
+  test('a subscription from January 31 is billed on the last day of each month', async () => {
+    const since = new Date('2026-01-31')
+    await using runtime = await createTestRuntime({
+      actors: [subscription],
+      activities: { charge: quiet },
+      now: since.toISOString(),
+    })
+    await runtime.actor(subscription, 'ann').start({ cents: 900, months: 0, since })
+    for (const [month, days] of [28, 31, 30, 31].entries()) {
+      await runtime.advance(days * DAY - 1)
+      assert.equal(runtime.calls('charge').length, month + 1)
+      await runtime.advance(1)
+      assert.equal(runtime.calls('charge').length, month + 2)
+    }
+  })
+
   test('an updatable timer', async () => {
     await using runtime = await opened([reminder])
     const actor = runtime.actor(reminder, 'r')

@@ -66,6 +66,22 @@ test('retrieval answers from the best section, and does not search again', async
   assert.deepEqual(calls, { librarian: 3 })
 })
 
+test('retrieval takes a folder and a question, and another question in the same directory', async () => {
+  await using server = await startModelServer(scriptedAnswer)
+  const program = new URL('../../examples/agents/retrieval.js', import.meta.url)
+  const args = ['--data', join(root, 'questions'), '--model-url', server.url, join(MANUAL_PATH, 'guides')]
+  for (const [question, answer] of [
+    ['Who runs jobs?', 'See queues.md: Queues.'],
+    ['zebras', 'I have found nothing.'],
+  ] as const) {
+    const child = new ChildProgram(program, [...args, question], { execArgv })
+    const lines: string[] = []
+    child.output.on('line', line => lines.push(line))
+    await once(child.output, 'close')
+    assert.deepEqual([await child.ended(), lines.at(-1)], [0, answer])
+  }
+})
+
 test('research keeps the reports that its sub-agents made with MCP tools', async () => {
   const { lines, calls } = await killed('research', 'editor 2')
   assert.match(
