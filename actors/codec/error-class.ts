@@ -5,7 +5,6 @@
  * Invariant: a restored instance is stored in the same way again, so it keeps what its class's `encode` leaves out.
  */
 import { isError } from '../util/objects.js'
-import { sharedByCopies } from '../util/other-copies.js'
 import { hasLegacyValues } from './legacy.js'
 
 export const CLASS_INSTANCE = 'classInstance'
@@ -13,7 +12,7 @@ export const CLASS_INSTANCE = 'classInstance'
 /** On a restored instance: its `Origin`. */
 const RESTORED_FROM = Symbol.for('perdure.restoredFrom')
 
-const storedErrors = sharedByCopies('storedErrors', new WeakSet<Error>())
+const storedErrors = new WeakSet<Error>()
 
 interface Origin {
   readonly error: Error
