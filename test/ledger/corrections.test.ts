@@ -8,6 +8,7 @@ test('the six promises hold through each correction, beside a run whose record i
   const rows = [
     'start',
     'send',
+    'answers',
     'latePatch',
     'missingInput',
     'returnedGenerator',

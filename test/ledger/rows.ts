@@ -8,6 +8,7 @@
 import { copyFileSync } from 'node:fs'
 import { ACCOUNT, type Code } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf } from './actors/programs.js'
+import { answerRow } from './answers.js'
 import { catchUp } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
@@ -653,6 +654,7 @@ const table = {
   ...messageRows(machine.crash.run),
   catchesUp,
   beginsWork,
+  answers: answerRow(machine.crash.run),
   payroll,
   debts,
   pause,

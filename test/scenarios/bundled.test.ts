@@ -78,3 +78,21 @@ suite('a bundled service', () => {
     })
   })
 })
+
+test('a program that imports only definitions is bundled without the runtime', async () => {
+  const { outputFiles } = await build({
+    stdin: {
+      contents: "export { activity, defineMachine, defineWorkflow, step } from 'perdure'",
+      resolveDir: project,
+    },
+    bundle: true,
+    minify: true,
+    platform: 'node',
+    format: 'esm',
+    external: ['better-sqlite3'],
+    write: false,
+    tsconfigRaw: {},
+  })
+  const { length } = outputFiles[0]!.contents
+  assert.ok(length < 800_000, `${length} bytes`)
+})

@@ -11,12 +11,19 @@ const AT_ONCE = ['invoke', 'always']
 /** A snapshot of XState has neither timers nor running children. */
 const NOT_IMPORTED = ['raise', 'remind', 'slow']
 export const FIELDS = ['field0', 'field1', 'field2']
+/** For each shape of the field `paid`: its initial value, and what `ADD` makes of it. None throws for a value of another shape. */
+const PAID: Record<string, readonly [initial: unknown, add: (paid: object) => unknown]> = {
+  list: [[], paid => [...Object.values(paid), 'ann']],
+  object: [{}, paid => ({ ...paid, ann: true })],
+  count: [0, paid => Number(paid) + 1],
+  flag: [false, () => true],
+}
 export const REMINDER_MS = 60_000
 export const INPUT = { n: 7 }
 
-/** By its place, the name of a field or the kind of a state's part. `a1-0` is the first part of the state `a1` in the region `a`. */
+/** By its place, the name or shape of a field, or the kind of a state's part. `a1-0` is the first part of the state `a1` in the region `a`. */
 export type Parts = Readonly<Record<string, string>>
-type Context = Record<string, number>
+type Context = Record<string, unknown>
 
 export interface Edit {
   readonly shape: (typeof SHAPES)[number]
@@ -60,6 +67,10 @@ export function drawEdit(seed: number): Edit {
     after[place] = draw(place)
     if (after[place] !== before[place]) left--
   }
+  const shapes = new Random(seed, 'shapes')
+  const drawShape = () => shapes.weighted({ list: 3, object: 3, count: 1, flag: 1 })
+  before.paid = drawShape()
+  after.paid = shapes.chance(0.3) ? drawShape() : before.paid
   const types = ['ADD', ...regions.flatMap(region => [`${region}0`, `${region}1`])]
   const events = (least: number) =>
     Array.from({ length: random.between(least, least + 2) }, () => random.pick(types))
@@ -75,17 +86,22 @@ export function drawEdit(seed: number): Edit {
 }
 
 export function initialOf({ hasInput }: Edit, parts: Parts, input = INPUT): Context {
-  return Object.fromEntries(
+  const numbers = Object.fromEntries(
     FIELDS.flatMap((place, index) =>
       parts[place] ? [[parts[place], hasInput && index === 0 ? input.n : index]] : [],
     ),
   )
+  return { ...numbers, paid: PAID[parts.paid!]![0] }
 }
 
 /** `ADD` changes only fields that both builds have under some name, so that it does the same in both. */
 function added({ before, after }: Edit, parts: Parts, context: Context): Context {
   const names = FIELDS.filter(place => before[place] && after[place]).map(place => parts[place]!)
-  return { ...context, ...Object.fromEntries(names.map(name => [name, context[name]! + 10])) }
+  return {
+    ...context,
+    paid: PAID[parts.paid!]![1](context.paid as object),
+    ...Object.fromEntries(names.map(name => [name, Number(context[name]) + 10])),
+  }
 }
 
 export function storeOf(edit: Edit, parts: Parts) {

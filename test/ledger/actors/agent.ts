@@ -50,3 +50,15 @@ export function payingAgent(outside: Outside, hasNewNames: boolean): AnyDefiniti
     maxRetries: 0,
   })
 }
+
+/** Answers with its prompt, and emits that. */
+export function echoAgent(): AnyDefinition {
+  const doGenerate: Generate = async ({ prompt }) =>
+    generated({ type: 'text', text: Object(prompt[0]?.content[0]).text })
+  return defineAgent({
+    type: 'echo',
+    version: '1',
+    model: new MockLanguageModelV4({ doGenerate }),
+    emitAnswers: true,
+  })
+}

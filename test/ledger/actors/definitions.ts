@@ -11,7 +11,7 @@ import {
   workflow,
 } from 'perdure'
 import type { Outside } from '../outside.js'
-import { payingAgent } from './agent.js'
+import { echoAgent, payingAgent } from './agent.js'
 import { errandWorkflow } from './errand.js'
 import { invoiceParts } from './invoice.js'
 import {
@@ -41,6 +41,7 @@ export type Definitions = Record<
   | 'job'
   | 'letter'
   | 'errand'
+  | 'echo'
   | 'teller'
   | 'charge'
   | 'tally'
@@ -99,6 +100,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         events: { NOTE: schemaAdding(old ? { currency: 'EUR' } : {}) },
         run: (steps: unknown, input: Input) => serve(steps as Steps, input, code, old !== undefined),
       }),
+      echo: old?.echo ?? echoAgent(),
       errand: old?.errand ?? errandWorkflow(outside),
       teller: asWorkflow({
         ...shared,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, workflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow, type Step, step, workflow } from '../../../runtime/index.js'
 import { runtimeFor } from '../../support/retry-fixture.js'
 import { SteppedWorkflow } from '../../support/stepped-workflow.js'
 
@@ -117,4 +117,22 @@ test("a wrapped bug is a bug, unlike an activity's wrapped error or a cycle of c
   })
   cyclic.finish('work')
   assert.deepEqual([failed.snapshot.status, cyclic.snapshot.status], ['error', 'error'])
+})
+
+test('yield* on a promise, and a step without yield*, say what to write', () => {
+  const charge = (async () => {}) as unknown as () => Step<void>
+  const advice = /not iterable.* write yield\* step\('name', \(\) => work\(\)\)/
+  const fails = (run: () => Step<void>, message: RegExp) =>
+    assert.throws(() => new SteppedWorkflow(defineWorkflow({ ...common, run })), { message, stack: message })
+  fails(function* () {
+    yield* charge()
+  }, advice)
+  fails(function* () {
+    const promise = charge()
+    yield* promise
+  }, advice)
+  fails(function* () {
+    step('charge', nothing)
+    yield* step('ship', nothing)
+  }, /the step 'charge' was created but not awaited.*write yield\* step\('charge', …\)/)
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { plainWriter, toJson } from '../../../../actors/codec/codec.js'
+import { encodedLength, plainWriter, toJson } from '../../../../actors/codec/codec.js'
 import { commandAsEvent } from '../../../../actors/contract/command-as-event.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
@@ -189,4 +189,25 @@ test('the view of histories shows the short form as it shows the long one', t =>
     { numRuns: runs(800) },
   )
   assert.ok(saved > 0)
+})
+
+test('a large result is omitted with its size, wherever its entry has special values', () => {
+  const token = { actor: target, incarnation: 1, id: 'query', epoch: 0, task: 0, attempt: 1 }
+  fc.assert(
+    fc.property(anyEntry(anyValue), fc.oneof(anyValue, fc.date()), (around, value) => {
+      const output = { value, change: -1, text: 'x'.repeat(5_000) }
+      const command: Command = {
+        kind: 'result',
+        commandId: 'c',
+        target,
+        token,
+        outcome: { status: 'done', output },
+      }
+      const bytes = stored({ ...around, command, edition: 2 })
+      const expected = JSON.parse(shown(bytes))
+      expected[5].output = { $omitted: encodedLength(output) }
+      assert.deepEqual(JSON.parse(json.page([bytes]).toString()), [expected])
+    }),
+    { numRuns: runs(800) },
+  )
 })

@@ -278,3 +278,45 @@ test('the items of an `each` get their fields too', async t => {
   const { differences } = site.waiting(parentOf(orderWith(({ address }) => ({ city: address.city }))))
   assert.match(differences[0]!.actor, /^order\/k\/all\//)
 })
+
+const paidAs = (paid: unknown) => orderWith(() => ({ sellers: { paid } }))
+
+test('a list whose field is now an object suspends its actor, until the edit is undone', async t => {
+  const site = await started(t, paidAs([]))
+  const context = await under(site, paidAs([]), { sellers: { paid: ['ann'] } })
+  assert.match(await under(site, paidAs({})), /'sellers.paid' .* holds a list, but now begins as an object/)
+  assert.deepEqual(await under(site, paidAs([])), context)
+})
+
+test('other changes of shape are named, unless the stored value fits', async t => {
+  for (const [was, held, is, named] of [
+    [false, false, { at: 0 }, 1],
+    [{}, { ann: true }, [], 1],
+    [[], ['ann'], new Set(), 1],
+    [false, { at: 5 }, { at: 0 }, 0],
+    [null, null, { at: 0 }, 0],
+    [[], undefined, {}, 0],
+    [{}, { ann: true }, null, 0],
+    [0, 'many', 5, 0],
+  ] as const) {
+    const site = await started(t, paidAs(was))
+    const context = await under(site, paidAs(was), { sellers: { paid: held } })
+    assert.equal(site.waiting(paidAs(is)).missed.length, named)
+    assert.deepEqual(await under(site, paidAs(is)), context)
+    assert.equal(site.logged.filter(line => line.includes("'sellers.paid'")).length, named)
+  }
+})
+
+test('a new field that the stored input leaves undefined is named', async t => {
+  const site = await started(t, empty)
+  const edited = orderWith(({ cents, currency, isVip }) => ({
+    isVip,
+    price: { cents, currency },
+    receipt: undefined,
+  }))
+  assert.equal((await under(site, edited)).price.cents, 900)
+  assert.deepEqual(
+    site.logged.map(line => /new field '(.+)' .* is undefined/.exec(line)?.[1]),
+    ['isVip', 'price.currency'],
+  )
+})

@@ -90,6 +90,7 @@ function maySuspend(edit: Edit, past: Past, reason: string): boolean {
   const [from, to] = isRolledBack ? [after, before] : [before, after]
   const hasData = (place: string) =>
     (hasInput && place === 'field0') || (to[place] && (isRolledBack || past.events.includes('ADD')))
+  if (/holds a list/.test(reason)) return from.paid === 'list' && to.paid === 'object'
   if (/renamed to/.test(reason))
     return changed.some(place => to[place]) && changed.some(place => from[place] && hasData(place))
   if (/cannot be computed/.test(reason)) return start !== 'input' && hasInput && changed.includes('field0')
@@ -147,7 +148,7 @@ async function judge(t: TestContext, edit: Edit, past: Past): Promise<string> {
   )
   if (reason) {
     assert.ok(maySuspend(edit, past, reason), reason)
-    return 'suspended'
+    return /holds a list/.test(reason) ? 'suspended for a shape' : 'suspended'
   }
   for (const { what } of missed)
     assert.ok(
@@ -162,6 +163,11 @@ async function judge(t: TestContext, edit: Edit, past: Past): Promise<string> {
   await play(site, ...ending)
   assert.deepEqual(calls, [...new Set(calls)], 'a call ran twice')
   assert.deepEqual(site.differences(), [])
+  if (missed.some(({ what }) => what.includes("'paid'"))) {
+    assert.notEqual(edit.before.paid, edit.after.paid)
+    assert.ok(!missed.some(({ what }) => /holds a list.*an object/.test(what)))
+    return 'named for a shape'
+  }
   if (missed.some(({ what }) => what.includes('entered again')) && !edit.isRolledBack) return 'named'
 
   const twin = new Twin(edit, last)
@@ -192,6 +198,11 @@ test('an edit fits, suspends the actor, or is named', async t => {
     })
   }
   t.diagnostic(JSON.stringify(counts))
-  for (const verdict of ['fits', 'begun', 'suspended', ...(isFull ? ['named'] : [])])
+  for (const verdict of [
+    'fits',
+    'begun',
+    'suspended',
+    ...(isFull ? ['named', 'named for a shape', 'suspended for a shape'] : []),
+  ])
     assert.ok(counts[verdict], verdict)
 })
