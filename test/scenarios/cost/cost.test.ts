@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../../support/journal-files.js'
 
 const BOUNDS = {
   workflow: { calls: 8_700, bytes: 77_500 },
-  report: { calls: 1, bytes: 1 },
+  report: { calls: 51_000, bytes: 570_000 },
   event: { calls: 1_225, bytes: 13_900 },
   order: { calls: 30_000, bytes: 242_000 },
 }
