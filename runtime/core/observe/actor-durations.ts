@@ -31,9 +31,14 @@ export class ActorDurations {
 
   /** @param journal with all earlier commits but not this one, which may remove an actor or start another at its address */
   measure(journal: Pick<Journal, 'startedAt'>): ActorDuration[] {
-    return this.#ended.map(ended => ({
-      type: typeOf(ended.address),
-      ms: ended.at - (this.#starts.get(ended.incarnation) ?? journal.startedAt(ended)),
-    }))
+    return this.#ended.flatMap(ended => {
+      try {
+        const startedAt = this.#starts.get(ended.incarnation) ?? journal.startedAt(ended)
+        return { type: typeOf(ended.address), ms: ended.at - startedAt }
+      } catch {
+        // A metric must not end the shard. Whoever needs the damaged data reports it.
+        return []
+      }
+    })
   }
 }
