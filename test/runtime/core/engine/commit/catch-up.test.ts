@@ -1,6 +1,10 @@
 /** The rules of catching up, in virtual time. The test plays the input; test/integration/downtime has real ones. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import type { Delivery } from '../../../../../actors/ports/inbox.js'
+import { Arrivals } from '../../../../../cluster/inbox/stream-inbox.js'
+import { MemoryInbox } from '../../../../../runtime/core/engine/index.js'
+import { MemberInbox } from '../../../../../runtime/hosts/member/shards/inbox.js'
 import { type AnyDefinition, activity, defineWorkflow, ref, workflow } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { assertRefolds, crashFor, listeningLogger } from '../../../../support/engine-fixture.js'
@@ -91,6 +95,50 @@ test('a direct event takes its turn during a backlog, but fires no deadline befo
   assert.deepEqual([await bidsOf('b'), await bidsOf('c')], [2, 0])
   for await (const { position } of rt.actor(auction, 'c').history()) assert.ok(position < 10)
   assertRefolds(rt)
+})
+
+test("a client's late command waits for the messages of other shards that were in time, also for a child's deadline", async t => {
+  const parent = defineWorkflow({
+    type: 'parent',
+    actors: {
+      child: workflow({
+        type: 'child',
+        *run({ sleep }) {
+          yield* sleep(HOUR_MS)
+        },
+      }),
+    },
+    *run({ child }) {
+      yield* child()
+    },
+  })
+  const { rt } = await fixture(t, [parent])
+  const began = rt.clock.now()
+  await rt.actor(auction, 'over').start(HOUR_MS)
+  await rt.actor(auction, 'open').start(9 * HOUR_MS)
+  await rt.actor(parent, 'p').start()
+  await crashFor(rt, 2 * HOUR_MS)
+  const stream = (inbox: 'sends' | 'commands', target: string, times: number[]) => {
+    const arrivals = new Arrivals(() => {})
+    const command = { kind: 'message', commandId: 'c', target, event: { type: 'PAID' } } as const
+    const delivery: Delivery = { command, bytes: 1, place: { inbox, sequence: 1, hash: '' }, settle() {} }
+    for (const storedAt of times) arrivals.push({ ...delivery, storedAt }, undefined)
+    return Object.assign(arrivals, { size: times.length, onArrival() {} })
+  }
+  const sendsBefore = (target: string, storedAt: number) => {
+    const sends = stream('sends', target, [...Array(100).fill(began), ...Array(100).fill(rt.clock.now())])
+    const operations = new MemoryInbox({ inboxCommandsMax: 1, inboxBytesMax: 1 })
+    const inbox = new MemberInbox(
+      operations,
+      [sends, stream('commands', target, [storedAt])],
+      () => rt.engine.shard.host.catchUp,
+    )
+    return Array.from({ length: 201 }, () => inbox.shift()!.place!.inbox).indexOf('commands')
+  }
+  assert.equal(sendsBefore('auction/open', rt.clock.now()), 32)
+  assert.equal(sendsBefore('auction/over', began + 1), 32)
+  assert.equal(sendsBefore('auction/over', rt.clock.now()), 128)
+  assert.equal(sendsBefore('parent/p', rt.clock.now()), 128)
 })
 
 test('a loop that races against a sleep until a date gets the events that were in time, and no late one', async t => {
