@@ -43,7 +43,9 @@ export function* refusedRefund(): Step<void> {
 
 /** Such as `call transfer` or `event CREDIT 2`. */
 export function inShort(debts: readonly Debt[] = []): string[] {
-  return debts.map(({ kind, call, event, count }) => [kind, call, event, count].filter(Boolean).join(' '))
+  return debts.map(({ kind, call, event, count, mayReturn }) =>
+    [kind, call, event, count, mayReturn && 'may return'].filter(Boolean).join(' '),
+  )
 }
 
 export function keptLines() {

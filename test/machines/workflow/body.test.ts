@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
+import { DROPPED } from '../../../actors/model/debt.js'
 import {
   type ActivityOptions,
   type AnyDefinition,
@@ -191,7 +192,10 @@ suite("onStop: 'wait'", () => {
       await rt.advance(0)
       end.open()
       assert.deepEqual(await finish(), ['a began', 'a aborted', 'a ended', 'release'])
-      assert.deepEqual(lines, [])
+      assert.deepEqual(
+        lines.map(line => Object(line)[1]),
+        [DROPPED],
+      )
     })
 
     test(`does not repeat an attempt that a crash has ended: ${JSON.stringify(options)}`, async t => {

@@ -24,11 +24,13 @@ import {
   mayOwe,
   openUndos,
   type QueuedEvents,
+  type TypedEvent,
   unreceivedBy,
 } from '../step/debts.js'
 import type { Applied } from '../step/step-result.js'
 import { auditDropped } from './audit-records.js'
 import type { Extension } from './extension.js'
+import { mustArrive } from './lost-messages.js'
 import type { OpenCommit } from './open-commit.js'
 
 type Dropping = 'cancel' | 'terminate' | 'reset' | 'upgrade' | 'start' | 'spawn'
@@ -55,9 +57,8 @@ export function droppedDebts(queued: () => QueuedEvents): Extension {
 
 /** Call it once the entry has its audit record, if any. An erasure reports its debts itself, without the key. */
 export function reportDropped(entry: JournalEntry, dropped: readonly Debt[], open: OpenCommit): void {
-  const operation = droppingIn(entry)
-  if (operation === 'terminate' && endRequestIn(entry.command)?.reason === ERASED) return
-  const line = { level: 'warn', fields: { operation, dropped }, message: DROPPED } as const
+  if (isOfErasure(entry)) return
+  const line = { level: 'warn', fields: { operation: droppingIn(entry), dropped }, message: DROPPED } as const
   open.deferred.push({ address: entry.address, line })
   auditDropped(entry, dropped, open)
 }
@@ -106,27 +107,45 @@ function droppedBy(how: Dropping, before: ActorInstance, step: Applied, queued: 
   if (!mayOwe(before.record)) return []
   // The failure of a child is its parent's to handle, except that of a compensation.
   if (how === 'spawn') return failedUndos(before)
-  const { instance: after, entry } = step
+  const { instance: after } = step
   const isOver = !mayOwe(after.record)
   const lost = (debtsOf: (actor: ActorInstance) => Debt[]): Debt[] => {
     const owed = debtsOf(before)
     return isOver || how === 'start' || owed.length === 0 ? owed : without(owed, debtsOf(after))
   }
-  // The code that would have received them is stopped, however long the cleanup takes.
-  const losesAllEvents = how === 'cancel' ? !isCancelled(before) && (isOver || isCancelled(after)) : isOver
-  const events = losesAllEvents
-    ? [...unreceivedBy(before), ...(queued.get(entry.address)?.events ?? [])]
-    : how === 'reset' || how === 'start'
-      ? replacedEvents(before, step)
-      : []
   return [
     ...lost(failedUndos),
     // A cancellation runs the compensations.
     ...(how === 'cancel' ? [] : lost(openUndos)),
-    // A migrated run takes over the mailbox, and may receive from it before it ends.
-    ...eventDebts(entry.address, how === 'upgrade' && isOver ? (entry.unreceived ?? []) : events),
+    ...droppedEvents(how, before, step, queued),
     ...lost(callsInDoubt),
   ]
+}
+
+function droppedEvents(how: Dropping, before: ActorInstance, step: Applied, queued: QueuedEvents): Debt[] {
+  const { instance: after, entry } = step
+  const { address, status, quarantine } = before.record
+  const { reopen } = before.binding.behavior
+  const gone = (events: readonly TypedEvent[]): Debt[] => eventDebts(address, events)
+  const returning = (events: readonly TypedEvent[]): Debt[] =>
+    gone(events).map(debt => ({ ...debt, mayReturn: true }))
+  if (how === 'start') return returning(replacedEvents(before, step))
+  const isOver = !mayOwe(after.record)
+  // A cancellation stops the code that would have received them, however long the cleanup takes.
+  const losesAll = how === 'cancel' ? !isCancelled(before) && (isOver || isCancelled(after)) : isOver
+  if (!losesAll) return how === 'reset' ? gone(replacedEvents(before, step)) : []
+  // A migrated run takes over the mailbox, and may receive from it before it ends.
+  const own = how === 'upgrade' ? (entry.unreceived ?? []) : unreceivedBy(before)
+  const queue = queued.get(address)?.events ?? []
+  if (isOfErasure(entry)) return gone([...own, ...queue])
+  if (status === 'error' && (reopen === 'ended' || reopen === 'failed')) return returning([...own, ...queue])
+  const letters = new Set(eventsIn(quarantine?.held.filter(mustArrive)))
+  return [...gone(own.filter(event => !letters.has(event))), ...returning([...letters, ...queue])]
+}
+
+function isOfErasure({ command }: JournalEntry): boolean {
+  const request = endRequestIn(command)
+  return request?.type === 'terminate' && request.reason === ERASED
 }
 
 function isCancelled({ binding, state }: ActorInstance): boolean {

@@ -74,8 +74,11 @@ function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api
     } as const
     return withLockedJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
+  // The switch is a file of its own, and must work while nothing can be committed.
   const audit = (operation: 'pause' | 'resume', caller: Caller | undefined, journal: Journal) =>
-    commitOffline({ audit: [pauseRecord(operation, caller, clock.now())] }, { journal, clock, limits })
+    commitOffline({ audit: [pauseRecord(operation, caller, clock.now())] }, { journal, clock, limits }).catch(
+      ({ message }: Error) => printError(`warning: the audit log lacks this '${operation}': ${message}`),
+    )
   return {
     quarantine: async ({ address, reason, caller }) =>
       commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }, caller),

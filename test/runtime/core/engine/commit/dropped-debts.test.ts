@@ -172,7 +172,10 @@ for (const hasFailed of [false, true])
     for (const key of 'abcde') await runtime.actor(payer, key).start()
     await runtime.advance(hasFailed ? '2h' : '1m')
     assert.deepEqual(await debts('ledger/l'), ['event CREDIT 5'])
-    assert.deepEqual(inShort((await runtime.actor(ledger, 'l').terminate('r')).dropped), ['event CREDIT 5'])
+    assert.deepEqual(inShort((await runtime.actor(ledger, 'l').terminate('r')).dropped), [
+      'event CREDIT 3',
+      'event CREDIT 2 may return',
+    ])
     await runtime.advance('1m')
     const letters = []
     for await (const { address } of runtime.deadLetters.list()) letters.push(address)
@@ -184,7 +187,10 @@ test('a failed compensation is named once, by whatever dismisses it', async t =>
   const failed = await payoutOf('failed')
   await failed.send({ type: 'CREDIT' })
   assert.deepEqual(await debts('payout/p'), ['failedUndo', 'event CREDIT 1'])
-  assert.deepEqual(inShort((await failed.terminate('written off')).dropped), ['failedUndo', 'event CREDIT 1'])
+  assert.deepEqual(inShort((await failed.terminate('written off')).dropped), [
+    'failedUndo',
+    'event CREDIT 1 may return',
+  ])
   assert.deepEqual(await debts('payout/p'), [])
   assert.equal((await failed.start('free')).dropped, undefined)
 

@@ -10,8 +10,15 @@ import {
   undo,
 } from '../../../../../runtime/index.js'
 import { DEBTORS, debtsContract } from '../../../../contracts/debts.contract.js'
-import { inShort, keptLines, refusedRefund, withdrawal } from '../../../../support/debtors.js'
+import {
+  inShort,
+  keptLines,
+  owingWithdrawal,
+  refusedRefund,
+  withdrawal,
+} from '../../../../support/debtors.js'
 import { temporaryDirectory } from '../../../../support/journal-files.js'
+import { filesWith } from '../../../../support/stored-text.js'
 import { testLimits } from '../../../../support/timeouts.js'
 import { until } from '../../../../support/until.js'
 
@@ -26,6 +33,14 @@ test('the debts of an embedded runtime', async t => {
   await using runtime = await createRuntime({ ...options, ...DEBTORS })
   await using client = await connect({ actors: [withdrawal], path: options.path })
   await debtsContract(t, runtime, client, options.logger)
+
+  await t.test('an erasure removes the keys that the audit log has named before', async () => {
+    const actor = await owingWithdrawal(runtime, 'secret-key')
+    await actor.terminate('stuck')
+    assert.notDeepEqual(filesWith(options.path, 'secret-key'), [])
+    await actor.erase()
+    assert.deepEqual(filesWith(options.path, 'secret-key'), [])
+  })
 })
 
 test('a migration drops a compensation unless the new run adds it again, and keeps the mailbox', async t => {
