@@ -111,29 +111,8 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         actors: { pay: calls.pay },
         run: (steps: unknown, _: Input) => payForCallers(steps as Steps),
       }),
-      charge: asWorkflow({
-        ...after('charge'),
-        type: 'charge',
-        actors: {
-          debit: activity(async () => 'not by a worker', {
-            queue: 'cards',
-            attemptMs: '1d',
-            overallMs: '9d',
-          }),
-        },
-        *run({ debit }, input: unknown) {
-          return yield* debit(input)
-        },
-      }),
-      letter: asWorkflow({
-        ...after('letter'),
-        ...(kept && { retainMs: 1 }),
-        type: 'letter',
-        types: { events: {} as { type: 'END' } },
-        *run({ receive }, _: Blob) {
-          yield* receive('END')
-        },
-      }),
+      charge: chargeOf(asWorkflow, after('charge')),
+      letter: letterOf(asWorkflow, { ...after('letter'), ...(kept && { retainMs: 1 }) }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
       tally: tallyOf(asWorkflow, after('tally')),
       courier: courierOf(asWorkflow, after('courier')),
@@ -155,4 +134,27 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
 
   const first = ofVersion('1')
   return code.version === 1 ? first : ofVersion('2', first)
+}
+
+function chargeOf(define: typeof defineWorkflow, versioned: { version: string }) {
+  const debit = activity(async () => 'not by a worker', { queue: 'cards', attemptMs: '1d', overallMs: '9d' })
+  return define({
+    ...versioned,
+    type: 'charge',
+    actors: { debit },
+    *run({ debit }, input: unknown) {
+      return yield* debit(input)
+    },
+  })
+}
+
+function letterOf(define: typeof defineWorkflow, options: { version: string; retainMs?: number }) {
+  return define({
+    ...options,
+    type: 'letter',
+    types: { events: {} as { type: 'END' } },
+    *run({ receive }, _: Blob) {
+      yield* receive('END')
+    },
+  })
 }
