@@ -35,6 +35,7 @@ import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
 import { retentionBench } from './retention.js'
 import { searchBench } from './search.js'
+import { serviceBench } from './service.js'
 import { sourceBench } from './source.js'
 import { workflowBench } from './workflow.js'
 
@@ -42,6 +43,7 @@ const benches: readonly Bench[] = [
   orderBench,
   loadsBench,
   decisionBench,
+  serviceBench,
   idleBench,
   historyBench,
   idsBench,

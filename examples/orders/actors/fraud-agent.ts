@@ -40,14 +40,13 @@ const score = activity(
   }: ActivityArguments<FraudCase>): Promise<Thought<FraudVerdict, never>> => ({
     answer: await neverFinal(async () => services.score?.(input, signal) ?? scoreFraud(model2, input)),
   }),
-  { retry: { maxMs: '1m' } },
 )
 
 export const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({
   id: 'fraud',
   perceive: facts => facts,
   shortcut: {
-    covers: ({ purchase }) => purchase.scorer === undefined || isUnderpaid(purchase),
+    covers: ({ purchase }) => purchase.intake?.scorer === undefined || isUnderpaid(purchase),
     reason: facts => ({ answer: isUnderpaid(facts.purchase) ? underpaid : scoreFraud(model2, facts) }),
   },
   reason: score,

@@ -1,5 +1,5 @@
 /**
- * The bundled fraud models, of which new orders use the second: logistic regressions with weights set by hand, so that each can be
+ * The bundled fraud models, of which new orders use the second: logistic regressions with weights that were chosen and not trained, so that each can be
  * explained. `probability = 1 / (1 + e^-z)`, `z = bias + Σ weight × signal`.
  *
  * A bias of -6 gives a first, ordinary order 0.3 %. Only many orders in a short time lead to a rejection. No other signal

@@ -44,7 +44,7 @@ describe('a payment split over several instruments', () => {
   })
 
   it('skips instruments with amount 0, so that a free order is not charged', async () => {
-    const life = await new OrderLife().send(purchased({ payments: { voucher: 0 } }), approved)
+    const life = await new OrderLife().send(purchased({ amount: 0, payments: { voucher: 0 } }), approved)
     assert.equal(life.stage, 'awaitingCarrier')
     assert.ok(life.calls.every(call => !call.startsWith('charge')))
   })

@@ -1,0 +1,83 @@
+/** A copy of the order service outside the checkout, on the bundled package, with tokens, real providers and a language model. */
+import assert from 'node:assert/strict'
+import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { launchBrowser, Tab } from '../../support/console/tab.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { root } from '../../support/manual.js'
+import { OrderService } from '../../support/order-service.js'
+import { until } from '../../support/until.js'
+import { Providers } from './providers.js'
+
+/** The copy finds only the packages that its package.json names. Returns Node's arguments. */
+function copyTo(path: string): string[] {
+  for (const name of ['actors', 'service', 'package.json'])
+    cpSync(join(root, 'examples/orders', name), join(path, name), { recursive: true })
+  const { dependencies, scripts } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'))
+  for (const name of ['perdure', ...Object.keys(dependencies)]) {
+    const link = join(path, 'node_modules', name)
+    mkdirSync(dirname(link), { recursive: true })
+    symlinkSync(name === 'perdure' ? root : join(root, 'node_modules', name), link)
+  }
+  return scripts.start.split(' ').slice(1)
+}
+
+test('a copy of the order service', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using providers = new Providers()
+  await using service = new OrderService({
+    ...(await providers.listen()),
+    SHOP_TOKEN: 'shop-secret',
+    STAFF_TOKEN: 'staff-secret',
+  })
+  await service.start(copyTo(path), path)
+  const charged = (id: string) => until(() => providers.ledger.get(`charge:${id}:charge:1`))
+  const doubtful = async (customer: string, decision: string) => {
+    providers.modelSays = JSON.stringify({ decision, reason: 'scripted' })
+    for (const n of [1, 2, 3])
+      assert.equal(await service.post({ orderId: `${customer}-${n}`, customer, amount: 900 }), 202)
+    return `${customer}-3`
+  }
+
+  await t.test('takes orders only from the shop, and answers only from the staff', async () => {
+    const answer = { type: 'APPROVE', by: 'me' }
+    assert.equal(await service.post({ orderId: 'x', customer: 'x', amount: 1 }, 'wrong'), 401)
+    assert.equal(await service.post(answer, 'shop-secret', '/actors/order/x/send'), 401)
+    const routes = ['/orders/x', '/reviews', '/problems', '/metrics', '/healthz', '/readyz']
+    const statuses = await Promise.all(routes.map(async route => (await fetch(service.url + route)).status))
+    assert.deepEqual(statuses, [401, 401, 401, 200, 200, 200])
+  })
+
+  await t.test('follows an agent that is sure, which sees nothing of the customer', async () => {
+    await charged(await doubtful('Zelda', 'approve'))
+    const refused = await doubtful('Quentin', 'refuse')
+    await until(async () => (await service.get(`/orders/${refused}`)).state === 'rejected' || undefined)
+    assert.equal(providers.answered.askReviewer, undefined)
+    assert.doesNotMatch(providers.answered['chat/completions']!.join(), /Zelda|Quentin/)
+  })
+
+  await using browser = await launchBrowser()
+  await t.test('otherwise asks a person, who answers in the console', async t => {
+    const id = await doubtful('ann', 'unsure')
+    await until(() => providers.answered.askReviewer)
+    const tab = await Tab.open(t, await browser.newContext(), `${service.url}/reviews`)
+    await tab.fill('Token', 'staff-secret')
+    await tab.page.keyboard.press('Enter')
+    await tab.shows(id)
+    assert.equal(await tab.page.getByText('ann-2').count(), 0)
+    await tab.click(new RegExp(id))
+    await tab.click('APPROVE')
+    await tab.fill(/^by/i, 'kim')
+    await tab.click('Send')
+    assert.equal((await charged(id)).amount, 900)
+    assert.deepEqual(await service.get('/reviews'), { count: 0, reviews: [] })
+  })
+
+  await t.test('has no problem from that work', async () => {
+    assert.deepEqual((await service.get('/problems')).problems, [])
+    assert.equal(await service.stop('SIGTERM'), 0)
+    assert.match(service.output, /^The order service.*\/reviews\n$/s)
+  })
+})
