@@ -22,7 +22,7 @@ const SHOWN_AS: Readonly<Record<string, string>> = {
   ErrorClass: 'ErrorClass',
   ErrorValue: 'TracedErrorValue',
   EventObject: 'ActorEvent',
-  AnyDefinition: 'Asked Called Started',
+  AnyDefinition: 'Asked Called Receiver Started',
   'AnyDefinition[]': 'Previous',
   AnyStateMachine: 'Machine',
   StandardSchemaV1: 'InputSchema',
