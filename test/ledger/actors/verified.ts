@@ -6,4 +6,4 @@ const { code, settings } = JSON.parse(process.env.LEDGER_CODE!)
 const all = definitions(new Outside(), code, settings)
 
 export const { order, job, teller, wallet, shipment, account } = all
-export const { errand, charge, tally, voucher, invoice, parcel, payroll } = all
+export const { errand, charge, tally, voucher, invoice, parcel, payroll, courier, letter, echo } = all
