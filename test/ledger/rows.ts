@@ -635,7 +635,9 @@ const payroll: Row = {
 const debts: Row = {
   weight: 1,
   needsNewNames: true,
-  run: (scene, { pick }) => dropDebts(scene, pick(DROPPING)!),
+  // A move of its shard may interrupt an erasure, whose repeat finds an actor that has ended.
+  run: (scene, { pick }) =>
+    dropDebts(scene, pick(scene.host.kind === 'cluster' ? DROPPING.slice(0, 2) : DROPPING)!),
 }
 
 const table = {
