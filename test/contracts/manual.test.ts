@@ -18,7 +18,7 @@ import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '../sup
 import { ApiReference, type Example } from '../support/reference/api.js'
 
 const SCOPE = `
-import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, starts } from 'perdure'
+import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, sends, starts } from 'perdure'
 import type { ActivityArguments, AnyDefinition, Runtime } from 'perdure'
 import { assign, emit, sendTo, setup } from 'xstate'
 
