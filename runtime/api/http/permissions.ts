@@ -67,11 +67,16 @@ async function actorsOf(name: VerbName, input: Fields, api: Api): Promise<readon
   if (name === 'whyEach') return checkedAddresses(input.addresses)
   if (typeof address === 'string') return [address]
   if (typeof token === 'string') return [readAttemptToken(token).actor]
-  if (Array.isArray(reports))
-    return [...new Set(reports.map(report => readAttemptToken(Object(report).token).actor))]
+  if (Array.isArray(reports)) return [...new Set(reports.map(report => actorOfReport(report)))]
   if (!verbOf(name).http.path.startsWith('/dead-letters/:id')) return []
   const letter = await api.deadLetter({ id: id as string })
   return letter === undefined ? [] : [letter.address]
+}
+
+/** The verb refuses all reports too if one has an invalid token. @throws InvalidKeyError */
+function actorOfReport(report: unknown): Address {
+  const { token } = Object(report)
+  return readAttemptToken(typeof token === 'string' ? token : '').actor
 }
 
 /** Each type is named too, for a hook that lists the types it refuses. */
