@@ -14,6 +14,7 @@ import { clusterBench } from './cluster/cluster.js'
 import { coldBench } from './cluster/cold.js'
 import { roundTripsBench } from './cluster/round-trips.js'
 import { sizingBench } from './cluster/sizing.js'
+import { commandsBench } from './commands.js'
 import { conversationBench } from './conversation.js'
 import { decisionBench } from './decision.js'
 import { executorBench } from './executor.js'
@@ -55,6 +56,7 @@ const benches: readonly Bench[] = [
   conversationBench,
   journalBench,
   searchBench,
+  commandsBench,
   migrateBench,
   queuesBench,
   workersBench,

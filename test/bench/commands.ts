@@ -1,0 +1,27 @@
+/** The commands bench: the CPU time of each command of the command line, with the runtime's share, on ordinary data and on ten times as much. */
+import { measureCommands } from '../support/sized/commands.js'
+import type { Bench } from './bench.js'
+import { round } from './statistics.js'
+
+export const commandsBench: Bench = {
+  name: 'commands',
+  question: 'does the CPU time of a command grow faster than its data?',
+  async *run({ directory, progress }) {
+    const ordinary: Record<string, number> = {}
+    const tenfold: Record<string, number> = {}
+    for (const [scale, times] of [
+      [1, ordinary],
+      [10, tenfold],
+    ] as const) {
+      for await (const { label, code, stderr, cpuMs, runtimeCpuMs } of measureCommands(directory, scale)) {
+        times[label] = cpuMs + runtimeCpuMs
+        progress(
+          `×${scale} ${label}: ${cpuMs} + ${runtimeCpuMs} ms${code === 0 ? '' : `, exit ${code} ${stderr.slice(0, 200)}`}`,
+        )
+      }
+      yield { bench: 'commands', figure: `CPU ms at ×${scale}`, ...times }
+    }
+    const ratios = Object.entries(tenfold).map(([label, ms]) => [label, round(ms / ordinary[label]!)])
+    yield { bench: 'commands', figure: 'ratio', ...Object.fromEntries(ratios) }
+  },
+}
