@@ -1,4 +1,4 @@
-/** A redacted field reaches a worker with its real value, also after a crash, and no viewer. */
+/** A redacted field reaches a worker with its real value, also after a crash, and no viewer. No sender of events can end its actor. */
 import { until } from '../support/until.js'
 import type { Scene } from './scene.js'
 
@@ -15,6 +15,8 @@ export async function chargeCard(scene: Scene, meanwhile: () => Promise<unknown>
   const http = <Body>(route: string, body?: object) => host.awaited(scene.http<Body>(route, body))
   const route = `/actors/charge/${key}`
   const shown = [await http(`${route}/start`, { input: { card } })]
+  const forged = await http(`${route}/send`, { type: '$terminate', reason: 'an event' }).catch(error => error)
+  if (Object(forged).code !== 'InvalidEvent') findings.push(`${key} has not refused '$terminate' as an event`)
   await meanwhile()
   const task = await host.awaited(work(scene))
   const output = await host.awaited(host.client.actor(host.definitions.charge, key).output())

@@ -283,3 +283,10 @@ function bodyOf(command: Command): unknown {
     return { type: '$terminate', reason: command.order.reason }
   throw new Error(`a ${command.kind} command does not come from outside`)
 }
+
+test('an event is never written so that it would be read as another command', () => {
+  for (const type of ['$start', '$call', '$cancel', '$terminate']) {
+    const command: Command = { kind: 'message', commandId: 'c', target: 'order/o-1', event: { type } }
+    assert.throws(() => commandMessage(command, names), /is reserved/)
+  }
+})

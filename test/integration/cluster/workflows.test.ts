@@ -54,6 +54,7 @@ test('a client of the wire protocol calls and cancels a workflow', async t => {
   }
   assert.match(JSON.stringify(await ask(call, { 'Perdure-Until': 'done' })), /no Perdure-Until/)
   assert.match(JSON.stringify(await ask({ ...call, start: 40 })), /expected \{ input \}/)
-  assert.equal((await ask({ type: '$cancel', reason: 'a test' })).ok, true)
+  const { ok, durability, handled, created, snapshot } = await ask({ type: '$cancel', reason: 'a test' })
+  assert.deepEqual([ok, durability, handled, created, snapshot], [true, 'replicated', true, false, undefined])
   assert.match(JSON.stringify(await ask(call)), /has ended without replying/)
 })

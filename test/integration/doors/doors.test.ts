@@ -8,7 +8,7 @@ import { startNatsServer } from '../../../runtime/tools/testing/nats-server/star
 import { until } from '../../support/until.js'
 import { type Case, casesOf, type Fields } from './cases.js'
 import { type Answer, type Door, openDoors } from './doors.js'
-import { prepare, stateOf } from './subjects.js'
+import { ADD, prepare, stateOf } from './subjects.js'
 
 /** The differences that are left, by their reasons. A pattern matches `verb case, by door: answer instead of answer`. */
 const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
@@ -54,6 +54,26 @@ for (const verb of verbNames.filter(name => verbOf(name).http.open === undefined
     )
     assert.ok(differences.length === 0, differences.join('\n'))
   })
+
+test('the poll for the reply to a call does not reach a later actor with the same key', async () => {
+  for (const [index, { host, request, name }] of doors.filter(({ kind }) => kind !== 'handle').entries()) {
+    const address = await prepare(host, `reused${index}`, 'active')
+    const call = { address, event: ADD, id: 'pay' }
+    await request('send', { ...call, isCall: true })
+    assert.equal(Object((await request('call', { ...call, isRepeat: true })).value).reply, 1, name)
+    await request('erase', { address })
+    await prepare(host, `reused${index}`, 'active')
+    assert.equal((await request('call', { ...call, isRepeat: true })).code, 'NotFound', name)
+    assert.deepEqual((await stateOf(host, address))?.context, { sum: 0 }, name)
+  }
+})
+
+test("a large file in an agent's message is stored as a blob", async () => {
+  const file = { type: 'file', mediaType: 'image/png', url: `data:image/png;base64,${'A'.repeat(1_500_000)}` }
+  const event = { type: 'MESSAGE', message: { id: 'm', role: 'user', parts: [file] } }
+  for (const [index, { request, name }] of doors.filter(({ kind }) => kind !== 'handle').entries())
+    assert.equal(summary(await request('ask', { address: `chat/c${index}`, event, start: {} })), 'ok', name)
+})
 
 interface Result {
   readonly door: Door

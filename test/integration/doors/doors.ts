@@ -8,6 +8,7 @@ import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { callByName } from '../../../runtime/core/views/forwarding-api.js'
 import { type Client, connect, createRuntime, type RuntimeOptions } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { chat } from '../../support/sized/actors.js'
 import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
 import type { Fields } from './cases.js'
 import { type Host, order, parcel } from './subjects.js'
@@ -43,7 +44,7 @@ const authorize: RuntimeOptions['authorize'] = (request, { role }) => {
 export async function openDoors(servers?: string): Promise<{ doors: Door[]; close(): Promise<void> }> {
   const { path, remove } = temporaryDirectory()
   const limits = { ...memberLimits, remoteReplyMsMax: TIMEOUT_MS, leaveMsMax: 100 }
-  const options = { actors: [order], authorize, limits, logger: { warn() {}, error() {} } }
+  const options = { actors: [order, chat], authorize, limits, logger: { warn() {}, error() {} } }
   const runtime = await createRuntime({
     ...options,
     path,

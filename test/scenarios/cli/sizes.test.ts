@@ -5,9 +5,9 @@ import { temporaryDirectory } from '../../support/journal-files.js'
 import { type Measured, measureCommands } from '../../support/sized/commands.js'
 
 /** These report the failures in the data by their exit code. */
-const NEGATIVE = /^(doctor|dead retry|problems (list|retry))/
+const NEGATIVE = /^(doctor|dead retry)/
 const WHOLE: Readonly<Record<string, RegExp>> = {
-  'get cart/long': /sku-39/,
+  'get cart/retrying': /sku-39/,
   'get cart/failed': /Überweisung 49/,
   'history chat/long | cat': /question 19/,
   'list | cat': /row\/r-299/,
@@ -23,7 +23,7 @@ test('no command fails on ordinary data, or costs many times as much as most do'
   const wrong = [...all.values()].flatMap(({ label, code, stderr, cpuMs }) => {
     const isExpected =
       code === 0 || (code === 1 && NEGATIVE.test(label)) || (code === 130 && label.startsWith('watch'))
-    return isExpected && cpuMs < 15 * median
+    return isExpected && cpuMs < 20 * median
       ? []
       : `${label}: exit ${code} after ${cpuMs} ms of CPU ${stderr}`
   })

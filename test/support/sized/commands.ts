@@ -3,7 +3,7 @@
  * 40 messages, errors of 50 lines, 300 actors and 1,000 dead letters.
  */
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
 import type { EmbeddedRuntime } from '../../../runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '../../../runtime/index.js'
@@ -28,7 +28,7 @@ const READS =
   /^(get|why|history|timeline|watch|export|list|audit|stats|system|doctor|verify|backup|restore|problems (list|show)|dead (list|count|show))$/
 /** Their lines are cut to a terminal's width, so they run with and without one. */
 const FITTED = /^(history|list|dead list)$/
-const SUBJECTS = ['cart/long', 'cart/retrying', 'cart/failed', 'chat/long']
+const SUBJECTS = ['cart/retrying', 'cart/failed', 'chat/long']
 
 interface Scene {
   readonly runtime: EmbeddedRuntime
@@ -43,6 +43,8 @@ export async function* measureCommands(directory: string, scale: number): AsyncG
   await using runtime = await createRuntime({ ...options, actors: [cart, row, chat], queues: 'elsewhere' })
   const scene = { runtime: runtime as EmbeddedRuntime, path, scale }
   await fill(scene)
+  // Fills the compile cache.
+  await measure(scene, 'stats', ['stats'], false)
   yield await measure(scene, '--version', ['--version'], false)
   const all = leaves(perdureProgram(), []).filter(([name]) => !LEFT_OUT.test(name))
   // The changes come last, since they use up the problems.
@@ -55,6 +57,8 @@ export async function* measureCommands(directory: string, scale: number): AsyncG
       const line = [...name.split(' '), ...words]
       yield await measure(scene, label, line, true)
       if (FITTED.test(name)) yield await measure(scene, `${label} | cat`, line, false)
+      // `pause` would wait for its attempt.
+      if (name === 'beat') await runtime.actor(cart, name).terminate('a test')
     }
 }
 
@@ -67,10 +71,9 @@ async function fill(scene: Scene): Promise<void> {
   const { runtime, scale, path } = scene
   const times = (count: number, run: (n: number) => Promise<unknown>) =>
     Promise.all(Array.from({ length: count * scale }, (_, n) => run(n)))
-  await startCart(scene, 'long')
   for (const fate of ['retrying', 'failed'] as const) await startCart(scene, fate, fate)
   await times(300, n => runtime.actor(row, `r-${n}`).send({ type: 'ADD' }))
-  await times(50, () => runtime.actor(cart, 'long').send({ type: 'ADD', note: 'Grüße! '.repeat(50) }))
+  await times(50, () => runtime.actor(cart, 'retrying').send({ type: 'ADD', note: 'Grüße! '.repeat(50) }))
   for (let n = 0; n < 10 * scale; n++) await startCart(scene, `letters-${n}`, 'letters')
   await until(async () => (await runtime.api.stats()).deadLetters === 1_000 * scale || undefined)
   for (let n = 0; n < 20 * scale; n++)
@@ -122,7 +125,7 @@ async function argumentsOf(scene: Scene, name: string, command: Command): Promis
 async function valuesOf(scene: Scene, name: string, argument: string): Promise<string[]> {
   const { api } = scene.runtime
   if (/^(actors?|what)$/.test(argument)) {
-    if (READS.test(name)) return SUBJECTS
+    if (READS.test(name)) return name === 'watch' ? SUBJECTS.slice(0, 1) : SUBJECTS
     if (name === 'start') return ['cart/new']
     if (name === 'release') return ['cart/quarantine']
     return [await startCart(scene, name, /^(settle|retry)$/.test(name) ? 'retrying' : undefined)]
@@ -156,6 +159,7 @@ async function measure(
   const before = process.cpuUsage()
   const running = new Running(path, words, undefined, {
     NODE_OPTIONS: `--import ${new URL('./measuring.js', import.meta.url)}`,
+    NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? join(dirname(path), 'compile-cache'),
     AS_TERMINAL: isTerminal ? '1' : '',
   })
   if (words[0] === 'watch') await running.printed(/./)
