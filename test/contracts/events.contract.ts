@@ -12,8 +12,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { EventSourceParserStream } from 'eventsource-parser/stream'
 import type { DeadLetterView } from '../../actors/contract/views.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
-import { type Client, type ConsumerGroup, connect, createRuntime, type Runtime } from '../../runtime/index.js'
+import { type Client, type ConsumerGroup, connect, type Runtime } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
+import { startRuntime } from '../support/members.js'
 import { DEPRECATED_NAMES } from '../support/names.js'
 import { type News, newsroom, publish } from '../support/newsroom.js'
 import { memberLimits, TIMEOUT_MS } from '../support/timeouts.js'
@@ -43,7 +44,7 @@ class Fixture {
 
   async start(): Promise<void> {
     const { path, servers } = this
-    this.runtime = await createRuntime({
+    this.runtime = await startRuntime({
       ...common,
       path,
       ...(servers && { cluster: { servers, shards: 3 } }),

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { BackupFixture } from '../support/bank.js'
 import { serverFor } from '../support/nats/nats-fixture.js'
-import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
+import { testLimits } from '../support/timeouts.js'
 
 const IMPORTS = `
   import { createRuntime } from '${new URL('../../runtime/index.js', import.meta.url)}'
@@ -44,7 +44,7 @@ test('a runtime is refused where the prototype of errors is frozen', async t => 
 test('a member starts in a process with --input-type', async t => {
   const fixture = await BackupFixture.open(t, [])
   const { url } = await serverFor(t)
-  const options = { cluster: { servers: url, shards: 1 }, limits: { ...testLimits, leaseMs: TIMEOUT_MS } }
+  const options = { cluster: { servers: url, shards: 1 }, limits: testLimits }
   const program = `
     const runtime = await createRuntime({ actors: [person], ...${JSON.stringify(options)} })
     console.log('joined')

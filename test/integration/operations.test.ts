@@ -55,7 +55,7 @@ async function embedded(t: TestContext): Promise<Runtime> {
 }
 
 async function cluster(t: TestContext): Promise<Runtime> {
-  const deploy = await deployments(t, { leaseMs: 20_000, leaveMsMax: 100 })
+  const deploy = await deployments(t, { leaveMsMax: 100 })
   const member = await deploy('a', actors)
   await owningAll(member)
   return member

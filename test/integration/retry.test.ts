@@ -4,7 +4,6 @@ import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
 import {
   type AnyDefinition,
-  createRuntime,
   defineMachine,
   defineWorkflow,
   starts,
@@ -13,6 +12,7 @@ import {
 } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
+import { startRuntime } from '../support/members.js'
 import { getJson, Outside, runtimeFor } from '../support/retry-fixture.js'
 import { memberLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
@@ -20,7 +20,7 @@ import { until } from '../support/until.js'
 async function started(t: TestContext, actors: AnyDefinition[], isCluster: boolean) {
   const { path, remove } = temporaryDirectory()
   const server = isCluster ? await startNatsServer() : undefined
-  const runtime = await createRuntime({
+  const runtime = await startRuntime({
     actors,
     path,
     metrics: true,

@@ -10,7 +10,6 @@ import { defineAgent } from '../../machines/agent/index.js'
 import {
   type ActivityArguments,
   activity,
-  createRuntime,
   createWorker,
   defineClass,
   defineWorkflow,
@@ -19,7 +18,8 @@ import {
 } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { inspectionLimits } from '../support/timeouts.js'
+import { startRuntime } from '../support/members.js'
+import { inspectionLimits, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
@@ -118,7 +118,7 @@ const actors = [cart, payroll, sleeper, parent, photo, report, support]
 for (const members of [0, 3])
   describe(members === 0 ? 'embedded' : 'on three members', () => {
     const { path, remove } = temporaryDirectory()
-    const options = { actors, queues: 'elsewhere', limits: { ...inspectionLimits, leaseMs: 20_000 } } as const
+    const options = { actors, queues: 'elsewhere', limits: testLimits } as const
     const stops: (() => Promise<unknown>)[] = []
     let runtime: Runtime
     let location: { path: string } | { servers: string } = { path }
@@ -127,7 +127,7 @@ for (const members of [0, 3])
       const server = members === 0 ? undefined : await startNatsServer()
       const cluster = server && { servers: server.url, shards: 6 }
       for (const n of range(members || 1)) {
-        const one = await createRuntime({ ...options, path: server ? join(path, `${n}`) : path, cluster })
+        const one = await startRuntime({ ...options, path: server ? join(path, `${n}`) : path, cluster })
         stops.push(() => one.stop())
         runtime = one
       }

@@ -146,7 +146,7 @@ async function embedded(t: TestContext): Promise<Host> {
 }
 
 async function cluster(t: TestContext): Promise<Host> {
-  const deploy = await deployments(t, { leaseMs: 20_000, leaveMsMax: 100 })
+  const deploy = await deployments(t, { leaveMsMax: 100 })
   let members: Runtime[] = []
   return {
     flags: ['--nats', deploy.url],

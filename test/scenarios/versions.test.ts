@@ -11,15 +11,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import {
-  type AnyDefinition,
-  type Client,
-  connect,
-  createRuntime,
-  defineMachine,
-  type Runtime,
-} from '../../runtime/index.js'
+import { type AnyDefinition, type Client, connect, defineMachine, type Runtime } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
+import { startRuntime } from '../support/members.js'
 import { memberLimits } from '../support/timeouts.js'
 import { machineV2, orderV2 as order, orderV1 } from '../support/versioned-orders.js'
 import { perdure } from './cli/terminal.js'
@@ -40,7 +34,7 @@ for (const mode of ['embedded', 'cluster'])
     const deploy = async (definition: AnyDefinition): Promise<Runtime> => {
       await runtime?.stop()
       const cluster = server && { cluster: { servers: server.url, shards: 3 } }
-      runtime = await createRuntime({ actors: [definition], path, limits, ...cluster })
+      runtime = await startRuntime({ actors: [definition], path, limits, ...cluster })
       return runtime
     }
     const first = await deploy(orderV1)

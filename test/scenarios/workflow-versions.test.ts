@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type AnyDefinition, connect, createRuntime, type Runtime } from '../../runtime/index.js'
+import { type AnyDefinition, connect, type Runtime } from '../../runtime/index.js'
 import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { temporaryDirectory } from '../support/journal-files.js'
+import { startRuntime } from '../support/members.js'
 import { memberLimits } from '../support/timeouts.js'
 import { charged, firstVersions, plan, startOnFirstVersions, trial } from '../support/versioned-plans.js'
 import { perdure } from './cli/terminal.js'
@@ -25,7 +26,7 @@ for (const mode of ['embedded', 'cluster'])
     const deploy = async (actors: readonly AnyDefinition[]): Promise<Runtime> => {
       await runtime?.stop()
       const cluster = server && { cluster: { servers: server.url, shards: 2 } }
-      runtime = await createRuntime({ actors, path, limits, ...cluster })
+      runtime = await startRuntime({ actors, path, limits, ...cluster })
       return runtime
     }
     await startOnFirstVersions(await deploy(firstVersions()))

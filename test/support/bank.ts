@@ -112,7 +112,6 @@ export class BackupFixture {
       ...options,
       limits: {
         ...testLimits,
-        leaseMs: 20_000,
         leaveMsMax: 100,
         stopMsMax: 100,
         retentionSweepMs: 50,

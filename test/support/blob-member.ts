@@ -9,6 +9,6 @@ await createRuntime({
   path,
   cluster,
   control: false,
-  limits: { ...testLimits, leaseMs: 3_000 },
+  limits: testLimits,
 })
 process.stdout.write('ready\n')

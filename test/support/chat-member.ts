@@ -18,7 +18,7 @@ await createRuntime({
   actors: [support],
   path: join(directory, cluster.member),
   control: false,
-  limits: { ...testLimits, leaseMs: 6_000 },
+  limits: testLimits,
   cluster,
 })
 process.stdout.write('ready\n')

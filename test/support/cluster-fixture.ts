@@ -4,15 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect as natsConnect } from '@nats-io/transport-node'
 import { connect } from '../../runtime/connect.js'
-import { createRuntime } from '../../runtime/index.js'
 import type { FixtureMaker } from '../contracts/client-fixtures.js'
+import { startRuntime } from './members.js'
 import { managerOf } from './nats/nats-fixture.js'
 import { inspectionLimits } from './timeouts.js'
 
 /** Few, so that the journals open quickly; more than one, so that messages cross shards. */
 const SHARDS = 3
-/** Nothing is killed here, so neither a late acknowledgement nor a late heartbeat is a failure. */
-const LIMITS = { ...inspectionLimits, leaseMs: 20_000, leaveMsMax: 100 }
+const LIMITS = { ...inspectionLimits, leaveMsMax: 100 }
 
 let clusters = 0
 
@@ -37,7 +36,7 @@ export function clusterFixture(servers: () => string): FixtureMaker {
     const path = mkdtempSync(join(tmpdir(), 'perdure-member-'))
     const cluster = { servers: servers(), name: `fixture${++clusters}` }
     const start = () =>
-      createRuntime({
+      startRuntime({
         actors,
         path,
         limits,

@@ -7,10 +7,9 @@ import type { TestContext } from 'node:test'
 import type { Limits } from '../../actors/limits/limits.js'
 import { shardOf } from '../../cluster/index.js'
 import type { ClusterMember } from '../../runtime/hosts/member/cluster-member.js'
-import { type AnyDefinition, createRuntime, type RuntimeOptions } from '../../runtime/index.js'
+import type { AnyDefinition, RuntimeOptions } from '../../runtime/index.js'
+import { joinMember } from './members.js'
 import { serverFor } from './nats/nats-fixture.js'
-import { memberLimits } from './timeouts.js'
-import { until } from './until.js'
 
 const SHARDS = 4
 
@@ -34,16 +33,16 @@ export async function deployments(t: TestContext, limits: Partial<Limits> = {}) 
     } = {},
   ) => {
     if (isEmpty) await rm(join(root, name), { recursive: true, maxRetries: 20 })
-    const member = (await createRuntime({
+    const member = await joinMember({
       actors,
       path: join(root, name),
       cluster: { servers: url, shards: SHARDS, ...(hasId && { member: name }) },
       control: false,
       metrics: true,
-      limits: { ...memberLimits, ...limits, ...own },
+      limits: { ...limits, ...own },
       logger: { warn() {}, error() {} },
       ...options,
-    })) as ClusterMember
+    })
     members.push(member)
     return member
   }
@@ -57,11 +56,4 @@ export function keyOn(member: ClusterMember, type: string, prefix = 'k'): string
     if (member.owned.includes(shardOf(`${type}/${prefix}${index}`, SHARDS))) return `${prefix}${index}`
 }
 
-/** Resolves once each shard is owned by the member that should have it, and the newest format is written. */
-export function owningAll(...members: ClusterMember[]): Promise<unknown> {
-  const hasShards = ({ membership, owned }: ClusterMember) =>
-    membership.format >= 5 &&
-    membership.members().length === members.length &&
-    String([...membership.wanted().own]) === String(owned.toSorted((a, b) => a - b))
-  return until(() => members.every(hasShards) || undefined)
-}
+export { owningAll } from './members.js'

@@ -20,19 +20,19 @@ import {
 import { ChildProgram } from './child-program.js'
 import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
 import { connectionTo, jetstreamOf } from './nats/nats-fixture.js'
-import { memberLimits, testLimits } from './timeouts.js'
+import { memberLimits, shortLease, testLimits } from './timeouts.js'
 
 const PROGRAM = new URL('./faulty-member.js', import.meta.url)
 
 /** A short lease, so that tests do not wait long for a failover. */
-const SHORT = { ...testLimits, leaseMs: 1_200, leaseMarginMs: 150 }
+const SHORT = { ...testLimits, ...shortLease(1_200), leaseMarginMs: 150 }
 
 export interface Fleet {
   readonly name: string
   readonly shards: number
   readonly limits?: Partial<Limits>
   readonly isBundled?: boolean
-  /** Leases are long, and the key of a killed member is removed at once. So only a death causes a failover, and no stall does. */
+  /** The key of a killed member is removed at once, so that no short lease is needed. */
   readonly removesDead?: boolean
 }
 

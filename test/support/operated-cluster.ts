@@ -13,7 +13,6 @@ import {
   type AnyDefinition,
   type Client,
   connect,
-  createRuntime,
   type Runtime,
   type RuntimeOptions,
 } from '../../runtime/index.js'
@@ -23,6 +22,7 @@ import {
   startNatsServer,
 } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { between, type Link } from './faults/link.js'
+import { joinMember } from './members.js'
 import { inspectionLimits, memberLimits } from './timeouts.js'
 import { until } from './until.js'
 
@@ -37,7 +37,6 @@ export class OperatedCluster {
   readonly #directory = mkdtempSync(join(tmpdir(), 'perdure-operated-'))
   readonly #actors: readonly AnyDefinition[]
   readonly #ends: (() => Promise<void>)[] = []
-  #leaseMs = LIMITS.leaseMs
   #access: Promise<ClusterAccess> | undefined
 
   private constructor(actors: readonly AnyDefinition[]) {
@@ -56,13 +55,6 @@ export class OperatedCluster {
       await cluster.server.stop()
       rmSync(cluster.#directory, { recursive: true, force: true, maxRetries: 20 })
     })
-    return cluster
-  }
-
-  /** For tests that wait until a lease has passed. */
-  static async withShortLeases(...args: Parameters<typeof OperatedCluster.open>): Promise<OperatedCluster> {
-    const cluster = await OperatedCluster.open(...args)
-    cluster.#leaseMs = 6_000
     return cluster
   }
 
@@ -89,7 +81,7 @@ export class OperatedCluster {
     limits: Partial<Limits> = {},
     options: Partial<RuntimeOptions> = {},
   ): Promise<Runtime> {
-    const member = await createRuntime({
+    const member = await joinMember({
       ...this.#options(limits),
       ...options,
       path: this.path(directory),
@@ -143,7 +135,7 @@ export class OperatedCluster {
     }
     return {
       actors: this.#actors,
-      limits: { ...LIMITS, leaseMs: this.#leaseMs, ...limits },
+      limits: { ...LIMITS, ...limits },
       logger: { warn: note, error: note },
     }
   }

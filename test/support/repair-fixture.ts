@@ -8,14 +8,13 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
 import { thisProcess } from '../../runtime/compose.js'
-import { mintCommandId } from '../../runtime/core/util/command-id.js'
-import { SystemClock } from '../../runtime/core/util/system-clock.js'
 import type { ClusterMember } from '../../runtime/hosts/member/cluster-member.js'
-import { type ClusterSettings, createMember } from '../../runtime/hosts/member/compose-cluster.js'
+import type { ClusterSettings } from '../../runtime/hosts/member/compose-cluster.js'
 import type { AnyDefinition } from '../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
 import { parcel, strict } from './http-fixture.js'
-import { memberLimits } from './timeouts.js'
+import { joinWithParts } from './members.js'
+import { memberLimits, shortLease } from './timeouts.js'
 
 /** A single shard, so that a fault in it affects every actor. */
 const SHARDS = 1
@@ -31,7 +30,7 @@ export class RepairFixture {
   readonly #directory: string
   readonly #actors: readonly AnyDefinition[]
   readonly #running = new Map<string, ClusterMember>()
-  #leaseMs = LIMITS.leaseMs
+  #lease: Partial<Limits> = {}
   /** Errors of all members. */
   readonly errors: Logged[] = []
   readonly warnings: Logged[] = []
@@ -60,7 +59,7 @@ export class RepairFixture {
   /** For tests that wait until a lease has passed, as members do after a server has lost data. */
   static async withShortLeases(t: TestContext, actors?: readonly AnyDefinition[]): Promise<RepairFixture> {
     const fixture = await RepairFixture.open(t, actors)
-    fixture.#leaseMs = 1_500
+    fixture.#lease = shortLease(1_500)
     return fixture
   }
 
@@ -71,21 +70,17 @@ export class RepairFixture {
     { host, ...disk }: { readonly bytesMax?: number; readonly host?: string } = {},
   ): Promise<ClusterMember> {
     const path = this.path(id)
-    this.limits.set(id, limitsWith({ ...LIMITS, leaseMs: this.#leaseMs, ...limits }))
-    const member = await createMember({
+    this.limits.set(id, limitsWith({ ...LIMITS, ...this.#lease, ...limits }))
+    const member = await joinWithParts({
       actors: this.#actors,
       path,
       cluster: { servers: this.server.url, shards: SHARDS, member: id, ...settings },
-      clock: new SystemClock(),
       limits: this.limits.get(id)!,
       logger: {
         warn: (facts, message) => this.warnings.push({ facts: { ...facts }, message }),
         error: (facts, message) => this.errors.push({ facts: { ...facts }, message }),
       },
-      about: { perdure: '0.0.1', path, pid: process.pid },
       holder: { ...thisProcess(), ...(host !== undefined && { host }) },
-      versionsRequired: false,
-      mintId: mintCommandId,
       ...disk,
     })
     this.#running.set(id, member)

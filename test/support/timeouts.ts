@@ -3,6 +3,8 @@
  * should exceed `TIMEOUT_MS`. No test asserts that something is fast; the benches measure that.
  */
 
+import { limits } from '../../actors/limits/limits.js'
+
 export const TIMEOUT_MS = 240_000
 
 /** Longer than any test waits. To show that something does not wait for a limit, set the limit to this. */
@@ -18,14 +20,19 @@ export const testLimits = {
   clusterConnectMs: REQUEST_TIMEOUT_MS,
 }
 
-/** Like `testLimits`, for the members of tests that are not about leases: a busy machine does not cost them their shards. */
-export const memberLimits = { ...testLimits, leaseMs: 20_000 }
+/** For members, which keep the users' leases (members.ts). */
+export const memberLimits = { ...testLimits }
 
 /** Like `testLimits`, for tests that cut servers off. It keeps the default connect timeout, so that the next server is tried soon. */
 export const faultTestLimits = { askTimeoutMs: TIMEOUT_MS, remoteAwayMsMax: TIMEOUT_MS }
 
 /** Limits for a connection with which a test inspects the server, where a late answer is not a failure. */
 export const inspectionLimits = { ...testLimits, clusterAckMs: REQUEST_TIMEOUT_MS }
+
+/** For tests that wait for a lease to pass. A member that only stalls keeps its shards for as long as a user's does. */
+export function shortLease(leaseMs: number): { leaseMs: number; memberAwayMsMax: number } {
+  return { leaseMs, memberAwayMsMax: limits.memberAwayMsMax }
+}
 
 /** Returns a function that gives the milliseconds since this call, for diagnostics and for pacing a fault. */
 export function stopwatch(): () => number {

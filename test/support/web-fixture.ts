@@ -9,8 +9,9 @@ import { createClient, type Live, type WebClientOptions } from '../../runtime/ad
 import type { BaseClient } from '../../runtime/api/client/base-client.js'
 import { fetchHandler } from '../../runtime/api/http/fetch.js'
 import { type HandlerDeps, httpHandler } from '../../runtime/api/http/handler.js'
-import { connect, createRuntime, defineWorkflow, type RuntimeOptions } from '../../runtime/index.js'
+import { connect, defineWorkflow, type RuntimeOptions } from '../../runtime/index.js'
 import { temporaryDirectory } from './journal-files.js'
+import { startRuntime } from './members.js'
 import { TIMEOUT_MS, testLimits } from './timeouts.js'
 import { until } from './until.js'
 
@@ -65,11 +66,11 @@ export async function webFixture(
   const { path, remove } = temporaryDirectory()
   const settings = {
     actors: [account],
-    limits: cluster ? { ...testLimits, leaseMs: 20_000, leaveMsMax: 100 } : testLimits,
+    limits: cluster ? { ...testLimits, leaveMsMax: 100 } : testLimits,
     logger: pino({ level: 'silent' }),
     ...options,
   }
-  const runtime = await createRuntime({
+  const runtime = await startRuntime({
     ...settings,
     path,
     ...(cluster && { cluster: { ...cluster, shards: 1 } }),

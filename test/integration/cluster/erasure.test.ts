@@ -19,7 +19,6 @@ import { until } from '../../support/until.js'
 
 const SHARDS = { shards: 2 }
 const LIMITS = {
-  leaseMs: 10_000,
   checkpointCheckMs: 50,
   checkpointEntriesMin: 5,
   checkpointEntriesPerActor: 1,
@@ -84,7 +83,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
 test('standbys remove expired actors and old entries as the owner does', async t => {
   const brief = noteTakerWith({ retainMs: 0, keep: { entries: 2 } })
   const fixture = await RepairFixture.open(t, [brief])
-  const start = (id: string) => fixture.start(id, SHARDS, { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20 })
+  const start = (id: string) => fixture.start(id, SHARDS, { retentionSweepMs: 20 })
   const [a, b] = [await start('a'), await start('b')]
   await balanced([a, b])
   await a.actor(brief, 'ann').send({ type: 'LEAVE' })
@@ -104,7 +103,7 @@ test('standbys remove expired actors and old entries as the owner does', async t
 test('the bytes of an expired actor leave the files of its owner and its standby', async t => {
   const brief = noteTakerWith({ retainMs: 0 })
   const fixture = await RepairFixture.open(t, [brief])
-  const limits = { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20, retentionEraseMs: 100 }
+  const limits = { retentionSweepMs: 20, retentionEraseMs: 100 }
   const [a, b] = [await fixture.start('a', SHARDS, limits), await fixture.start('b', SHARDS, limits)]
   await balanced([a, b])
   const places = [fixture.path('a'), fixture.path('b')]
@@ -117,7 +116,7 @@ test('the bytes of an expired actor leave the files of its owner and its standby
 
 test('a consumer group in another shard keeps nothing of an erased actor, nor does a backup', async t => {
   const fixture = await RepairFixture.open(t, [person])
-  const start = (id: string) => fixture.start(id, SHARDS, { leaseMs: LIMITS.leaseMs })
+  const start = (id: string) => fixture.start(id, SHARDS)
   const [a, b] = [await start('a'), await start('b')]
   await balanced([a, b])
   const shard = shardOf(`person/${SECRET_KEY}`, SHARDS.shards)
@@ -153,13 +152,13 @@ test('a consumer group in another shard keeps nothing of an erased actor, nor do
 
 test('erased events that were the last of the event log hold up nothing, and stay deleted after a restart', async t => {
   const fixture = await RepairFixture.open(t, [person])
-  const first = await fixture.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
+  const first = await fixture.start('a', SHARDS)
   for (const key of ['ann', 'bob', 'cy']) await first.actor(person, key).send({ type: 'NOTE', text: key })
   for (const key of ['cy', 'bob']) await first.actor(person, key).erase()
   await fixture.stopAll()
   await fixture.server.kill()
   await fixture.server.restart()
-  const second = await fixture.start('a', SHARDS, { leaseMs: LIMITS.leaseMs })
+  const second = await fixture.start('a', SHARDS)
   await second.actor(person, 'dee').send({ type: 'NOTE', text: 'dee' })
   const group = await second.consumerGroup('all', person, { from: 'start' })
   const keys: string[] = []

@@ -9,16 +9,11 @@ import { z } from 'zod'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { HostLogger } from '../../../runtime/core/util/default-logger.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import {
-  type AnyDefinition,
-  connect,
-  createRuntime,
-  defineActor,
-  defineMachine,
-} from '../../../runtime/index.js'
+import { type AnyDefinition, connect, defineActor, defineMachine } from '../../../runtime/index.js'
+import { joinMember } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { runningMember } from '../../support/running-member.js'
-import { inspectionLimits, memberLimits } from '../../support/timeouts.js'
+import { inspectionLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 2
@@ -43,15 +38,14 @@ for (const how of ['killed', 'stopped'] as const)
     const warn = ({ shard, error }: { shard?: number; error?: ErrorValue }) =>
       shard === undefined || failures.set(shard, error?.message ?? '')
     const logger = { warn, error: warn } as unknown as HostLogger
-    const start = async (actor: AnyDefinition, directory = 'first', leaseMs = memberLimits.leaseMs) =>
-      (await createRuntime({
+    const start = (actor: AnyDefinition, directory = 'first') =>
+      joinMember({
         actors: [actor],
         path: join(path, directory),
         cluster,
         control: false,
-        limits: { ...inspectionLimits, leaseMs },
         logger,
-      })) as ClusterMember
+      })
     const owning = (member: ClusterMember) => until(() => member.owned.length === SHARDS || undefined)
 
     const first = await start(good)
@@ -63,7 +57,7 @@ for (const how of ['killed', 'stopped'] as const)
 
     // With an empty directory and no other member running, it meets the actors only when it claims their shards.
     // After a kill it waits for as long as its own lease before it uses the same id.
-    const second = await start(bad, 'second', how === 'killed' ? 3_000 : undefined)
+    const second = await start(bad, 'second')
     await until(() => failures.size === SHARDS || undefined)
     for (const message of failures.values()) assert.match(message, /has another structure/)
     await second.stop()

@@ -13,7 +13,7 @@ import { serverFor } from '../../support/nats/nats-fixture.js'
 import { stopwatch } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const FREEZE_MS = Number(process.env.PERDURE_FREEZE_MS ?? 6_000)
+const FREEZE_MS = Number(process.env.PERDURE_FREEZE_MS ?? 10_000)
 
 /** The activity runs that a member has started and not finished. */
 function inHandOf(runs: readonly Run[], member: string): Run[] {

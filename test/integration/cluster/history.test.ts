@@ -17,6 +17,7 @@ import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member
 import { defineStore } from '../../../runtime/index.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { strict } from '../../support/http-fixture.js'
+import { UNTIL_DRAINED } from '../../support/members.js'
 import { newsroom, publish } from '../../support/newsroom.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
@@ -30,7 +31,7 @@ const ticker = defineStore({
   store: { context: { n: 0 }, on: { TICK: ({ n }: { n: number }) => ({ n: n + 1 }) } },
 })
 const MAIN = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const LIMITS: Partial<Limits> = { leaseMs: 20_000, leaveMsMax: TIMEOUT_MS, retentionSweepMs: 200 }
+const LIMITS: Partial<Limits> = { ...UNTIL_DRAINED, retentionSweepMs: 200 }
 /** Members in the order in which the shard is assigned to them. */
 const [FIRST, SECOND, THIRD] = (() => {
   const ids = ['m1', 'm2', 'm3']

@@ -15,6 +15,7 @@ import { archive } from '../../support/faulty-actors.js'
 import { FaultyMembers } from '../../support/faulty-members.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 import { openForTest } from '../../support/journal-files.js'
+import { owningAll } from '../../support/members.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
@@ -106,12 +107,8 @@ class Standing {
     const fixture = await RepairFixture.open(t, [archive])
     const start = (id: string) => fixture.start(id, {}, limits)
     const members = { m1: await start('m1'), m2: await start('m2') }
-    // Find out which member the shard was assigned to.
-    const owner = await until(async () => {
-      const [id] = (['m1', 'm2'] as const).filter(id => members[id].owned.length === 1)
-      await members.m1.actor(archive, 'a-1').getSnapshot()
-      return id
-    })
+    await owningAll(members.m1, members.m2)
+    const owner = members.m1.owned.length === 1 ? 'm1' : 'm2'
     const handle = members[owner].actor(archive, 'a-1')
     return new Standing(fixture, owner, owner === 'm1' ? 'm2' : 'm1', handle, limits)
   }

@@ -14,8 +14,9 @@ import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineMachine } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { counterMachine } from '../../support/engine-counter.js'
+import { UNTIL_DRAINED } from '../../support/members.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
-import { REQUEST_TIMEOUT_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { REQUEST_TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 16
@@ -24,8 +25,6 @@ const ASK_EVERY_MS = 20
 const CALM_MS = 2_000
 const NAME = 'comers'
 const BUCKET = `${NAME}_shards`
-/** No lease expires and no hand-over is cut short because the machine is busy. */
-const NO_EXPIRY = { leaseMs: TIMEOUT_MS, leaveMsMax: TIMEOUT_MS }
 
 const counter = defineMachine({ machine: counterMachine, version: '1' })
 
@@ -85,7 +84,7 @@ class Table {
 
 test('scaling from one member to three to two under load: minimal moves, no failed ask', async t => {
   // Created first, so that the members stop before their server.
-  const members = counterMembers(t, { name: NAME, shards: SHARDS }, NO_EXPIRY)
+  const members = counterMembers(t, { name: NAME, shards: SHARDS }, UNTIL_DRAINED)
   const server = await serverFor(t)
   await members.start('a', server.url)
   const nc = await connectionTo(t, server.url)

@@ -12,15 +12,15 @@ import { connect } from '../../../runtime/index.js'
 import { ChildMembers } from '../../support/child-members.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
 import { type PressRun, pressOf, runsIn } from '../../support/press.js'
-import { REQUEST_TIMEOUT_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
 const SHARDS = 8
 const KEYS = Array.from({ length: 16 }, (_, n) => `p-${n}`)
 const NAME = 'presses'
-/** No lease expires, and no hand-over or activity is cut short, because the machine is busy. */
-const NO_EXPIRY = { leaseMs: TIMEOUT_MS, leaveMsMax: TIMEOUT_MS, stopMsMax: TIMEOUT_MS }
+/** A stopping member waits for activities that end only when the test says so. */
+const PATIENT_STOP = { stopMsMax: TIMEOUT_MS }
 
 const ownersAmong = (...ids: string[]) =>
   assign(
@@ -31,7 +31,7 @@ const ownersAmong = (...ids: string[]) =>
 /** The keys whose shards move from `a` to `b` when `b` joins. */
 const MOVED = KEYS.filter(key => ownersAmong('a', 'b')[shardOf(`press/${key}`, SHARDS)] === 'b')
 
-async function pressFixture(t: TestContext, limits: Partial<Limits>) {
+async function pressFixture(t: TestContext, limits: Partial<Limits> = {}) {
   const members = new ChildMembers(t, PROGRAM)
   const { directory } = members
   const { url } = await serverFor(t)
@@ -83,7 +83,7 @@ const runsOf = (runs: readonly PressRun[], key: string, work: string): string[] 
 
 test('activities of a moved shard finish on the old owner, run once, and record their results', async t => {
   assert.ok(MOVED.length > 2 && MOVED.length < KEYS.length, `${MOVED}`)
-  const fixture = await pressFixture(t, NO_EXPIRY)
+  const fixture = await pressFixture(t, PATIENT_STOP)
   fixture.finish()
   for (const key of KEYS) {
     const { once, plain } = await fixture.over(key)
@@ -95,7 +95,7 @@ test('activities of a moved shard finish on the old owner, run once, and record 
 })
 
 test('a member that hands over its shards and leaves finishes its activities first', async t => {
-  const fixture = await pressFixture(t, NO_EXPIRY)
+  const fixture = await pressFixture(t, PATIENT_STOP)
   const leaving = fixture.end('a', 'SIGTERM')
   await fixture.settled('b')
   fixture.finish()
@@ -108,9 +108,7 @@ test('a member that hands over its shards and leaves finishes its activities fir
 })
 
 test('activities cut off by a stop run again as the same attempt, unless they are `once`', async t => {
-  // Attempts count as lost unless they are handed over and given back within these limits.
-  const patience = { handOverMsMax: TIMEOUT_MS, clusterAckMs: REQUEST_TIMEOUT_MS }
-  const fixture = await pressFixture(t, { ...NO_EXPIRY, ...patience, stopMsMax: 100 })
+  const fixture = await pressFixture(t)
   await fixture.end('a', 'SIGTERM')
   const plain = () => runsIn(fixture.directory).filter(({ work }) => work === 'plain')
   await until(() => plain().length === 2 * KEYS.length || undefined)
@@ -124,8 +122,7 @@ test('activities cut off by a stop run again as the same attempt, unless they ar
 })
 
 test('the old owner is killed: `once` activities end as OutcomeUnknown, the others run again', async t => {
-  // If a stall let a lease lapse, activities would run once more.
-  const fixture = await pressFixture(t, { leaseMs: 6_000 })
+  const fixture = await pressFixture(t)
   await fixture.end('a', 'SIGKILL')
   await until(
     () => KEYS.every(key => runsOf(runsIn(fixture.directory), key, 'plain').includes('b')) || undefined,

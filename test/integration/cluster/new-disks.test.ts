@@ -5,6 +5,7 @@ import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf, shardOf } from '../../../cluster/connection/names.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
+import { UNTIL_DRAINED } from '../../support/members.js'
 import { newsroom, publish } from '../../support/newsroom.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
@@ -39,7 +40,7 @@ test('groups get their unread events from the stream, and are told only of those
   const before = await fixture.start(
     'before',
     { shards: SHARDS },
-    { checkpointCheckMs: 200, checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, leaveMsMax: TIMEOUT_MS },
+    { checkpointCheckMs: 200, checkpointEntriesMin: 2, checkpointEntriesPerActor: 1, ...UNTIL_DRAINED },
   )
   for (const name of ['prompt', 'behind', 'too-late']) await groupOf(before, name)
   for (const n of [0, 2, 4]) {

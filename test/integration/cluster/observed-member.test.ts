@@ -26,8 +26,6 @@ import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/hanging-member.js', import.meta.url)
 const SHARDS = 4
-/** If a stall let a lease lapse, shards would be taken once more. */
-const LIMITS = { ...testLimits, leaseMs: 6_000 }
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 
 const exporter = new InMemorySpanExporter()
@@ -52,7 +50,7 @@ after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
 const newDirectory = () => mkdtempSync(join(root, 'member-'))
 
 async function hangingMember(t: TestContext, name: string) {
-  const options = { path: newDirectory(), cluster: clusterOf(name, 'hanging'), limits: LIMITS }
+  const options = { path: newDirectory(), cluster: clusterOf(name, 'hanging'), limits: testLimits }
   const child = new ChildProgram(PROGRAM, [JSON.stringify(options)])
   t.after(() => child.end())
   const lines: string[] = []
@@ -73,7 +71,7 @@ async function observedMember(
     metrics: true,
     tracing: provider.getTracer('test'),
     cluster: clusterOf(name, 'watched'),
-    limits: LIMITS,
+    limits: testLimits,
     ...options,
   })
   t.after(() => runtime.stop())

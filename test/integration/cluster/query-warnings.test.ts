@@ -19,7 +19,7 @@ test('an attribute is unknown only if no shard has it', async t => {
   })
   const warnings: string[] = []
   const logger = { warn: (_: object, message: string) => void warnings.push(message), error() {} }
-  const deploy = await deployments(t, { leaseMs: 20_000, leaveMsMax: 100 })
+  const deploy = await deployments(t, { leaveMsMax: 100 })
   const member = await deploy('a', [gate], { options: { logger } })
   await owningAll(member)
   await until(() => member.membership.format === CURRENT_FORMAT || undefined)

@@ -1,13 +1,13 @@
 /** A member's readiness while shards move to it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { UNTIL_DRAINED } from '../../support/members.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
-import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 test('a member stays ready while another still runs a shard that is now assigned to it', async t => {
   const fixture = await RepairFixture.open(t)
-  const leaving = await fixture.start('m1', { shards: 2 }, { leaveMsMax: TIMEOUT_MS })
+  const leaving = await fixture.start('m1', { shards: 2 }, UNTIL_DRAINED)
   const staying = await fixture.start('m2', { shards: 2 })
   const { membership, handlerDeps } = staying
   await until(() => (leaving.owned.length === 1 && staying.owned.length === 1) || undefined)

@@ -60,7 +60,7 @@ async function memberOn(t: TestContext, cluster: ClusterSettings, errors: unknow
     path,
     control: false,
     queues: 'elsewhere',
-    limits: { ...testLimits, leaseMs: 20_000, checkpointEntriesMin: 1 },
+    limits: { ...testLimits, checkpointEntriesMin: 1 },
     cluster: { shards: 2, ...cluster },
     logger: { warn() {}, error: (_: unknown, message: string) => void errors.push(message) },
   }).catch(error => {

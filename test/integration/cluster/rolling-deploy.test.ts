@@ -11,8 +11,9 @@ import { activity, connect, defineStore, defineWorkflow, starts } from '../../..
 import { attempts, paymentWith } from '../../support/changing-code.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
+import { UNTIL_DRAINED } from '../../support/members.js'
 import { BOTH_NAMES } from '../../support/names.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const pack = activity(async () => 'packed')
@@ -99,7 +100,7 @@ async function ordersBeforePurge(t: TestContext, deploy: Awaited<ReturnType<type
 }
 
 test('three members under load are replaced one by one, with empty disks and code with a new type and a new version', async t => {
-  const deploy = await deployments(t, { leaveMsMax: TIMEOUT_MS })
+  const deploy = await deployments(t, UNTIL_DRAINED)
   const sent = await ordersBeforePurge(t, deploy)
   const members = new Map<string, ClusterMember>()
   for (const name of ['a', 'b', 'c']) members.set(name, await deploy(name, OLD))

@@ -46,7 +46,7 @@ const add = async (client: Client, key = 'p') =>
   (await client.actor(page, key).ask({ type: 'add' })).snapshot.context.n
 
 test('a member that wakes after a takeover does not respond to what was asked meanwhile', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const link = await cluster.link()
   const former = await cluster.member('a', { servers: link.url }, SHORT_LEASE)
   const client = await cluster.client()
@@ -69,7 +69,7 @@ test('a member that wakes after a takeover does not respond to what was asked me
 })
 
 test('the inspector of a member that may have a successor shows no old states', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const link = await cluster.link()
   const inspect = { actors: [{ type: 'page' }], port: 0 }
   const former = (await cluster.member('a', { servers: link.url }, SHORT_LEASE, { inspect })) as ClusterMember
@@ -89,7 +89,7 @@ test('the inspector of a member that may have a successor shows no old states', 
 })
 
 test('an owner that cannot renew its lease responds to reads while it has no successor', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const member = await cluster.member('a', {}, SHORT_LEASE)
   await add(member)
   const { streams } = (await cluster.access()).connection.jsm
@@ -101,7 +101,7 @@ test('an owner that cannot renew its lease responds to reads while it has no suc
 
 test('refused credentials are reported, and their file is read again', async t => {
   const [first, second] = [nkeyUser(), nkeyUser()]
-  const cluster = await OperatedCluster.withShortLeases(t, actors, { config: first.config })
+  const cluster = await OperatedCluster.open(t, actors, { config: first.config })
   const nkeySeed = cluster.path('user.nk')
   writeFileSync(nkeySeed, first.seed)
   const member = await cluster.member('a', { nkeySeed })
@@ -117,7 +117,7 @@ test('refused credentials are reported, and their file is read again', async t =
 
 test('a .creds file is read again, also after it was empty', async t => {
   const [first, second] = [operatorUser(), operatorUser()]
-  const cluster = await OperatedCluster.withShortLeases(t, actors, { config: first.config })
+  const cluster = await OperatedCluster.open(t, actors, { config: first.config })
   const credentialsFile = cluster.path('user.creds')
   writeFileSync(credentialsFile, first.creds)
   const options = { servers: cluster.server.url, credentialsFile }
@@ -131,7 +131,7 @@ test('a .creds file is read again, also after it was empty', async t => {
 })
 
 test('under a lowered max_payload large commits are written and earlier ones read; one too low is reported', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors, { maxPayloadBytes: 8 * 1024 ** 2 })
+  const cluster = await OperatedCluster.open(t, actors, { maxPayloadBytes: 8 * 1024 ** 2 })
   const member = await cluster.member('a')
   await member.actor(book, 'before').start(8)
   await cluster.replaceServer()
@@ -145,7 +145,7 @@ test('under a lowered max_payload large commits are written and earlier ones rea
 
 test('a running member lowers its limits with max_payload, and logs when a record would not fit', async t => {
   const jetstream = 'limits { batch { max_msgs: 120 } }'
-  const cluster = await OperatedCluster.withShortLeases(t, actors, {
+  const cluster = await OperatedCluster.open(t, actors, {
     jetstream,
     maxPayloadBytes: 8 * 1024 ** 2,
   })
@@ -159,7 +159,7 @@ test('a running member lowers its limits with max_payload, and logs when a recor
 })
 
 test('settings that cannot be stored again are logged', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const member = await cluster.member('a', { blobQuotaBytes: 1e6 }, {}, { redact: ['card'], paused: true })
   await add(member)
   const { streams } = (await cluster.access()).connection.jsm
@@ -172,7 +172,7 @@ test('settings that cannot be stored again are logged', async t => {
 })
 
 test("a member with a running one's id is refused; one that was replaced while it was away stops", async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const link = await cluster.link()
   const first = await cluster.member('a', { member: 'web', servers: link.url })
   await add(first)
@@ -189,7 +189,7 @@ test("a member with a running one's id is refused; one that was replaced while i
 })
 
 test('a member waits for one with its id that is leaving, but not for ever', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const leaving = (await cluster.member('a', { member: 'web' }, SHORT_LEASE)) as ClusterMember
   await add(leaving)
   await leaving.drain()
@@ -205,7 +205,7 @@ test('a member waits for one with its id that is leaving, but not for ever', asy
 })
 
 test('a member whose cluster was lost and created anew stops, and its directory brings the actors back', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const link = await cluster.link()
   await add(await cluster.member('a', { servers: link.url }))
   await link.refuse()
@@ -220,7 +220,7 @@ test('a member whose cluster was lost and created anew stops, and its directory 
 })
 
 test('after a restore with more shards a client goes on, and a former member stops', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const link = await cluster.link()
   const former = await cluster.member('a', { servers: link.url })
   const client = await cluster.client()
@@ -251,7 +251,7 @@ test('after a restore with more shards a client goes on, and a former member sto
 })
 
 test('a shard whose commits keep failing says why in the log, a probe, the doctor and an erasure', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const member = await cluster.member('a', {}, { stalledMs: 1_000 })
   await add(member, 'erased')
   const { streams } = (await cluster.access()).connection.jsm
@@ -268,7 +268,7 @@ test('a shard whose commits keep failing says why in the log, a probe, the docto
 })
 
 test('a shard that cannot read its commands says why, until it can', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const member = await cluster.member('a', {}, { stalledMs: 1_000 })
   await add(member)
   const { consumers } = (await cluster.access()).connection.jsm
@@ -285,7 +285,7 @@ test('a shard that cannot read its commands says why, until it can', async t => 
 })
 
 test('a backup that fails says why in the log, and in the doctor until one succeeds', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   const member = await cluster.member('a')
   await add(member)
   writeFileSync(cluster.path('blocked.unfinished'), '')
@@ -297,7 +297,7 @@ test('a backup that fails says why in the log, and in the doctor until one succe
 })
 
 test('a backup outlasts a silence or a lost connection, and gives up after a long outage', async t => {
-  const cluster = await OperatedCluster.withShortLeases(t, actors)
+  const cluster = await OperatedCluster.open(t, actors)
   await add(await cluster.member('a'))
   const link = await cluster.link()
   const access = await cluster.accessTo(link.url, testLimits)

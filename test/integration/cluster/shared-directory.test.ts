@@ -27,7 +27,7 @@ test('a member hands its directory over and goes on as a client; one that shares
   const { url: servers } = await serverFor(t)
   const path = mkdtempSync(join(tmpdir(), 'perdure-shared-member-'))
   t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
-  const limits = { ...testLimits, leaveMsMax: 100, leaseMs: 6_000 }
+  const limits = { ...testLimits, leaveMsMax: 100 }
   const start = (code: string, ifHeld: 'take' | 'share') =>
     createRuntime({ actors: [greeterOf(code)], path, ifHeld, limits, cluster: { servers, shards: 2 } })
   const greeter = greeterOf('none')
@@ -62,7 +62,7 @@ test('a member gives its activities takeoverGraceMs, and the next one waits for 
     signal.throwIfAborted()
     return 'finished'
   })
-  const limits = { ...testLimits, leaveMsMax: 100, leaseMs: 6_000, onceGraceMs: 0, takeoverGraceMs: 600_000 }
+  const limits = { ...testLimits, leaveMsMax: 100, onceGraceMs: 0, takeoverGraceMs: 600_000 }
   const start = () =>
     createRuntime({ actors: [job], path, ifHeld: 'take', limits, cluster: { servers, shards: 1 } })
   const keys = ['once', 'plain']

@@ -1,11 +1,12 @@
 /** A faulty deploy and its repair, in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, createRuntime, defineWorkflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { inspectionLimits } from '../../support/timeouts.js'
+import { startRuntime } from '../../support/members.js'
+import { testLimits } from '../../support/timeouts.js'
 
 const PAID = { type: 'PAID' } as const
 
@@ -29,10 +30,10 @@ test('runs that do not replay are suspended, and a rollback resumes them with th
   t.after(remove)
   const [good, bad] = [orderWith('Hello'), orderWith('Hi')]
   const deploy = (order: typeof good) =>
-    createRuntime({
+    startRuntime({
       actors: [order],
       path,
-      limits: { ...inspectionLimits, leaseMs: 20_000, leaveMsMax: 100 },
+      limits: { ...testLimits, leaveMsMax: 100 },
       logger: listeningLogger(),
       metrics: true,
       control: false,

@@ -7,9 +7,10 @@ import { after, type TestContext, test } from 'node:test'
 import { context, propagation, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
-import { activity, connect, createRuntime, createWorker, defineWorkflow } from '../../../runtime/index.js'
+import { activity, connect, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
+import { startRuntime } from '../../support/members.js'
 import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
 
 const server = await startNatsServer()
@@ -44,7 +45,7 @@ async function runJob(t: TestContext, name: string, isCluster: boolean, isTracin
   const cluster = { servers: server.url, name }
   const common = { limits: { ...memberLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
   await using _runtime = await tracer.startActiveSpan('boot', () =>
-    createRuntime({
+    startRuntime({
       ...common,
       actors: [job],
       path,

@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
-import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
+import { defineWorkflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { workflowContract } from '../../contracts/workflow.contract.js'
 import { clusterFixture } from '../../support/cluster-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { startRuntime } from '../../support/members.js'
 import { requested } from '../../support/public-wire.js'
 import { memberLimits } from '../../support/timeouts.js'
 
@@ -36,7 +37,7 @@ test('a client of the wire protocol calls and cancels a workflow', async t => {
   })
   const { path, remove } = temporaryDirectory()
   const cluster = { servers: server.url, name: 'calls', shards: 1 }
-  const runtime = await createRuntime({
+  const runtime = await startRuntime({
     actors: [adder],
     path,
     cluster,

@@ -22,14 +22,15 @@ import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member
 import { clusterFindings } from '../../../runtime/hosts/member/doctor/cluster-findings.js'
 import { extentOf } from '../../../runtime/hosts/member/shards/journal-extent.js'
 import { strict } from '../../support/http-fixture.js'
+import { UNTIL_DRAINED } from '../../support/members.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
-import { inspectionLimits, NEVER_MS, TIMEOUT_MS } from '../../support/timeouts.js'
+import { inspectionLimits, NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = [0, 1, 2, 3]
 /** The first letter of a member's id is its host. */
 const MEMBERS = ['a1', 'b1', 'a2', 'b2']
-const LIMITS = { movedJournalMs: 50, movedJournalAfterLeaveMs: NEVER_MS, leaveMsMax: TIMEOUT_MS }
+const LIMITS = { movedJournalMs: 50, movedJournalAfterLeaveMs: NEVER_MS, ...UNTIL_DRAINED }
 const clock = new SystemClock()
 const limits = limitsWith(inspectionLimits)
 const keyIn = (shard: number, prefix = 'old') =>

@@ -24,7 +24,7 @@ import { blocksOf, readPage } from '../../support/manual.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { add, itemsOf, lettersOf, list, OWNER } from '../../support/outbox-actors.js'
 import { inTransaction, type PostgresServer, startPostgres } from '../../support/postgres.js'
-import { inspectionLimits } from '../../support/timeouts.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const COMMAND_LINE = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
@@ -73,7 +73,7 @@ async function fixture(t: TestContext, options: PostgresOutboxOptions = {}, pool
   return {
     ...{ pool, table, path, outbox },
     async start(more: Partial<RuntimeOptions> = {}) {
-      const limits = { ...inspectionLimits, leaseMs: 20_000, leaveMsMax: 100, ...more.limits }
+      const limits = { ...testLimits, leaveMsMax: 100, ...more.limits }
       const logger = { warn: log, error: log }
       const runtime = await createRuntime({ actors: [list], path, outbox, logger, ...more, limits })
       t.after(() => runtime.stop())

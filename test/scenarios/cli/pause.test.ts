@@ -22,7 +22,7 @@ function shop(t: TestContext) {
   const made = payments()
   const logged: string[] = []
   const logger = { warn: (_: object, message: string) => void logged.push(message), error() {} }
-  const limits = { ...testLimits, leaseMs: 20_000, leaveMsMax: 100, shardAwayMsMax: TIMEOUT_MS }
+  const limits = { ...testLimits, leaveMsMax: 100, shardAwayMsMax: TIMEOUT_MS }
   const at = (name: string) => join(path, name)
   const start = async (name: string, options: Partial<RuntimeOptions> = {}) => {
     const runtime = await createRuntime({

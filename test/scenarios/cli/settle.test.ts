@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { createRuntime } from '../../../runtime/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { startRuntime } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { pausedPayout, payout } from '../../support/paused-payouts.js'
 import { memberLimits } from '../../support/timeouts.js'
@@ -26,7 +26,7 @@ for (const isCluster of [false, true])
     const cluster = isCluster ? { servers: (await serverFor(t)).url, shards: 3 } : undefined
     const logger = listeningLogger()
     const limits = { ...memberLimits, leaveMsMax: 100 }
-    await using runtime = await createRuntime({
+    await using runtime = await startRuntime({
       actors: [payout],
       path,
       cluster,

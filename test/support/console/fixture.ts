@@ -9,7 +9,7 @@ import { startModelServer } from '../../../examples/agents/model-server.js'
 import { connect, createRuntime, type Runtime } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../journal-files.js'
 import { serverFor } from '../nats/nats-fixture.js'
-import { NEVER_MS, testLimits } from '../timeouts.js'
+import { testLimits } from '../timeouts.js'
 import { until } from '../until.js'
 import { refundScript, type Shop, shopOf } from './shop.js'
 import { Tab } from './tab.js'
@@ -46,7 +46,7 @@ export async function startFixture(t: TestContext, browser: Browser, isCluster =
   const servers = isCluster
     ? (await serverFor({ after: end => void ends.push(end as () => unknown) })).url
     : undefined
-  const limits = { ...testLimits, ...(isCluster && { leaveMsMax: 100, leaseMs: NEVER_MS / 60 }) }
+  const limits = { ...testLimits, ...(isCluster && { leaveMsMax: 100 }) }
   const runtime = await createRuntime({
     logger: pino({ level: 'silent' }),
     actors,

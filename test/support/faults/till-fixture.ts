@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { limits, limitsWith } from '../../../actors/limits/limits.js'
+import { limitsWith } from '../../../actors/limits/limits.js'
 import { connectCluster } from '../../../cluster/connection/connection.js'
 import { assign } from '../../../cluster/members/assignment.js'
 import { commitForm } from '../../../journal/segment/commit-bytes.js'
@@ -63,7 +63,7 @@ export class TillFixture {
 
   /** Resolves once every member owns the shards assigned to it and every till has answered. */
   static async open(t: TestContext, options: TillFixtureOptions): Promise<TillFixture> {
-    const { servers, clientServers, replicas = 1, leaseMs = limits.leaseMs } = options
+    const { servers, clientServers, replicas = 1, leaseMs } = options
     const directory = mkdtempSync(join(tmpdir(), 'perdure-tills-'))
     const members: TillMember[] = []
     t.after(async () => {

@@ -13,7 +13,7 @@ import { tally, tillOf } from './till.js'
 export interface TillProgram {
   /** A directory that all members share, where their side effects are recorded. */
   readonly directory: string
-  readonly leaseMs: number
+  readonly leaseMs: number | undefined
   readonly cluster: {
     readonly servers: readonly string[]
     readonly name: string
@@ -68,7 +68,7 @@ const runtime = (await createRuntime({
   path: join(directory, cluster.member),
   logger: { warn: log('warn'), error: log('error') },
   control: false,
-  limits: { ...faultTestLimits, leaseMs },
+  limits: { ...faultTestLimits, ...(leaseMs !== undefined && { leaseMs }) },
   cluster,
 })) as ClusterMember
 

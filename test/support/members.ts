@@ -1,0 +1,69 @@
+/**
+ * Starts the members of cluster tests. They have the users' `leaseMs`, `memberAwayMsMax`, `leaveMsMax`, `handOverMsMax` and `clusterAckMs`:
+ * if a busy machine breaks a test with these, it would harm a user too. These are the only reasons for a longer one:
+ *
+ * - `leaveMsMax` (`UNTIL_DRAINED`): the test needs a drain to be complete. A user's `drain` reports that it is not, and can be repeated.
+ *   A stop hands the remaining shards over in order nevertheless, and goes on sending histories that no other member has.
+ * - `clusterAckMs` (`inspectionLimits`): the test makes each request once, or counts messages. For a user a late reply means a repetition
+ *   under the same id, or a retryable error.
+ * - `leaseMs`: the test shows that something does not wait for a lease, counts work that heartbeats would add to, or asserts that a lease is
+ *   valid at all times. For a user an overdue lease is only a pause.
+ */
+import { limitsWith } from '../../actors/limits/limits.js'
+import { thisProcess } from '../../runtime/compose.js'
+import { mintCommandId } from '../../runtime/core/util/command-id.js'
+import { SystemClock } from '../../runtime/core/util/system-clock.js'
+import type { ClusterMember } from '../../runtime/hosts/member/cluster-member.js'
+import { createMember, type MemberParts } from '../../runtime/hosts/member/compose-cluster.js'
+import { createRuntime, type Runtime, type RuntimeOptions } from '../../runtime/index.js'
+import { TIMEOUT_MS, testLimits } from './timeouts.js'
+import { until } from './until.js'
+
+export const UNTIL_DRAINED = { leaveMsMax: TIMEOUT_MS }
+
+/** Resolves once it has joined. For tests of how its shards start, or fail to. */
+export async function joinMember(options: RuntimeOptions): Promise<ClusterMember> {
+  return (await createRuntime({ ...options, limits: { ...testLimits, ...options.limits } })) as ClusterMember
+}
+
+/** Like `joinMember`, for tests that replace a part which no option sets. */
+export function joinWithParts(
+  parts: Pick<MemberParts, 'actors' | 'path' | 'cluster'> & Partial<MemberParts>,
+): Promise<ClusterMember> {
+  return createMember({
+    clock: new SystemClock(),
+    limits: limitsWith(testLimits),
+    logger: { warn() {}, error() {} },
+    about: { perdure: '0.0.1', path: parts.path, pid: process.pid },
+    holder: thisProcess(),
+    versionsRequired: false,
+    mintId: mintCommandId,
+    ...parts,
+  })
+}
+
+/** Resolves once the shards of its cluster have settled. Without `cluster` it starts an embedded runtime, for tests that run on both. */
+export async function startRuntime(options: RuntimeOptions): Promise<Runtime> {
+  const member = await joinMember(options)
+  if (options.cluster !== undefined) await until(() => isSettled(member) || undefined)
+  return member
+}
+
+/** Resolves once these are all the members, their shards have settled, and they have agreed on a format. */
+export async function owningAll(...members: ClusterMember[]): Promise<void> {
+  const knowsAll = ({ membership }: ClusterMember) =>
+    membership.format >= 5 && membership.members().length === members.length
+  await until(() => (members.every(knowsAll) && members.every(isSettled)) || undefined)
+}
+
+/** Whether, as far as this member knows, each shard is owned by the member that should have it, and its own shards run. */
+export function isSettled({ membership, owned, shardCount }: ClusterMember): boolean {
+  return Array.from({ length: shardCount }).every((_, shard) => {
+    const owner = membership.owner(shard)?.member
+    return (
+      owner !== undefined &&
+      owner === membership.assignedTo(shard)[0] &&
+      owned.includes(shard) === (owner === membership.id)
+    )
+  })
+}
