@@ -159,6 +159,22 @@ test('a stopping member leaves a new activity to the next owner', async t => {
   assert.deepEqual([begunMeanwhile, await handle.output(), signals.length], [0, 'paid', 1])
 })
 
+test('an attempt that is recorded as started, but still waits at a hand-over, runs on the next owner', async t => {
+  const { owner, standby, order, open, signals } = await ownerAndStandby(t, {
+    ...UNTIL_DRAINED,
+    activitiesRunningMax: 1,
+  })
+  const orders = ['first', 'second'].map(key => standby.member.actor(order, key))
+  await Promise.all(orders.map(one => one.start()))
+  await until(() => owner.member.shard(0)!.shard!.host.runner.waiting === 1 || undefined)
+  await owner.member.drain()
+  open()
+  assert.deepEqual(
+    [...(await Promise.all(orders.map(one => one.output()))), signals.length],
+    ['paid', 'paid', 2],
+  )
+})
+
 test('an attempt whose reply to a poll is lost returns to its queue', async t => {
   const { order, pay, open, signals } = payments({ queue: 'pay' })
   const cluster = await OperatedCluster.open(t, [order])

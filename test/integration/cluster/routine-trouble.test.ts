@@ -16,8 +16,6 @@ interface Trouble {
   readonly isOnlyInSoak?: true
   /** The member whose shards are taken over, so that its own steps are lost. */
   readonly loses?: string
-  /** Whether it may outlast the leases of workers and consumers. */
-  readonly mayBeLong?: true
   /** For steps that must end within the grace period of a stop. */
   readonly stepMs?: number
   cause(cluster: TroubledCluster, t: TestContext): Promise<void>
@@ -34,7 +32,6 @@ async function frozen(processes: readonly Running[], meanwhile: () => Promise<vo
 const TROUBLES: readonly Trouble[] = [
   {
     name: 'NATS is frozen for 4 s',
-    mayBeLong: true,
     cause: ({ nats }) => frozen(nats.servers, () => delay(4_000)),
   },
   {
@@ -84,14 +81,12 @@ const TROUBLES: readonly Trouble[] = [
   {
     name: 'NATS is frozen for 30 s',
     isOnlyInSoak: true,
-    mayBeLong: true,
     cause: ({ nats }) => frozen(nats.servers, () => delay(30_000)),
   },
   ...['PERDURE_JOURNAL', 'KV_perdure_members'].map(
     (stream): Trouble => ({
       name: `the leader of ${stream} is killed`,
       isOnlyInSoak: true,
-      mayBeLong: true,
       async cause({ nats }, t) {
         const { streams } = await managerOf(await connectionTo(t, nats.urls[0]!))
         const name = await until(async () => (await streams.info(stream)).cluster?.leader)
@@ -106,7 +101,6 @@ const TROUBLES: readonly Trouble[] = [
   {
     name: 'NATS restarts one server at a time',
     isOnlyInSoak: true,
-    mayBeLong: true,
     async cause({ nats }) {
       for (const server of nats.servers) {
         // Lame duck mode, as in Kubernetes.
@@ -150,12 +144,13 @@ function isSelected({ name, isOnlyInSoak }: Trouble): boolean {
 }
 
 test('routine trouble repeats no step, and leaves none in doubt', async t => {
+  assert.ok(limits.memberAwayMsMax + 2_000 < OUTLASTED_MS, 'a takeover must not count as a long stall')
   const cluster = await TroubledCluster.start(t)
-  for (const { name, cause, loses, mayBeLong, stepMs = 45_000 } of TROUBLES.filter(isSelected))
+  for (const { name, cause, loses, stepMs = 45_000 } of TROUBLES.filter(isSelected))
     await t.test(name, async t => {
       const { harms, jobs, longestWaitMs } = await cluster.during(() => cause(cluster, t), stepMs)
       t.diagnostic(`${jobs} jobs, ${harms.length} harmed; a start waited up to ${longestWaitMs} ms`)
-      const isLong = mayBeLong && longestWaitMs > OUTLASTED_MS
+      const isLong = longestWaitMs > OUTLASTED_MS
       const isExpected = ({ by, what }: Harm) =>
         (loses !== undefined && (by === loses || by === 'nobody')) ||
         (isLong && (by === 'consumer' || what.includes('OnWorker')))

@@ -19,6 +19,9 @@ import { sleep, within } from '../../../../actors/ports/timers.js'
 import { type ActivityRunner, NO_GRACE } from '../../../core/engine/index.js'
 import type { HostLogger } from '../../../core/util/default-logger.js'
 
+/** For giving attempts back, besides what they have left of their time to end. One that is not given back counts as lost. */
+const RETURN_MS_MIN = 4_000
+
 export interface DetachedAttemptsDeps {
   readonly clock: Clock
   readonly limits: Limits
@@ -96,7 +99,7 @@ export class DetachedAttempts {
    * Nothing runs when this resolves.
    */
   async end(withinMs: number, grace = NO_GRACE): Promise<void> {
-    const { clock, limits } = this.#deps
+    const { clock } = this.#deps
     const allEnded = async (): Promise<void> => {
       await Promise.all([...this.#runners].map(({ ended }) => ended))
       await this.#sent()
@@ -104,10 +107,10 @@ export class DetachedAttempts {
     if (grace.ms > 0 && (this.interrupt(grace) || this.#sending.size > 0))
       await within(clock, grace.ms, allEnded)
     this.interrupt()
+    const endsAt = clock.elapsed() + withinMs
     await within(clock, withinMs, allEnded)
     for (const { runner } of this.#runners) runner.abandon()
-    // Long enough for an election in NATS: an attempt that is not given back counts as lost.
-    await within(clock, Math.max(withinMs, limits.clusterAckMs), async () => {
+    await within(clock, Math.max(0, endsAt - clock.elapsed()) + RETURN_MS_MIN, async () => {
       // First the results, so that no attempt is repeated whose result is on its way.
       await this.#sent()
       for (const { runner, at, submit } of this.#runners) runner.returning(at).forEach(submit)
