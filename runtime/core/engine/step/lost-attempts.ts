@@ -21,7 +21,7 @@ type Formats = Pick<FormatGate, 'mayUse'>
 /** The outcome of a lost attempt that may run at most once. */
 export const OUTCOME_UNKNOWN: ErrorValue = {
   name: 'OutcomeUnknown',
-  message: 'the process that ran this activity ended before its result was recorded; it is run at most once',
+  message: 'this activity was interrupted before its result was recorded; it is run at most once',
   code: 'OutcomeUnknown',
 }
 
