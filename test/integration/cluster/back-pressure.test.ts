@@ -182,11 +182,11 @@ test('while NATS is down calls wait up to their limit; a member stays small and 
   const awayMs = Number(process.env.PERDURE_NATS_AWAY_MS ?? 6_000)
   const members = await FaultyMembers.on(t, { name: 'away', shards: 4 })
   const child = await members.start('m0')
-  const impatient = await members.client({ remoteAwayMsMax: 2_000 })
   const patient = await members.client()
   const { api } = await members.reach()
   for (let n = 0; n < 20; n++) await patient.actor(ticker, `t-${n}`).start(undefined)
   await patient.actor(counter, 'k-0').ask({ type: 'ADD' }, { id: 'before' })
+  const impatient = await members.client({ remoteAwayMsMax: 2_000 })
   const ticksOf = async () => (await until(() => patient.actor(ticker, 't-0').getSnapshot()))!.context.ticks
   await members.server.kill()
   const elapsedMs = stopwatch()
