@@ -178,7 +178,7 @@ function comparable(value: unknown): unknown {
     const isCommandId = name === 'id' && 'duplicate' in this
     return VARYING.test(name) || isCommandId || this[name] instanceof Uint8Array ? undefined : field
   })
-  return JSON.parse(text.replace(/key\d+|[\da-f]{8}-[\da-f-]{27}|task\.\d+/g, 'ID'))
+  return JSON.parse(text.replace(/key\d+|[\da-f]{8}-[\da-f-]{27}|task\.\d+|\d+\.\d{12,}\.\d{12,}/g, 'ID'))
 }
 
 function firstDifference(path: string, found: unknown, expected: unknown): string | undefined {
