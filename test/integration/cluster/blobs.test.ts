@@ -47,7 +47,7 @@ test('a 50 MB file passes three steps and a failover, is stored once, and is era
   const actor = client.actor(report, 'r')
   await actor.start({ text: 'secret-', size }, { until: state => state.context.file !== undefined })
   await children.end('a', 'SIGKILL')
-  await fixture.start('b', { shards: 2 }, { leaseMs: 10_000 })
+  await fixture.start('b', { shards: 2 })
   await actor.send({ type: 'GO' })
   const { hash, copy } = (await actor.output())!
   const expected = await sha256(bytesOf('secret-', size))
@@ -68,8 +68,8 @@ test('a 50 MB file passes three steps and a failover, is stored once, and is era
 
 test('the sweep overwrites objects and chunks that no commit named, and nothing that is held', async t => {
   const fixture = await RepairFixture.open(t, [shelf])
-  const limits = { leaseMs: 10_000, blobUnusedMs: 0, blobSweepMs: 20 }
-  const member = await fixture.start('a', { shards: 2 }, { leaseMs: 10_000 })
+  const limits = { blobUnusedMs: 0, blobSweepMs: 20 }
+  const member = await fixture.start('a', { shards: 2 })
   const store = await storeOf(t, fixture)
   const held = (await member.actor(shelf, 'a').start({ item: new Blob(['held']) })).snapshot.context.item!
   await member.handlerDeps.blobs!().write(await sha256(Buffer.from('secret-blob')), new Blob(['secret-blob']))
@@ -106,7 +106,7 @@ test('a blob is not deleted with its last holder while a command that names it w
     },
   })
   const fixture = await RepairFixture.open(t, [shelf, slow])
-  const member = await fixture.start('a', {}, { leaseMs: 10_000 })
+  const member = await fixture.start('a')
   const store = await storeOf(t, fixture)
   const { item } = (await member.actor(shelf, 'first').start({ item: new Blob(['in transit']) })).snapshot
     .context
@@ -142,7 +142,7 @@ test('a worker reads and returns blobs', async t => {
     },
   })
   const fixture = await RepairFixture.open(t, [doubling])
-  const member = await fixture.start('a', {}, { leaseMs: 10_000 })
+  const member = await fixture.start('a')
   await using _ = await createWorker({ servers: fixture.server.url, queue: 'files', activities: { double } })
   const bytes = bytesOf('worker', 1_000_000)
   await member.actor(doubling, 'd').start(new Blob([bytes]))
