@@ -1,5 +1,6 @@
 /** Actors with debts, on the real clock too, and the means to read what is said about them. */
 import assert from 'node:assert/strict'
+import type { AnyEventObject } from 'xstate'
 import {
   type Client,
   type Debt,
@@ -14,6 +15,7 @@ import { until } from './until.js'
 export const withdrawal = defineWorkflow({
   type: 'withdrawal',
   version: '1',
+  types: { events: {} as AnyEventObject },
   *run({ receive }) {
     const transfer = (): void => {
       throw new Error('the bank responded with 504')

@@ -1,7 +1,7 @@
 /** Asks between shards. The ledger has their messages and queued calls. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fromPromise } from 'xstate'
+import { type AnyEventObject, fromPromise } from 'xstate'
 import { tagged } from '../../../machines/invoke/source-tag.js'
 import { defineWorkflow } from '../../../runtime/index.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
@@ -21,6 +21,7 @@ function overdueAsk(actorType: string) {
 
 const broken = defineWorkflow({
   type: 'broken',
+  types: { events: {} as AnyEventObject },
   create: () => undefined,
   selectors: { cents: () => 0 },
   *run({ receive }) {

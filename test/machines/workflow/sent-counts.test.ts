@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { AnyEventObject } from 'xstate'
 import { verifyWaiting } from '../../../runtime/core/engine/verify/verify.js'
 import { defineWorkflow, ref } from '../../../runtime/index.js'
 import { withWallets } from '../../support/wallets.js'
@@ -8,6 +9,7 @@ test('verify and the log name the runs that have passed a moved sendTo or emit, 
   let isEdited = false
   const rental = defineWorkflow({
     type: 'rental',
+    types: { events: {} as AnyEventObject, emitted: {} as AnyEventObject },
     *run({ sendTo, emit, receive }) {
       for (const type of ['OUT', 'BACK']) {
         yield* receive(type)

@@ -1,6 +1,6 @@
 /** The actors of the bank: those that book payments, and those that make them by each kind of message. */
 import type * as Perdure from 'perdure'
-import { assign, sendTo, setup } from 'xstate'
+import { type AnyActorLogic, assign, type PromiseActorLogic, sendTo, setup } from 'xstate'
 
 /** What differs between deploys. The actors read it as they run. */
 export interface Build {
@@ -40,12 +40,14 @@ export interface Payment {
   readonly series?: string
 }
 
-export type Credit = { type: 'credit' | 'tip'; id: string; cents: number; note?: string; isBad?: boolean }
+type Amount = { id: string; cents: number; note?: string; isBad?: boolean }
+export type Credit = ({ type: 'credit' } & Amount) | ({ type: 'tip' } & Amount)
+type PayLogic = PromiseActorLogic<unknown, { key: string; event: Credit }>
 export type Book = { book: [id: string, cents: number][] }
 
 const version = '1'
 const types = { events: {} as Credit }
-const booked = ({ book }: Book, { id, cents }: Omit<Credit, 'type'>): Book => ({
+const booked = ({ book }: Book, { id, cents }: Amount): Book => ({
   book: [...book, [id, cents]],
 })
 const eventOf = ({ type, id, cents, noteLength }: Payment): Credit => ({
@@ -173,8 +175,8 @@ export function bankOf(perdure: typeof Perdure, build: Build, world: World) {
         wallet: askOf('wallet'),
         vault: askOf('vault'),
         jar: askOf('jar'),
-        clerk: calls<Credit>('clerk'),
-        escrow: calls<Credit>('escrow'),
+        clerk: calls<Credit, boolean>('clerk'),
+        escrow: calls<Credit, boolean>('escrow'),
       },
       *run(tools, payment: Payment) {
         if (payment.ticks > 0) yield* sleep(payment.ticks * tickMs)
@@ -201,13 +203,10 @@ export function bankOf(perdure: typeof Perdure, build: Build, world: World) {
   }
 
   /** Pays by invoking that logic, or by a delayed `sendTo`. */
-  function machineOf(
-    type: string,
-    pay: ReturnType<typeof asks<Credit, number>> | ReturnType<typeof sends<Credit>>,
-  ) {
+  function machineOf(type: string, pay: AnyActorLogic) {
     const machine = setup({
       types: { context: {} as { payment: Payment }, input: {} as Payment },
-      actors: { pay: pay as ReturnType<typeof sends<Credit>> },
+      actors: { pay: pay as PayLogic },
     }).createMachine({
       context: ({ input }) => ({ payment: input }),
       initial: 'new',

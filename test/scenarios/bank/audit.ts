@@ -9,6 +9,8 @@ interface Found {
   readonly id: string
   readonly cents: number
   readonly place: Place
+  /** The address of the store or machine that has booked it, unless that is a safe. */
+  readonly account?: string | undefined
 }
 
 const ENDING = [
@@ -31,7 +33,12 @@ export async function audit(host: Host, payments: readonly Payment[]): Promise<R
   for await (const { id } of host.client.deadLetters.list()) letters.push(id)
   // The letter of a receiver that has ended is refused again.
   for (const id of letters) await host.client.deadLetters.retry(id).catch(() => {})
-  await balanced(host, payments)
+  const left = (await balanced(host, payments)).filter(({ place }) => place === 'dead letter')
+  assert.deepEqual(
+    left.filter(({ id }) => payments[Number(id)]!.to === 'jar'),
+    [],
+    'a jar takes its letters after the fix',
+  )
   return counts
 }
 
@@ -68,7 +75,12 @@ async function booked({ client, bank }: Host): Promise<Found[]> {
   for (const type of ['wallet', 'vault', 'jar', 'safe'] as 'safe'[])
     for await (const { key } of client.list(bank[type]))
       for (const [id, cents] of (await client.actor(bank[type], key).getSnapshot())!.context.book)
-        found.push({ id, cents, place: key === REFUNDS ? 'refund' : 'account' })
+        found.push({
+          id,
+          cents,
+          place: key === REFUNDS ? 'refund' : 'account',
+          account: type === 'safe' ? undefined : `${type}/${key}`,
+        })
   return found
 }
 
@@ -88,11 +100,12 @@ function faultsOf(payments: readonly Payment[], found: readonly Found[]): string
   const places = payments.map((): Place[] => [])
   const latest = new Map<string | undefined, number>()
   const note = (fault: string, payment: Payment) => faults.push(`${fault}: ${JSON.stringify(payment)}`)
-  for (const { id, cents, place } of found) {
+  for (const { id, cents, place, account } of found) {
     const number = Number(id)
     const payment = payments[number]!
     places[number]!.push(place)
     if (cents !== payment.cents) note(`${cents} cents`, payment)
+    if (account && account !== `${payment.to}/${payment.key}`) note(`booked by ${account}`, payment)
     if (payment.series && number < (latest.get(payment.series) ?? 0)) note('out of order', payment)
     latest.set(payment.series, number)
   }

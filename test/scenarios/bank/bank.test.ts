@@ -8,7 +8,7 @@ import { clusterHost, embeddedHost } from './hosts.js'
 
 const SETTINGS = [
   { where: 'embedded', open: embeddedHost, rounds: 10, seeds: isSoak ? 100 : 4 },
-  { where: 'in a cluster', open: clusterHost, rounds: 5, seeds: isSoak ? 10 : 1 },
+  { where: 'in a cluster', open: clusterHost, rounds: isSoak ? 10 : 5, seeds: isSoak ? 10 : 1 },
 ]
 
 for (const { where, open, rounds, seeds } of SETTINGS)

@@ -16,7 +16,7 @@ export interface Host extends AsyncDisposable {
   readonly bank: Bank
   setDown(service: Service, isDown: boolean): void
   pass(ticks: number): Promise<void>
-  /** Kills all processes, and starts them with the changes. With `downMs`, none runs for so long. */
+  /** Kills each process in turn, and starts it with the changes. With `downMs`, none runs for so long. */
   restart(changes: Partial<Build>, downMs?: number): Promise<void>
 }
 

@@ -1,6 +1,7 @@
 /** The dialogs of the operations that may drop a debt. They have a runtime of their own, as in settle.ts. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import type { AnyEventObject } from 'xstate'
 import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
 import { type Fixture, serve } from '../../support/console/fixture.js'
 import { Tab } from '../../support/console/tab.js'
@@ -11,6 +12,7 @@ import { testLimits } from '../../support/timeouts.js'
 const migrated = defineWorkflow({
   type: 'withdrawal',
   version: '2',
+  types: { events: {} as AnyEventObject },
   previous: [withdrawal],
   migrate: () => undefined,
   *run({ receive }) {

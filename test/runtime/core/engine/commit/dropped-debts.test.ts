@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { setup } from 'xstate'
+import { type AnyEventObject, setup } from 'xstate'
 import type { AuditView } from '../../../../../actors/contract/audit.js'
 import { DROPPED } from '../../../../../actors/model/debt.js'
 import {
@@ -29,13 +29,14 @@ type Plan = 'paused' | 'shielded' | 'free' | 'failed' | 'failed saga' | 'race' |
 const payout = defineWorkflow({
   type: 'payout',
   version: '1',
+  types: { events: {} as AnyEventObject },
   reopen: 'failed',
   *run({ receive, shield, race }, plan: Plan) {
     const transfer = () => step('transfer', gatewayTimeout, { retry })
     if (plan === 'free') yield* receive('END')
     if (plan === 'shielded') yield* shield(transfer())
     if (plan === 'failed') yield* refusedRefund()
-    if (plan === 'race') return void (yield* race([transfer(), sleep('3h')]))
+    if (plan === 'race') return void (yield* race({ paid: transfer(), late: sleep('3h') }))
     if (plan === 'overall') yield* step('transfer', gatewayTimeout, { retry, overallMs: '3h' })
     if (plan === 'failed saga')
       try {
@@ -130,6 +131,7 @@ test('a suspended run counts its compensations, and a quarantined one runs no co
 const buggy = defineWorkflow({
   type: 'buggy',
   version: '1',
+  types: { events: {} as AnyEventObject },
   *run({ receive }) {
     yield* undo(() => step('refund', () => {}))
     yield* receive('GO')
@@ -153,6 +155,7 @@ for (const hasFailed of [false, true])
     const ledger = defineWorkflow({
       type: 'ledger',
       version: '1',
+      types: { events: {} as AnyEventObject },
       create: () => undefined,
       *run() {
         yield* sleep('1h')

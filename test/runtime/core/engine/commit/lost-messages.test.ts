@@ -104,7 +104,7 @@ test('asks, clients and children make no noise, and a stored event warns', async
   await rt.actor(wallet, 'k').send({ type: 'TIP' } as never)
   await rt.advance('1m')
   assert.deepEqual([await outputOf(reader, 'k'), logged], [[1, 0], []])
-  for (const key of ['a', 'b']) sendUnawaited(rt.engine, `wallet/${key}`, { type: 'TIP' })
+  for (const key of ['a', 'b']) void sendUnawaited(rt.engine, `wallet/${key}`, { type: 'TIP' })
   await rt.advance('1m')
   assert.deepEqual([logged.length, deadLetters(rt)], [1, []])
 })

@@ -1,6 +1,7 @@
 /** Debts in a data directory: through each door, across a migration, and under retention. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import type { AnyEventObject } from 'xstate'
 import {
   connect,
   createRuntime,
@@ -48,6 +49,7 @@ test('a migration drops a compensation unless the new run adds it again, and kee
   const first = defineWorkflow({
     type: 'booking',
     version: '1',
+    types: { events: {} as AnyEventObject },
     *run({ receive }) {
       yield* undo(() => step('refund', () => {}))
       yield* receive('END')
@@ -56,6 +58,7 @@ test('a migration drops a compensation unless the new run adds it again, and kee
   const second = defineWorkflow({
     type: 'booking',
     version: '2',
+    types: { events: {} as AnyEventObject },
     previous: [first],
     migrate: () => undefined,
     *run({ key, receive }) {

@@ -86,7 +86,7 @@ test('a retry sends no message again', async t => {
   await rt.advance('1m')
   assert.equal(await rt.count(order, { status: 'error' }), 5)
   isDown = false
-  await rt.actor(stock, 's').start()
+  await rt.actor(stock, 's').start(undefined)
   for (const [key, cents] of Object.entries(expected)) {
     const retried = rt.actor(order, key).retry()
     await (key === 'while' ? assert.rejects(retried, /'credit' had succeeded after the failure/) : retried)
