@@ -8,9 +8,11 @@ import {
   defineMachine,
   defineStore,
   defineWorkflow,
+  NonRetryableError,
   ref,
   sends,
   sleep,
+  step,
   undo,
   workflow,
 } from '../../../../../runtime/index.js'
@@ -155,6 +157,46 @@ test('retention spares the actors with undelivered messages, however many, and o
   await rt.actor(escrow, 'failed').terminate('given up')
   await rt.advance('1h')
   assert.equal(await rt.count(escrow), 0)
+})
+
+test('retention spares a failed run whose mailbox a retry would deliver', async t => {
+  let isDown = true
+  const escrow = defineWorkflow({
+    type: 'escrow',
+    retainMs: '10m',
+    *run({ key, receive }) {
+      if (key === 'compensated') yield* undo(() => sleep(1))
+      yield* sleep('1s')
+      yield* step('open', () => {
+        if (isDown) throw new NonRetryableError('down')
+      })
+      return yield* receive('CREDIT')
+    },
+  })
+  const pay = senderTo('escrow')
+  const { rt, outputOf } = withWallets(t, [escrow, pay])
+  const keys = ['retried', 'dismissed', 'compensated']
+  for (const key of [...keys, 'unpaid']) await rt.actor(escrow, key).start()
+  for (const key of keys) await rt.actor(pay, key).start(['CREDIT'])
+  await rt.advance('1h')
+  assert.equal(await rt.count(escrow), 2)
+  isDown = false
+  await rt.actor(escrow, 'retried').retry()
+  await rt.actor(escrow, 'dismissed').terminate('given up')
+  await rt.advance('1m')
+  assert.deepEqual(await outputOf(escrow, 'retried'), { type: 'CREDIT' })
+  await rt.advance('1h')
+  assert.equal(await rt.count(escrow), 0)
+})
+
+test('a spared actor does not make retention sweep more often', async t => {
+  const pay = senderTo('to')
+  const { rt } = withWallets(t, [defineWorkflow({ ...brief, retainMs: '1m' }), pay])
+  await rt.actor(pay, 'k').start(['CREDIT'])
+  await rt.advance('10m')
+  const sweeps = t.mock.method(rt.engine.shard.journal, 'ended').mock
+  await rt.advance('1h')
+  assert.deepEqual([sweeps.callCount(), deadLetters(rt).length], [60, 1])
 })
 
 test('the mailbox of a failed run becomes dead letters when its key is reopened, and they are parsed only once', async t => {

@@ -61,6 +61,13 @@ const STOCKS: Record<string, (isEmpty: () => boolean) => AnyDefinition> = {
         on: { TAKE: ({ taken }) => ({ taken: isEmpty() ? taken : taken + 1 }) },
       },
     }),
+  'a selector': isEmpty =>
+    defineStore({
+      ...common,
+      onBug: 'wait',
+      selectors: { taken: ({ context }) => (isEmpty() ? 0 : context.taken) },
+      store: { context: { taken: 0 }, on: { TAKE: ({ taken }) => ({ taken: taken + 1 }) } },
+    }),
   'a compiled guard': guarded(),
   'an interpreted guard': guarded('reference'),
 }

@@ -101,7 +101,7 @@ suite('a machine asks', () => {
       /closed\/k was never started/,
       1,
     ],
-    ['an unknown type', ['ghost', 'n', { type: 'ADD' }], 'NotFound', /ghost/, 1],
+    ['an unknown type', ['ghost', 'n', { type: 'ADD' }], 'NotFound', /no actor type 'ghost'/, 1],
     [
       'with an unknown selector',
       ['counter', 'm', { type: 'ADD', n: 1 }],
