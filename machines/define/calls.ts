@@ -1,6 +1,13 @@
-/** `calls`: a step, or an invocation of a machine, that sends an event to another workflow and waits for its reply. */
+/** Steps, or invocations of a machine, that send an event to another actor. `calls` waits for the reply of a workflow, and `sends` for nothing. */
 
-import { type AnyActorLogic, type EventObject, fromPromise, type PromiseActorLogic } from 'xstate'
+import {
+  type AnyActorLogic,
+  type EventFromLogic,
+  type EventObject,
+  fromPromise,
+  type InputFrom,
+  type PromiseActorLogic,
+} from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
 import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
 import { behavior } from '../../actors/model/definition.js'
@@ -55,5 +62,26 @@ export function calls(called: AnyDefinition | string, options: CallsOptions = {}
   })
   const timeoutMs = number('timeoutMs', options.timeoutMs, TIMEOUT_MS_MAX, 1)
   const source = { kind: 'ask', actorType, timeoutMs } as const
+  return tagged(logic, source, source)
+}
+
+/**
+ * Creates logic that sends an event to another actor, once and in order, and does not wait for that actor. Unlike `sendTo` it is a step,
+ * so a replay notices if an edit has moved or changed it. Invoke it with `{ key, event }`, and with `start` to start or reopen that actor.
+ * An event that the actor cannot take becomes a dead letter.
+ * @example
+ * const actors = { tellOrder: sends(order) }
+ */
+export function sends<Receiver extends AnyDefinition>(
+  definition: Receiver,
+): PromiseActorLogic<void, Call<EventFromLogic<Receiver['machine']>, InputFrom<Receiver['machine']>>>
+export function sends<Event extends EventObject>(type: string): PromiseActorLogic<void, Call<Event>>
+export function sends(target: AnyDefinition | string): AnyActorLogic {
+  const actorType = typeof target === 'string' ? target : target.type
+  const logic = fromPromise<void, Call<EventObject>>(() => {
+    const unreachable = `sends('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
+    return Promise.reject(new Error(unreachable))
+  })
+  const source = { kind: 'ask', actorType, timeoutMs: TIMEOUT_MS_MAX, isOneWay: true } as const
   return tagged(logic, source, source)
 }

@@ -8,7 +8,7 @@ import { toErrorValue, toJson } from '../../../actors/codec/codec.js'
 import { type Address, Reference } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { HostLogger } from '../../core/util/default-logger.js'
-import { redacted } from '../../core/views/redacted-value.js'
+import { redacted } from '../../core/util/redacted-value.js'
 import type { Inspection } from '../../hosts/inspector-options.js'
 import { MESSAGE_BYTES_MAX, type Message } from './protocol.js'
 

@@ -3,7 +3,7 @@
 import { loggable } from '../../../actors/codec/loggable.js'
 import { childLogger } from '../../../actors/model/logger.js'
 import type { HostLogger } from '../util/default-logger.js'
-import { type Fields, inText, type Names, redacted } from './redacted-value.js'
+import { type Fields, inText, type Names, redacted } from '../util/redacted-value.js'
 
 const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 

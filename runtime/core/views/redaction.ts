@@ -16,7 +16,6 @@ import { type ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
 import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
 import { isBuiltIn } from '../../../actors/model/address.js'
 import { causeOf } from '../../../actors/model/problem.js'
-import { callByName, forwardingApi } from './forwarding-api.js'
 import {
   type Fields,
   inStack,
@@ -26,7 +25,8 @@ import {
   type Names,
   REDACTED,
   redacted,
-} from './redacted-value.js'
+} from '../util/redacted-value.js'
+import { callByName, forwardingApi } from './forwarding-api.js'
 
 /** The verbs of workers are not redacted: an activity needs its real input. */
 export function redactingApi(api: Api, names: Names): Api {

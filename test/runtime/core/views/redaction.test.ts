@@ -7,7 +7,7 @@ import { z } from 'zod'
 import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
 import { callsTools, modelAt, startModelServer } from '../../../../examples/agents/model-server.js'
 import { defineAgent } from '../../../../machines/agent/index.js'
-import { inStack, inText } from '../../../../runtime/core/views/redacted-value.js'
+import { inStack, inText } from '../../../../runtime/core/util/redacted-value.js'
 import { activity, defineWorkflow } from '../../../../runtime/index.js'
 import { perdure } from '../../../scenarios/cli/terminal.js'
 import {
