@@ -20,6 +20,8 @@ threads.setEnvironmentData('skewMs', skewMs)
 Date.now = () => now() + Atomics.load(skewMs, 0)`
 const JOBS_BEFORE = 32
 const JOB_EVERY_MS = 250
+/** On a machine that cannot keep up, the load must not grow without end. */
+const JOBS_MAX = 200
 
 interface Member {
   readonly child: ChildProgram
@@ -127,6 +129,7 @@ export class TroubledCluster {
     const waitsMs: Promise<number>[] = []
     const handleOf = ({ key }: Job) => this.#client.actor(this.#jobs.job, key)
     const order = (): void => {
+      if (jobs.length === JOBS_MAX) return
       const job = { key: `j-${this.#started++}`, step: STEPS[jobs.length % STEPS.length]!, gate, ms: stepMs }
       jobs.push(job)
       waitsMs.push(until(() => handleOf(job).start(job)).then(stopwatch()))
