@@ -4,8 +4,9 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { InputError } from './errors.js'
+import { eventTypes, namesEvent, typeIn } from './input/event-types.js'
 import type { Row } from './input/input-rows.js'
-import { isThere, type PlainOrder, plainOrderIn } from './input/plain-orders.js'
+import { hasUnrelatedType, isThere, type PlainOrder, plainOrderIn } from './input/plain-orders.js'
 import { learnNumber, learnTime, numberIn, type Spelling, timeIn } from './input/spellings.js'
 
 /** One row of the input. `ts` is in UTC, `YYYY-MM-DD hh:mm:ss`. */
@@ -24,15 +25,6 @@ export interface OrderCommand {
   readonly event: { readonly type: string; readonly at: number; readonly [field: string]: unknown }
 }
 
-const types = new Set([
-  'PURCHASED',
-  'PAYMENT_APPROVED',
-  'HANDED_TO_CARRIER',
-  'DELIVERED',
-  'ESTIMATED_DELIVERY_DEADLINE',
-  'CANCEL',
-])
-
 const written = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)$/
 
 /** Fields of items and payments that contain numbers. */
@@ -45,7 +37,8 @@ const UNDATED = '2026-01-01 12:00:00'
  * Converts all rows of the input. A plain order becomes a purchase and the approval of its payment.
  * @throws InputError with the position of the first row that is wrong or ambiguous.
  */
-export function recordsOf(rows: readonly Row[]): OrderRecord[] {
+export function recordsOf(given: readonly Row[]): OrderRecord[] {
+  const rows = withoutUnrelatedTypes(given)
   const spelling: Spelling = {}
   for (const row of rows) learn(row, spelling)
   const ts = rows.some(mayHaveTime) ? undefined : UNDATED
@@ -67,6 +60,16 @@ export function recordsOf(rows: readonly Row[]): OrderRecord[] {
     firsts.set(order_id, { place, purchase })
     return [purchase, { ts: purchase.ts, order_id, type: 'PAYMENT_APPROVED' }]
   })
+}
+
+/** In a file that names any event, an unknown type is a mistake, and must not become a purchase. */
+function withoutUnrelatedTypes(rows: readonly Row[]): readonly Row[] {
+  if (
+    rows.some(({ fields }) => namesEvent(fields.type)) ||
+    !rows.some(({ fields }) => hasUnrelatedType(fields))
+  )
+    return rows
+  return rows.map(row => ({ ...row, fields: { ...row.fields, type: undefined } }))
 }
 
 /** A time under an unknown name counts too: to ignore it would make a burst of each customer's orders. */
@@ -95,14 +98,11 @@ function learn({ fields }: Row, spelling: Spelling): void {
 export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecord {
   const { order_id, estimated, customer, reason, shipment } = fields
   const orderId = id("an order's id in 'order_id'", order_id, place)
-  const type = String(fields.type ?? '')
-    .trim()
-    .toUpperCase()
-    .replace(/[\s-]+/g, '_')
-  if (!types.has(type))
+  const type = typeIn(fields.type)
+  if (!eventTypes.has(type))
     throw new InputError(
       place,
-      `a type, one of OrderCreated, ${[...types].join(', ')}, in 'type'`,
+      `a type, one of OrderCreated, ${[...eventTypes].join(', ')}, in 'type'`,
       shown(fields.type),
     )
   const record = {

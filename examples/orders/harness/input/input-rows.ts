@@ -5,7 +5,7 @@
 import { parse } from 'csv-parse/sync'
 import { type ParseError, parse as parseJson, printParseErrorCode } from 'jsonc-parser'
 import { InputError } from '../errors.js'
-import { isHeaderOfPlainOrders, plainOrderIn } from './plain-orders.js'
+import { hasUnrelatedType, isHeaderOfPlainOrders, plainOrderIn } from './plain-orders.js'
 
 export interface Row {
   /** Position, such as `orders.csv:7`. */
@@ -144,7 +144,10 @@ function cellsOf(names: readonly string[], cells: readonly string[], place: stri
     fields[name] = LISTS.includes(name) && /^[[{]/.test(cell) ? listIn(cell, name, place) : cell
   }
   // An unquoted `1,250.00` would be read as 1.
-  if (cells.slice(names.length).some(cell => cell !== '') && plainOrderIn(fields) !== undefined)
+  if (
+    cells.slice(names.length).some(cell => cell !== '') &&
+    (plainOrderIn(fields) !== undefined || hasUnrelatedType(fields))
+  )
     throw new InputError(
       place,
       `${names.length} cells`,

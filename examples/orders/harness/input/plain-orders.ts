@@ -1,4 +1,5 @@
 /** The fields of a plain order, which is one row with an id, a customer, an amount and a time, under the names that exports give them. */
+import { isOrderCreated, namesEvent } from './event-types.js'
 
 /** Of several names in one row, the first in its list counts. */
 const NAMES = {
@@ -17,13 +18,18 @@ export function isHeaderOfPlainOrders(names: readonly string[]): boolean {
 /** Undefined if the row is another event than `OrderCreated`. That one may leave out its type. */
 export function plainOrderIn(fields: Readonly<Record<string, unknown>>): PlainOrder | undefined {
   const { type, items, payments } = fields
-  if (type !== undefined && !/^\s*order[\s._-]*created\s*$/i.test(String(type))) return undefined
+  if (type !== undefined && !isOrderCreated(type)) return undefined
   const first = (names: readonly string[]): unknown => names.map(name => fields[name]).find(isThere)
   const [id, customer, amount, time] = [NAMES.id, NAMES.customer, NAMES.amount, NAMES.time].map(first)
   const isOtherEvent = amount === undefined && (customer === undefined || isThere(items ?? payments))
   if (type === undefined && isOtherEvent) return undefined
   const day = /^\d\d?:/.test(String(time)) ? first(['order_date', 'date']) : undefined
   return { id, customer, amount, time: day === undefined ? time : `${day} ${time}` }
+}
+
+/** Whether a row is a plain order but for a `type` that names no event, such as `online`. */
+export function hasUnrelatedType({ type, ...others }: Readonly<Record<string, unknown>>): boolean {
+  return type !== undefined && !namesEvent(type) && plainOrderIn(others)?.amount !== undefined
 }
 
 export function isThere(value: unknown): boolean {

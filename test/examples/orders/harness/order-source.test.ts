@@ -115,6 +115,7 @@ const created = { type: 'OrderCreated', orderId: 'a', customer: 'Zoë Š', amoun
 const PLAIN: Readonly<Record<string, string | Buffer>> = {
   CSV: `${HEADER}a,Zoë Š,1250.50,2026-03-20 10:00`,
   'an exponent': `${HEADER}a,Zoë Š,1.2505E+03,2026-03-20 10:00`,
+  'an unrelated type': 'id,customer,amount,time,type\na,Zoë Š,1250.50,2026-03-20 05:00:00 -0500,online',
   'a repeated row': HEADER + 'a,Zoë Š,1250.50,2026-03-20 10:00\n'.repeat(2),
   'other names and columns':
     'ID,Order ID,Customer ID,Total,Date,Time,Note\n1,a,Zoë Š,"$1,250.50",3/20/2026,10:00 AM,[gift]',
@@ -143,6 +144,16 @@ const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
   ['an order without a customer', `${HEADER}a,,5,2026-03-01`, /orders:2: .*'customer', found nothing/],
   ['one order without a time', `${HEADER}a,ann,5,2026-03-01\nb,ann,5,`, /orders:3: .*'time', found nothing/],
   ['times under an unknown name', 'id,customer,amount,when\na,ann,5,2026-03-01', /'time', found nothing/],
+  [
+    'an unknown type among events',
+    lines([records[0]!, { ...created, type: 'OrderRefunded' }]),
+    /orders:2: .*'type', found 'OrderRefunded'/,
+  ],
+  [
+    'an unquoted comma after a type',
+    'id,customer,type,amount\na,ann,online,1,250.00',
+    /expected 4 cells, found 5/,
+  ],
   ['a negative amount', `${HEADER}a,ann,-5,2026-03-01`, /more than 0 in 'amount', found '-5'/],
   ['an ambiguous amount', `${HEADER}a,ann,1.250,2026-03-01`, /'amount' that can be read in one way/],
   [
