@@ -15,7 +15,7 @@ import type { Purchase } from './order-facts.js'
 declare module 'perdure' {
   interface Services {
     /** The shop's own fraud model. Every error is retried. */
-    score?(facts: FraudCase, signal?: AbortSignal): Promise<FraudVerdict>
+    score?(facts: FraudCase & { readonly orderId: string }, signal?: AbortSignal): Promise<FraudVerdict>
   }
 }
 
@@ -35,11 +35,16 @@ function isUnderpaid({ amount, listed }: Purchase): boolean {
 const score = activity(
   async ({
     input,
+    actor,
     signal,
     services,
-  }: ActivityArguments<FraudCase>): Promise<Thought<FraudVerdict, never>> => ({
-    answer: await neverFinal(async () => services.score?.(input, signal) ?? scoreFraud(model2, input)),
-  }),
+  }: ActivityArguments<FraudCase>): Promise<Thought<FraudVerdict, never>> => {
+    const { intake: _, ...purchase } = input.purchase
+    const facts = { orderId: actor.key, purchase, features: input.features }
+    return {
+      answer: await neverFinal(async () => services.score?.(facts, signal) ?? scoreFraud(model2, facts)),
+    }
+  },
 )
 
 export const fraudAgent = createAgent<FraudCase, FraudCase, FraudVerdict>({

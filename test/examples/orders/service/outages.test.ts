@@ -164,3 +164,64 @@ test('a second purchase is reported months later, and does not approve the payme
   await send('o', { ...first, ts: noon + 1 })
   assert.deepEqual(await states('o'), ['awaiting payment'])
 })
+
+test('a delivery implies the handover, so a cancellation does not refund it', async t => {
+  const { runtime, send, states } = await shop(t)
+  await send('early', { type: 'DELIVERED' })
+  await send('early')
+  await send('o')
+  await send('o', { type: 'DELIVERED', shipment: 'a tracking number' })
+  assert.deepEqual(await states('o'), ['awaiting carrier'])
+  await send('o', { type: 'DELIVERED' })
+  await send('o', { type: 'CANCEL' })
+  assert.deepEqual(
+    [await states('early', 'o'), runtime.calls('refund').length],
+    [['delivered', 'delivered'], 0],
+  )
+})
+
+test('a delivered shipment stays paid in its whole quantity', async t => {
+  const { runtime, send } = await shop(t)
+  const items = [
+    { sku: 'a', seller: 's1', price: 5, quantity: 4, freight: 2 },
+    { sku: 'b', seller: 's2', price: 15 },
+  ]
+  await send('o', { items, amount: 37 })
+  await send('o', { type: 'DELIVERED', shipment: 's1' })
+  await send('o', { type: 'CANCEL' })
+  const snapshot = await runtime.actor(order, 'o').getSnapshot()
+  assert.deepEqual([snapshot?.context.refunded, runtime.calls('cancelBooking').length], [15, 1])
+})
+
+test('a refund that is answered with false stays a problem if its charge has a receipt', async t => {
+  const { runtime, services, send, states, problems } = await shop(t, {
+    refund: async () => ({ refunded: false }),
+  })
+  await send('paid')
+  await send('paid', { type: 'CANCEL' })
+  services.charge = refusing
+  await send('declined')
+  await runtime.advance('1h')
+  assert.deepEqual([await states('paid', 'declined'), await problems()], [['compensating', 'cancelled'], 1])
+  services.refund = instantServices.refund
+  await runtime.advance('10m')
+  assert.deepEqual([await states('paid'), await problems()], [['cancelled'], 0])
+})
+
+test('an order of free items is shipped without a charge', async t => {
+  const { runtime, send, states } = await shop(t)
+  await send('o', { items: [{ sku: 'a', price: 0 }], amount: 0 })
+  assert.deepEqual([await states('o'), runtime.calls('charge').length], [['awaiting carrier'], 0])
+})
+
+test('a fraud model gets the order id, and nothing of the intake', async t => {
+  const seen: unknown[] = []
+  const { send } = await shop(t, {
+    async score({ orderId, purchase }) {
+      seen.push(orderId, purchase.customer, 'intake' in purchase)
+      return { decision: 'accept', probability: 0, reasons: [], model: 'own' }
+    },
+  })
+  await send('#ü/1', { customer: 'ann' })
+  assert.deepEqual(seen, ['#ü/1', 'ann', false])
+})
