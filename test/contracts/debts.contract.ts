@@ -44,7 +44,7 @@ export async function debtsContract(
         logger.lines.length = 0
         assert.deepEqual(
           (await operate(door, operation, key)).dropped,
-          debts.slice(operation === 'cancel' ? 1 : 0),
+          operation === 'cancel' ? [{ ...debts[1], mayReturn: true }, debts[2]] : debts,
         )
         const line = await until(async () => logger.matching(DROPPED)[0])
         const records = await audit(`type=withdrawal&key=${key}`)

@@ -17,7 +17,7 @@ test('commands show debts, and warn of those that they drop', async t => {
       logger: keptLines(),
       limits: testLimits,
     })
-    for (const key of 'abc') await owingWithdrawal(runtime, key)
+    for (const key of 'abcd') await owingWithdrawal(runtime, key)
     assert.match(
       (await perdure(path, 'why', 'withdrawal/a')).stdout,
       /its input is {"cents":8517.*done --result JSON/s,
@@ -26,6 +26,12 @@ test('commands show debts, and warn of those that they drop', async t => {
       (await perdure(path, 'get', 'withdrawal/a')).stdout,
       /input +transfer: {"cents":8517.*the key is Perdure's.*owes +1 compensation.*owes +2 events 'CREDIT'.*owes +a call of 'transfer'.*--result/s,
     )
+    const failed = runtime.actor(withdrawal, 'd')
+    await failed.settle('transfer', { as: 'failed', reason: 'declined' })
+    await assert.rejects(failed.output())
+    const held = await perdure(path, 'cancel', 'withdrawal/d', 'stuck')
+    assert.equal(held.code, 0)
+    assert.match(held.stderr, /warning: withdrawal\/d has failed/)
     const canceled = await perdure(path, 'cancel', 'withdrawal/a', 'stuck')
     assert.equal(canceled.code, 0)
     assert.match(canceled.stderr, /warning: dropped a call of 'transfer' that may have taken effect/)

@@ -12,11 +12,14 @@ import { ERASED } from '../../../../actors/model/audit.js'
 import type { ActorEvent, Command } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import { type Debt, DROPPED } from '../../../../actors/model/debt.js'
+import { hasTask } from '../../../../actors/model/record.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
+import { BY_STARTER } from '../step/apply-operation.js'
 import {
   callsInDoubt,
   DEBTORS_MAX,
+  delayedAtFailure,
   eventDebts,
   eventsIn,
   failedUndos,
@@ -24,13 +27,13 @@ import {
   mayOwe,
   openUndos,
   type QueuedEvents,
+  startsInDoubt,
   type TypedEvent,
   unreceivedBy,
 } from '../step/debts.js'
 import type { Applied } from '../step/step-result.js'
 import { auditDropped } from './audit-records.js'
 import type { Extension } from './extension.js'
-import { mustArrive } from './lost-messages.js'
 import type { OpenCommit } from './open-commit.js'
 
 type Dropping = 'cancel' | 'terminate' | 'reset' | 'upgrade' | 'start' | 'spawn'
@@ -41,8 +44,10 @@ export function droppedDebts(queued: () => QueuedEvents): Extension {
       const { address } = step.entry
       const how = droppingIn(step.entry)
       const before = how && !isBuiltIn(address) ? open.tryActor(address) : undefined
-      if (how === undefined || before === undefined) return undefined
+      if (how === undefined || before === undefined || isRoutine(step.entry, before)) return undefined
       const debts = [droppedBy(how, before, step, queued())]
+      if ((how === 'terminate' || how === 'start') && mayOwe(before.record))
+        debts.push(eventDebts(address, delayedAtFailure(before, open.options.journal)))
       let stops = step.sends.filter(isStop)
       for (let index = 0; index < Math.min(stops.length, DEBTORS_MAX); index++) {
         const trial = triedStop(stops[index]!, open, queued())
@@ -69,10 +74,22 @@ function droppingIn({ command, seq, outcome }: JournalEntry): Dropping | undefin
   if (command.kind !== 'operator') return command.kind === 'start' && replaces ? 'start' : undefined
   const { order: operation, sender } = command
   if (operation.type === 'spawn') return replaces ? 'spawn' : undefined
+  if (operation.type === 'cancel' && 'token' in operation) return 'cancel'
   if (sender !== undefined) return undefined
   if (operation.type === 'reset') return operation.end === undefined ? 'reset' : undefined
   if (operation.type === 'upgrade') return 'migrated' in operation ? 'upgrade' : undefined
   return endRequestIn(command)?.type
+}
+
+/**
+ * Whether a starter's own code cancels the actor, as after a lost race, and no call waits for an operator.
+ * An erasure passes on no reason, so it looks the same.
+ */
+function isRoutine({ command }: JournalEntry, { record }: ActorInstance): boolean {
+  if (command.kind !== 'operator' || command.order.type !== 'cancel' || 'reason' in command.order)
+    return false
+  const isByCode = command.order.senderReason?.endsWith(BY_STARTER) ?? true
+  return isByCode && !hasTask(record.invocations, ({ state }) => state === 'paused')
 }
 
 function isStop(command: Command): boolean {
@@ -90,7 +107,11 @@ function triedStop(
   const { record, binding } = child
   const cleansUp = stop.kind === 'operator' && 'cleansUp' in stop.order
   // Most children of a wide tree only wait, and need no trial.
-  const atStake = record.children.length + callsInDoubt(child).length + unreceivedBy(child).length
+  const atStake =
+    record.children.length +
+    callsInDoubt(child).length +
+    startsInDoubt(child).length +
+    unreceivedBy(child).length
   if (cleansUp && atStake === 0) return nothing
   try {
     const step = applyCommand(revive(record, binding), stop, open.stepDeps())
@@ -113,12 +134,18 @@ function droppedBy(how: Dropping, before: ActorInstance, step: Applied, queued: 
     const owed = debtsOf(before)
     return isOver || how === 'start' || owed.length === 0 ? owed : without(owed, debtsOf(after))
   }
+  const cancelled = new Set(
+    step.sends.flatMap(sent =>
+      sent.kind === 'operator' && sent.order.type === 'cancel' ? [sent.target] : [],
+    ),
+  )
   return [
     ...lost(failedUndos),
     // A cancellation runs the compensations.
     ...(how === 'cancel' ? [] : lost(openUndos)),
     ...droppedEvents(how, before, step, queued),
     ...lost(callsInDoubt),
+    ...startsInDoubt(before).filter(({ started }) => cancelled.has(started!)),
   ]
 }
 
@@ -139,8 +166,11 @@ function droppedEvents(how: Dropping, before: ActorInstance, step: Applied, queu
   const queue = queued.get(address)?.events ?? []
   if (isOfErasure(entry)) return gone([...own, ...queue])
   if (status === 'error' && (reopen === 'ended' || reopen === 'failed')) return returning([...own, ...queue])
-  const letters = new Set(eventsIn(quarantine?.held.filter(mustArrive)))
-  return [...gone(own.filter(event => !letters.has(event))), ...returning([...letters, ...queue])]
+  // A shield or a compensation may still receive.
+  if (!isOver) return returning([...own, ...queue])
+  // Held events are stepped after the end, so they may become dead letters or reopen the actor.
+  const held = new Set(eventsIn(quarantine?.held))
+  return [...gone(own.filter(event => !held.has(event))), ...returning([...held, ...queue])]
 }
 
 function isOfErasure({ command }: JournalEntry): boolean {

@@ -13,6 +13,7 @@ import {
   saga,
   sends,
   sleep,
+  starts,
   step,
   undo,
 } from '../../../../../runtime/index.js'
@@ -120,8 +121,8 @@ test('a suspended run counts its compensations, and a quarantined one runs no co
   for (const type of ['GO', 'CREDIT']) await suspended.send({ type })
   assert.deepEqual(inShort((await suspended.terminate('r')).dropped), [
     'undo 1',
-    'event GO 1',
-    'event CREDIT 1',
+    'event GO 1 may return',
+    'event CREDIT 1 may return',
   ])
   const quarantined = await payoutOf('paused')
   await quarantined.quarantine('r')
@@ -222,6 +223,64 @@ test('a failed compensation is named once, by whatever dismisses it', async t =>
   await parent.start(['free'])
   await runtime.advance('1m')
   assert.equal((await audit())[0], 'start: dropped a compensation that has failed')
+})
+
+const starter = defineWorkflow({
+  type: 'starter',
+  version: '1',
+  actors: { pay: starts(payout) },
+  *run({ pay, race }, plan: Plan) {
+    yield* race({ paid: pay({ key: 'p', input: plan }), late: sleep('3h') })
+  },
+})
+
+for (const verb of ['cancel', 'terminate', 'erase'] as const)
+  test(`${verb} names a started actor, which names its own debts`, async t => {
+    const { runtime, debts, audit, logger } = await start(t, { actors: [starter, payout] })
+    const actor = runtime.actor(starter, 'ann')
+    await actor.start('paused')
+    await runtime.advance('2h')
+    assert.deepEqual(await debts('starter/ann'), ['call pay'])
+    const { dropped } = verb === 'erase' ? await actor.erase() : await actor[verb]('r')
+    assert.deepEqual(dropped, [{ actor: 'starter/ann', kind: 'call', call: 'pay', started: 'payout/p' }])
+    await runtime.advance('1m')
+    assert.match((await audit()).join(), /cancel: by its starter; dropped a call of 'transfer'/)
+    assert.match(logger.matching(DROPPED).join(), /"call":"transfer"/)
+    if (verb === 'erase') assert.doesNotMatch([...logger.lines, ...(await audit())].join(), /\bann\b/)
+  })
+
+for (const isRace of [true, false])
+  test(`a started actor without a paused call ${isRace ? 'loses a race silently' : 'names what a termination drops'}`, async t => {
+    const { runtime, audit, logger } = await start(t, { actors: [starter, payout] })
+    await runtime.actor(starter, 's').start('free')
+    await runtime.advance('1m')
+    await runtime.actor(payout, 'p').send({ type: 'CREDIT' })
+    if (!isRace) await runtime.actor(starter, 's').terminate('r')
+    await runtime.advance('4h')
+    assert.deepEqual([(await audit()).length, logger.matching(DROPPED).length], isRace ? [0, 0] : [2, 2])
+  })
+
+test('the delayed events of a failed workflow are debts', async t => {
+  const failing = defineWorkflow({
+    type: 'failing',
+    version: '1',
+    types: { events: {} as AnyEventObject },
+    *run() {
+      yield* sleep('1h')
+      throw new NonRetryableError('closed')
+    },
+  })
+  const { runtime, debts } = await start(t, { actors: [failing] })
+  const actor = runtime.actor(failing, 'f')
+  await actor.start()
+  await actor.send({ type: 'EARLY' })
+  await actor.send({ type: 'DELAYED' }, { delayMs: '1d' })
+  await runtime.advance('2h')
+  await actor.send({ type: 'HELD' })
+  const all = ['event EARLY 1', 'event HELD 1', 'event DELAYED 1']
+  assert.deepEqual(await debts('failing/f'), all)
+  assert.deepEqual(inShort((await actor.terminate('r')).dropped), all)
+  assert.equal((await actor.terminate('again')).dropped, undefined)
 })
 
 test('a list that is cut off says so', async t => {
