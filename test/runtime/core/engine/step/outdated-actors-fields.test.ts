@@ -320,3 +320,16 @@ test('a new field that the stored input leaves undefined is named', async t => {
     ['isVip', 'price.currency'],
   )
 })
+
+test("a field's default counts as its shape", async t => {
+  const paidOr = (paid: unknown) =>
+    orderWith(input => ({ price: input.cents.toFixed(), sellers: { paid: Object(input).paid ?? paid } }))
+  const constant = orderWith(() => ({ price: '', sellers: { paid: [] } }))
+  for (const before of [paidOr([]), constant]) {
+    const site = await started(t, before)
+    const context = await under(site, before, { sellers: { paid: ['ann'] } })
+    assert.equal(site.waiting(paidOr({})).differences.length, 1)
+    assert.match(await under(site, paidOr({})), /'sellers.paid' .* holds a list, but now begins as an object/)
+    assert.deepEqual(await under(site, paidOr(['bob'])), context)
+  }
+})
