@@ -29,8 +29,11 @@ Reflect.defineProperty(prototype, Symbol.iterator, { value: original, writable: 
 const ofData = new WeakSet<Generator>()
 
 let watcher: GeneratorWatcher | undefined
-/** The location of the copy of Perdure whose body runs now. */
-const runningCopy = sharedByCopies<{ path: string | undefined }>('runningCopy', { path: undefined })
+/** The location of the copy of Perdure whose body runs now, and what another copy has thrown into its present turn. */
+export const runningCopy = sharedByCopies<{ path: string | undefined; mistake: Error | undefined }>(
+  'runningCopy',
+  { path: undefined, mistake: undefined },
+)
 /** The watched generators that run now, outermost first. */
 const running: Generator[] = []
 
@@ -84,9 +87,4 @@ function unwatch(generator: Generator): void {
 /** The watcher of the body that runs now, if one does. */
 export function runningWatcher(): GeneratorWatcher | undefined {
   return watcher
-}
-
-/** Where the copy of Perdure is whose body runs now, if one does. */
-export function runningCopyPath(): string | undefined {
-  return runningCopy.path
 }

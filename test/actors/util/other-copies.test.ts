@@ -128,3 +128,48 @@ test('errors are instances of the classes of both copies, and of no other subcla
   )
   assert.ok(new own.SetupError('InvalidDefinition', 'wrong') instanceof other.SetupError)
 })
+
+test('a catch block does not hide that a step is of another copy', async () => {
+  let refunds = 0
+  const mixed = other.defineWorkflow({
+    type: 'mixed',
+    version: '1',
+    *run() {
+      yield* other.step('pay', () => {})
+      try {
+        yield* own.step('ship', () => {})
+      } catch {
+        yield* other.step('refund', () => refunds++)
+      }
+    },
+  })
+  await using rt = await engineFixture([mixed])
+  await rt.actor(mixed, 'k').start(undefined)
+  await assert.rejects(rt.actor(mixed, 'k').output(), /imported from one copy/)
+  assert.equal(refunds, 0)
+  assertRefolds(rt)
+})
+
+test("a workflow recognizes a subclass of another copy's NonRetryableError", async () => {
+  class Declined extends other.NonRetryableError {}
+  class Expired extends other.NonRetryableError {}
+  const payment = own.defineWorkflow({
+    type: 'payment',
+    version: '1',
+    *run() {
+      try {
+        yield* own.step('pay', async (): Promise<void> => {
+          throw new Declined('no')
+        })
+        return []
+      } catch (error) {
+        return [other.NonRetryableError, Expired, Declined, own.NonRetryableError].map(
+          type => error instanceof type,
+        )
+      }
+    },
+  })
+  await using rt = await engineFixture([payment])
+  await rt.actor(payment, 'k').start(undefined)
+  assert.deepEqual(await rt.actor(payment, 'k').output(), [true, false, true, true])
+})

@@ -136,3 +136,18 @@ test('yield* on a promise, and a step without yield*, say what to write', () => 
     yield* step('ship', nothing)
   }, /the step 'charge' was created but not awaited.*write yield\* step\('charge', …\)/)
 })
+
+test('a step that is iterated or destructured without yield* is not skipped', () => {
+  const fails = (run: () => Step<unknown>) =>
+    assert.throws(
+      () => new SteppedWorkflow(defineWorkflow({ ...common, run })),
+      /write yield\* step\('rows', …\)/,
+    )
+  fails(function* () {
+    for (const _row of step('rows', () => [1])) yield* step('pay', nothing)
+  })
+  fails(function* () {
+    const [row] = step('rows', () => [1])
+    if (row === undefined) yield* step('create', nothing)
+  })
+})
