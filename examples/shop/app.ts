@@ -44,7 +44,8 @@ export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
     const { duplicate, handled } = await runtime
       .actor(order, orderKey)
       .ask({ type: 'PAYMENT', cents }, { id })
-    // Not handled: the order is paid, or the amount is wrong. After a 409 the provider must release the money.
+    // Not handled: the amount is wrong, or the order waits for no payment. A 409 is no reason to refund: the order may have
+    // collected this very payment after a webhook with another id. Only an authorization that no charge uses may be released.
     return c.json({ duplicate }, handled ? 200 : 409)
   })
 

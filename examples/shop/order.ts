@@ -3,7 +3,7 @@ import { type ActivityArguments, activity, defineMachine, starts } from 'perdure
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
 import { orderV1 } from './order-v1.ts'
-import { OutOfStock } from './services.ts'
+import { Declined, OutOfStock } from './services.ts'
 import { shipment } from './shipment.ts'
 
 const Purchase = z.object({
@@ -24,7 +24,8 @@ const release = activity(async ({ actor, services }) => services.stock.release(a
 const charge = activity(
   ({ input: cents, actor, services, idempotencyKey }: ActivityArguments<number>) =>
     services.gateway.charge(actor.key, cents, idempotencyKey),
-  { retry: { attempts: Infinity, maxMs: '3s', pauseAfterMs: '23h' } }, // short waits, because a visitor is watching
+  // Short waits, because a visitor is watching.
+  { retry: { attempts: Infinity, maxMs: '3s', pauseAfterMs: '23h', nonRetryable: [Declined] } },
 )
 
 const machine = setup({
@@ -61,17 +62,26 @@ const machine = setup({
       },
       after: { paymentTime: 'releasing' },
     },
-    charging: { invoke: { src: 'charge', input: ({ context }) => context.dueCents, onDone: 'shipping' } },
+    charging: {
+      invoke: {
+        src: 'charge',
+        input: ({ context }) => context.dueCents,
+        onDone: 'shipping',
+        onError: 'releasing', // the card was declined, or an operator has settled the charge as failed
+      },
+    },
     shipping: {
       invoke: {
         src: 'ship',
         input: ({ context }) => ({ key: context.key, input: { address: context.address } }),
         onDone: { target: 'delivered', actions: assign({ tracking: ({ event }) => event.output.tracking }) },
+        onError: 'undelivered',
       },
     },
     releasing: { invoke: { src: 'release', onDone: 'cancelled' } },
     soldOut: { type: 'final' },
     cancelled: { type: 'final' },
+    undelivered: { type: 'final' }, // it is paid, so staff must refund it or ship it by hand
     delivered: { type: 'final' },
   },
 })

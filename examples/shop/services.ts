@@ -15,6 +15,8 @@ interface Gateway {
   charge(order: string, cents: number, idempotencyKey: string): Promise<void>
 }
 
+export class Declined extends Error {}
+
 export function gatewayAt(url: string): Gateway {
   return {
     async charge(order, cents, idempotencyKey) {
@@ -23,6 +25,7 @@ export function gatewayAt(url: string): Gateway {
         headers: { 'idempotency-key': idempotencyKey },
         body: JSON.stringify({ order, cents }),
       })
+      if (status === 402) throw new Declined('the card was declined')
       if (!ok) throw new Error(`the payment gateway responded with ${status}`)
     },
   }

@@ -9,7 +9,7 @@ import { createTestRuntime, explore } from 'perdure/testing'
 import { shopApp } from './app.ts'
 import { actors, order } from './order.ts'
 import { orderV1 } from './order-v1.ts'
-import { Stock } from './services.ts'
+import { Declined, Stock } from './services.ts'
 import { shipment } from './shipment.ts'
 
 const TEAPOT = { sku: 'teapot', address: '1 High Street' }
@@ -63,6 +63,15 @@ test('the last teapot is sold once, and offered again if it is not paid in 30 mi
   )
 })
 
+test('a declined card cancels the order, and the teapot is offered again', async t => {
+  t.mock.method(gateway, 'charge', () => Promise.reject(new Declined()))
+  const { stock, request } = await openShop(t)
+  const { key: orderKey } = await request('PUT', '/orders/o-1', TEAPOT)
+  await request('POST', '/webhooks/payment', { id: 'payment-1', orderKey, cents: 4500 })
+  assert.equal((await request('GET', '/orders/o-1')).state, 'cancelled')
+  assert.equal(stock.available('teapot'), 1)
+})
+
 test('a wrong order is refused with the field that is wrong', async t => {
   const { request } = await openShop(t)
   const { status, error } = await request('PUT', '/orders/o-1', { ...TEAPOT, quantity: 0 })
@@ -102,7 +111,8 @@ for (const customer of ['pays', 'never pays'])
             if (customer === 'pays') {
               isPaid = (await handle.ask({ type: 'PAYMENT', cents: 4500 })).handled
               await runtime.advance('8d')
-              await runtime.actor(shipment, 'o-1').send({ type: 'DELIVERED' })
+              isPaid &&= (await handle.select('status')).state !== 'cancelled' // the card may be declined
+              if (isPaid) await runtime.actor(shipment, 'o-1').send({ type: 'DELIVERED' })
             }
             await handle.output()
           },

@@ -270,6 +270,15 @@ suite('the example workflows', () => {
     }
   })
 
+  test('a subscription with a past date from JSON is billed once, and then on its day', async () => {
+    await using runtime = await createTestRuntime({ actors: [subscription], activities: { charge: quiet } })
+    await runtime.actor(subscription, 'ann').start({ cents: 900, months: 0, since: '2025-06-15' })
+    await runtime.advance(14 * DAY - 1)
+    assert.equal(runtime.calls('charge').length, 1)
+    await runtime.advance(1)
+    assert.equal(runtime.calls('charge').length, 2)
+  })
+
   test('an updatable timer', async () => {
     await using runtime = await opened([reminder])
     const actor = runtime.actor(reminder, 'r')

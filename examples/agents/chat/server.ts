@@ -1,6 +1,7 @@
 /**
  * A support agent behind `useChat`: `npm run chat`. Reload the page or kill this process during an answer, and the answer continues.
  * There is no login here. A real server checks who may open a chat, and lets only staff approve a refund.
+ * Its tools must also check whose order it is: these look up and refund any order that a user names.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve } from '@hono/node-server'
@@ -13,9 +14,21 @@ import { refunds } from '../refunds.js'
 import { setup } from '../setup.js'
 
 const { model, path, port } = await setup(scripted)
+const TOTAL = 80
+/** Stands in for a payment provider's ledger. Unlike that, it is lost with this process. */
+const ledger = new Map<string, { id: string; amount: number }>()
 const support = refunds(model, {
-  find: async () => ({ total: 80 }),
-  refund: async (_, amount) => `refunded ${amount}`,
+  find: async () => ({ total: TOTAL }),
+  async refund(id, amount, key) {
+    // A repeated attempt has the same key. A regenerated answer has a new one, so only the cap stops it.
+    const left = [...ledger.values()].reduce(
+      (rest, paid) => (paid.id === id ? rest - paid.amount : rest),
+      TOTAL,
+    )
+    if (!ledger.has(key) && amount > left) return `refused: only ${left} of this order is left`
+    ledger.set(key, { id, amount })
+    return `refunded ${amount}`
+  },
 })
 const runtime = await createRuntime({ actors: [support], path })
 
