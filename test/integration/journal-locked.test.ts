@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { activity, type Client, createRuntime, defineWorkflow } from '../../runtime/index.js'
 import { shelf } from '../support/blob-actors.js'
 import { temporaryDirectory } from '../support/journal-files.js'
@@ -82,16 +83,34 @@ suite('a locked journal', { concurrency: true }, () => {
   })
 
   test('a runtime stops meanwhile, and has lost nothing that it had acknowledged', async t => {
-    const { path, start } = embedded(t)
+    const { path, logged, start } = embedded(t)
     await using first = await start()
     await first.actor(shelf, 'a').send({ type: 'NOTE', text: 'before' })
     const unlock = await lock(t, path)
     const refused = assert.rejects(first.actor(shelf, 'a').send({ type: 'NOTE', text: 'during' }))
     await readiness(first, /^503/)
     await Promise.all([first.stop(), refused])
+    assert.match(logged.join('\n'), /the stop drops .*write transaction.*"actors":\["shelf\/a"\]/)
     await unlock()
     await using second = await start()
     assert.deepEqual((await second.actor(shelf, 'a').getSnapshot())?.context.log, ['before'])
+  })
+
+  test('a stop waits for the lock during its grace period, and stores the results', async t => {
+    const { path, order, attempts, logged, start } = embedded(t)
+    await using first = await start()
+    await first.actor(order, 'o').start()
+    const end = await until(() => attempts[0])
+    const unlock = await lock(t, path)
+    end('paid')
+    await readiness(first, /^503/)
+    const stopped = first.stop({ graceMs: '1h' })
+    // Longer than a stop without a grace period waits.
+    await sleep(6_500)
+    await Promise.all([unlock(), stopped])
+    await using second = await start()
+    assert.deepEqual([await second.actor(order, 'o').output(), attempts.length], ['paid', 1])
+    assert.doesNotMatch(logged.join(), /the stop drops/)
   })
 
   test('a member keeps its shard and its running steps', async t => {
