@@ -129,7 +129,9 @@ export function workerVerbs(
           .catch((error: unknown) => own.map(() => refusedReport(error)))
         return [shard, results] as const
       })
-      const byShard = new Map(await Promise.all(responses))
+      // A silent server would cost the worker its leases.
+      const cancelCheck = client.clock.after(limits.clusterAckMs, () => void client.checkServer())
+      const byShard = new Map(await Promise.all(responses).finally(cancelCheck))
       return shards.map(shard => byShard.get(shard)!.shift()!)
     },
   }

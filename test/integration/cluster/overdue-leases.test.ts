@@ -175,6 +175,20 @@ test('an attempt that is recorded as started, but still waits at a hand-over, ru
   )
 })
 
+test('a worker leaves a silent server before its lease expires', async t => {
+  const { order, pay, open, begun } = payments({ queue: 'pay' })
+  const cluster = await OperatedCluster.open(t, [order])
+  const member = await cluster.member('a', {}, {}, { queues: 'elsewhere' })
+  const links = [await cluster.link(), await cluster.link()]
+  const servers = links.map(({ url }) => url)
+  await using _ = await createWorker({ servers, queue: 'pay', activities: { pay }, leaseMs: '10s' })
+  await member.actor(order, 'o').start()
+  await begun(1)
+  await links.find(({ connections }) => connections > 0)!.partition()
+  open()
+  assert.equal(await member.actor(order, 'o').output(), 'paid')
+})
+
 test('an attempt whose reply to a poll is lost returns to its queue', async t => {
   const { order, pay, open, signals } = payments({ queue: 'pay' })
   const cluster = await OperatedCluster.open(t, [order])

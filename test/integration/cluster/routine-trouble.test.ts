@@ -22,7 +22,7 @@ interface Trouble {
 }
 
 /** What is left of the lease of a worker or consumer just before its renewal, less the time to find the way back. */
-const OUTLASTED_MS = 11_000
+const OUTLASTED_MS = 17_000
 
 async function frozen(processes: readonly Running[], meanwhile: () => Promise<void>): Promise<void> {
   await Promise.all(processes.map(freeze))
@@ -96,6 +96,13 @@ const TROUBLES: readonly Trouble[] = [
         await leader.restart()
         await nats.ready()
       },
+    }),
+  ),
+  ...[0, 1, 2].map(
+    (at): Trouble => ({
+      name: `server ${at + 1} of NATS stands still for 20 s`,
+      isOnlyInSoak: true,
+      cause: ({ nats }) => frozen([nats.servers[at]!], () => delay(20_000)).then(() => nats.ready()),
     }),
   ),
   {
