@@ -14,19 +14,22 @@ const WHOLE: Readonly<Record<string, RegExp>> = {
   'dead list | cat': /^(.*\n){1001}/,
 }
 
+function hasExpectedCode({ label, code }: Measured): boolean {
+  return code === 0 || (code === 1 && NEGATIVE.test(label)) || (code === 130 && label.startsWith('watch'))
+}
+
 test('no command fails on ordinary data, or costs many times as much as most do', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   const all = new Map<string, Measured>()
-  for await (const measured of measureCommands(path, 1)) all.set(measured.label, measured)
+  for await (const measured of measureCommands(path, 1)) {
+    all.set(measured.label, measured)
+    await t.test(measured.label, () => assert.ok(hasExpectedCode(measured), measured.stderr))
+  }
   const median = Array.from(all.values(), ({ cpuMs }) => cpuMs).sort((a, b) => a - b)[all.size >> 1]!
-  const wrong = [...all.values()].flatMap(({ label, code, stderr, cpuMs }) => {
-    const isExpected =
-      code === 0 || (code === 1 && NEGATIVE.test(label)) || (code === 130 && label.startsWith('watch'))
-    return isExpected && cpuMs < 20 * median
-      ? []
-      : `${label}: exit ${code} after ${cpuMs} ms of CPU ${stderr}`
-  })
+  const wrong = [...all.values()].flatMap(({ label, cpuMs }) =>
+    cpuMs < 20 * median ? [] : `${label}: ${cpuMs} ms of CPU`,
+  )
   assert.deepEqual(wrong, [], `the median is ${median} ms\n${wrong.join('\n')}`)
   for (const [label, pattern] of Object.entries(WHOLE)) assert.match(all.get(label)!.stdout, pattern, label)
 })

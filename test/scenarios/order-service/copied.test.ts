@@ -78,6 +78,6 @@ test('a copy of the order service', async t => {
   await t.test('has no problem from that work', async () => {
     assert.deepEqual((await service.get('/problems')).problems, [])
     assert.equal(await service.stop('SIGTERM'), 0)
-    assert.match(service.output, /^The order service.*\/reviews\n$/s)
+    assert.doesNotMatch(service.output, /STAND-IN|"level":50|had no effect/)
   })
 })

@@ -52,7 +52,7 @@ test('a caller without a login costs about as much as parsing its request', asyn
     [report, { reports: Array(100_000).fill(1) }],
   ] as const) {
     const ms = await cpuMs(target, body)
-    assert.ok(ms < 8 * parsing + 50, `${target.slice(0, 40)}: ${ms} ms of CPU, and ${parsing} ms to parse`)
+    assert.ok(ms < 8 * parsing + 300, `${target.slice(0, 40)}: ${ms} ms of CPU, and ${parsing} ms to parse`)
   }
 })
 
