@@ -44,6 +44,7 @@ for (const how of ['killed', 'stopped'] as const)
         path: join(path, directory),
         cluster,
         control: false,
+        limits: inspectionLimits,
         logger,
       })
     const owning = (member: ClusterMember) => until(() => member.owned.length === SHARDS || undefined)

@@ -5,10 +5,13 @@ import { UNTIL_DRAINED } from '../../support/members.js'
 import { RepairFixture } from '../../support/repair-fixture.js'
 import { until } from '../../support/until.js'
 
+/** The health is read once, and the lease must be valid just then. */
+const STEADY = { leaseMs: 20_000 }
+
 test('a member stays ready while another still runs a shard that is now assigned to it', async t => {
   const fixture = await RepairFixture.open(t)
-  const leaving = await fixture.start('m1', { shards: 2 }, UNTIL_DRAINED)
-  const staying = await fixture.start('m2', { shards: 2 })
+  const leaving = await fixture.start('m1', { shards: 2 }, { ...STEADY, ...UNTIL_DRAINED })
+  const staying = await fixture.start('m2', { shards: 2 }, STEADY)
   const { membership, handlerDeps } = staying
   await until(() => (leaving.owned.length === 1 && staying.owned.length === 1) || undefined)
   await until(async () => (await staying.fetch(new Request('http://localhost/readyz'))).ok || undefined)

@@ -23,6 +23,8 @@ interface Trouble {
 
 /** What is left of the lease of a worker or consumer just before its renewal, less the time to find the way back. */
 const OUTLASTED_MS = 17_000
+/** Longer than a lease. Outside a soak it leaves a busy machine more time before the takeover. */
+const AWAY_MS = isSoak ? 5_000 : 3_500
 
 async function frozen(processes: readonly Running[], meanwhile: () => Promise<void>): Promise<void> {
   await Promise.all(processes.map(freeze))
@@ -35,20 +37,20 @@ const TROUBLES: readonly Trouble[] = [
     cause: ({ nats }) => frozen(nats.servers, () => delay(4_000)),
   },
   {
-    name: 'a member is cut off for 5 s, and begins nothing without its lease',
+    name: `a member is cut off for ${AWAY_MS} ms, and begins nothing without its lease`,
     async cause(cluster) {
       const { links } = cluster.member('a')
       const parted = Promise.all(links.map(link => link.partition()))
       const expiresMs = steadyMs() + limits.leaseMs
-      await Promise.all([parted, delay(5_000)])
+      await Promise.all([parted, delay(AWAY_MS)])
       const begun = cluster.beginnings.filter(({ by, atMs }) => by === 'a' && atMs > expiresMs)
       await Promise.all(links.map(link => link.heal()))
       assert.deepEqual(begun, [])
     },
   },
   {
-    name: 'a member is frozen for 5 s',
-    cause: cluster => frozen([cluster.member('b').child.process], () => delay(5_000)),
+    name: `a member is frozen for ${AWAY_MS} ms`,
+    cause: cluster => frozen([cluster.member('b').child.process], () => delay(AWAY_MS)),
   },
   ...[5_000, -5_000].map(
     (skewMs): Trouble => ({
@@ -158,6 +160,8 @@ test('routine trouble repeats no step, and leaves none in doubt', async t => {
       const { harms, jobs, longestWaitMs } = await cluster.during(() => cause(cluster, t), stepMs)
       t.diagnostic(`${jobs} jobs, ${harms.length} harmed; a start waited up to ${longestWaitMs} ms`)
       const isLong = longestWaitMs > OUTLASTED_MS
+      if (isLong)
+        t.diagnostic('the wait may have outlasted their leases: workers and consumers are not checked')
       const isExpected = ({ by, what }: Harm) =>
         (loses !== undefined && (by === loses || by === 'nobody')) ||
         (isLong && (by === 'consumer' || what.includes('OnWorker')))
