@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { FORMAT_OF } from '../../actors/model/formats.js'
 import { Random } from '../simulation/random.js'
-import { isFull, runs } from '../support/effort.js'
+import { isFull, isSoak, runs } from '../support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
 import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
 import { met } from './workflow-model/interpreter.js'
 import { generateProgram } from './workflow-model/programs.js'
 
 const ALL_SEEDS = 500
-const SEEDS = isFull ? ALL_SEEDS : 40
+const SEEDS = isSoak ? ALL_SEEDS : isFull ? 120 : 40
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', async t => {
   const tally = { runs: 0, again: 0, input: 0, bug: 0 }

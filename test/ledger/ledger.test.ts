@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { isFull } from '../support/effort.js'
+import { isFull, isSoak } from '../support/effort.js'
 import { drawPlan, type Move } from './plan.js'
 import { playSeed } from './seeds.js'
 
 const ALL_SEEDS = 300
-const SEEDS = isFull ? ALL_SEEDS : 60
+const SEEDS = isSoak ? ALL_SEEDS : isFull ? 90 : 30
 
 // No fault of the ledger concerns the disk, so it need not wait for one.
 if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm'

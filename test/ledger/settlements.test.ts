@@ -1,7 +1,7 @@
 /** Plans of payrolls alone (settlements.ts, debts.ts), since few of the usual seeds draw one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isFull } from '../support/effort.js'
+import { isFull, isSoak } from '../support/effort.js'
 import { DROPPING } from './debts.js'
 import type { HostKind } from './hosts.js'
 import { drawPlan, type Move } from './plan.js'
@@ -31,7 +31,7 @@ test('no transfer takes effect twice, however its call is paused and settled', (
   const expected = ['done', 'failed', 'sameKey', 'newKey'].map(
     as => new RegExp(`paused [^;]* as ${as}, done`),
   )
-  return playSeeds('virtual', isFull ? 50 : 5, expected)
+  return playSeeds('virtual', isSoak ? 50 : isFull ? 15 : 5, expected)
 })
 
 test('nor on a data directory, with restarts and restores', () =>
