@@ -55,7 +55,7 @@ function sagaPlan(seed: number): Plan {
     { type: 'order', key: 'a', program } as const,
     ...plan.actors.filter(({ type }) => type === 'account'),
   ]
-  return { ...plan, hasNewNames: seed % 7 !== 0, actors, groups: [], moves, verifies: seed % 100 === 0 }
+  return { ...plan, hasNewNames: seed % 7 !== 0, actors, groups: [], moves, verifies: seed % 40 === 0 }
 }
 
 const happened: string[] = []
