@@ -23,8 +23,8 @@ interface Trouble {
 
 /** What is left of the lease of a worker or consumer just before its renewal, less the time to find the way back. */
 const OUTLASTED_MS = 17_000
-/** Longer than a lease. Outside a soak it leaves a busy machine more time before the takeover. */
-const AWAY_MS = isSoak ? 5_000 : 3_500
+/** Longer than a lease, and too short for a takeover. */
+const AWAY_MS = 5_000
 
 async function frozen(processes: readonly Running[], meanwhile: () => Promise<void>): Promise<void> {
   await Promise.all(processes.map(freeze))
@@ -38,6 +38,7 @@ const TROUBLES: readonly Trouble[] = [
   },
   {
     name: `a member is cut off for ${AWAY_MS} ms, and begins nothing without its lease`,
+    isOnlyInSoak: true,
     async cause(cluster) {
       const { links } = cluster.member('a')
       const parted = Promise.all(links.map(link => link.partition()))
@@ -50,6 +51,7 @@ const TROUBLES: readonly Trouble[] = [
   },
   {
     name: `a member is frozen for ${AWAY_MS} ms`,
+    isOnlyInSoak: true,
     cause: cluster => frozen([cluster.member('b').child.process], () => delay(AWAY_MS)),
   },
   ...[5_000, -5_000].map(
