@@ -65,7 +65,8 @@ class Mixed {
       options: {
         path: join(this.#directory, member),
         cluster: { servers: this.#servers, shards: SHARDS, member },
-        limits: isOld ? memberLimits : { ...memberLimits, formatWaitMs: 500 },
+        // The old release ends its shards when a lease is overdue.
+        limits: { ...memberLimits, leaseMs: 20_000, ...(!isOld && { formatWaitMs: 500 }) },
       },
     }
     const child = new ChildProgram(PROGRAM, [JSON.stringify(setting)])

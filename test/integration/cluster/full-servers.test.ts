@@ -19,7 +19,7 @@ import { createRuntime, PerdureError, type Runtime } from '../../../runtime/inde
 import type { NatsServer, ServerOptions } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { counter } from '../../support/faulty-actors.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { memberLimits, NEVER_MS, testLimits } from '../../support/timeouts.js'
+import { NEVER_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
@@ -103,7 +103,7 @@ const isReady = ({ health }: Fixture) => until(async () => (await health()).stat
 
 test('an account that is full', async t => {
   // Heartbeats fail too. After two leases that is reported by itself, possibly just after the account has space again.
-  const w = await fixture(t, account(`max_file: ${20 * MIB}`), memberLimits)
+  const w = await fixture(t, account(`max_file: ${20 * MIB}`), { ...testLimits, leaseMs: 20_000 })
   await w.jsm.streams.add({ name: 'FILLER', subjects: ['filler'] })
   for (const bytes of [1_000_000, 100_000, 10_000, 100])
     while (await w.publish('filler', bytes).catch(() => undefined));
