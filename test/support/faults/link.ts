@@ -98,7 +98,10 @@ export class Link {
   async cut(): Promise<void> {
     const sockets = [...this.#sockets]
     const closed = sockets.map(socket => new Promise(resolve => socket.once('close', resolve)))
-    for (const socket of sockets) socket.resetAndDestroy()
+    // A socket that is shutting down refuses a reset, and then never closes.
+    for (const socket of sockets)
+      if (socket.writableEnded || socket.connecting) socket.destroy()
+      else socket.resetAndDestroy()
     await Promise.all(closed)
   }
 
