@@ -25,6 +25,8 @@ const ASK_EVERY_MS = 20
 const CALM_MS = 2_000
 const NAME = 'comers'
 const BUCKET = `${NAME}_shards`
+/** The test counts claims, and a takeover claims again after a late reply or an overdue lease. */
+const LIMITS = { ...UNTIL_DRAINED, clusterAckMs: REQUEST_TIMEOUT_MS, leaseMs: 20_000 }
 
 const counter = defineMachine({ machine: counterMachine, version: '1' })
 
@@ -84,7 +86,7 @@ class Table {
 
 test('scaling from one member to three to two under load: minimal moves, no failed ask', async t => {
   // Created first, so that the members stop before their server.
-  const members = counterMembers(t, { name: NAME, shards: SHARDS }, UNTIL_DRAINED)
+  const members = counterMembers(t, { name: NAME, shards: SHARDS }, LIMITS)
   const server = await serverFor(t)
   await members.start('a', server.url)
   const nc = await connectionTo(t, server.url)

@@ -50,7 +50,7 @@ export class TroubledCluster {
   static async start(t: TestContext): Promise<TroubledCluster> {
     const cluster = new TroubledCluster()
     t.after(async () => {
-      await Promise.all(cluster.#ends.reverse().map(end => end()))
+      for (const end of cluster.#ends.reverse()) await end()
       await cluster.nats.stop()
       cluster.#directory.remove()
     })
