@@ -48,7 +48,7 @@ export const sabotages: readonly Sabotage[] = [
     },
   },
   { name: 'a disk that loses what was synced', likelySeed: 5, diskLies: true },
-  { name: 'a workflow that takes other steps when it runs again', impureBody: true },
+  { name: 'a workflow that takes other steps when it runs again', stalls: true, impureBody: true },
   {
     name: 'pending commands lost',
     likelySeed: 26,
@@ -63,6 +63,7 @@ export const sabotages: readonly Sabotage[] = [
   { name: 'epochs counted anew', journal: journal => reading(journal, () => ({ epoch: 0 })) },
   {
     name: 'work that is not requested any more',
+    likelySeed: 5,
     journal: journal => withOverrides(journal, { pendingWork: () => ({ next: () => [] }) }),
   },
   {
@@ -105,7 +106,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'dead letters that come back',
-    likelySeed: 4,
+    likelySeed: 25,
     journal: journal => committing(journal, commit => ({ ...commit, settledLetters: [] })),
   },
   {

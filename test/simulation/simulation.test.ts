@@ -16,10 +16,10 @@ import type { SimulationResult } from './simulation.js'
  * rare events, so it is usually the last. `npm run soak` runs thousands.
  */
 const FIRST_ROUND = {
-  embedded: [1, 2, 3, 7, 8, 9, 18, 25, 30, 49, 51, 70],
-  cluster: [1, 2, 23, 26, 30, 39, 40, 49, 56],
+  embedded: [1, 3, 25, 49, 51, 70, 139, 1292, 18052],
+  cluster: [1, 2, 23, 39, 49, 488, 14010, 15226],
 }
-const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20))
+const LATER_ROUNDS = seedRange(0, 24).map(round => seedRange(3 + 10 * round, 10))
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
 const STALLED_FACTOR = 2
 const KINDS = ['embedded', 'cluster'] as const
@@ -34,16 +34,16 @@ suite('the simulation', () => {
       for (const seeds of [FIRST_ROUND[kind], ...LATER_ROUNDS]) {
         if (missing.length === 0) break
         // One worker process, to leave CPU for the other tests.
-        const summary = await runSeeds({ seeds, workers: 1, kind })
-        const failures = summary.failures.map(
-          ({ seed, failure }) => `${failure}\n  ${replayCommand(seed, kind)}`,
-        )
-        assert.equal(failures.length, 0, failures.join('\n'))
-        assert.equal(summary.seeds, seeds.length)
-        missing = missing.filter(what => summary.counts[what] === undefined)
-        t.diagnostic(
-          `from seed ${seeds[0]}: ${summary.crashes} deaths, ${summary.seconds} s; not yet: ${missing}`,
-        )
+        const { failures, counts, ...summary } = await runSeeds({ seeds, workers: 1, kind })
+        missing = missing.filter(what => counts[what] === undefined)
+        // The runner takes a file for hanging unless tests keep ending.
+        await t.test(`seeds ${seeds.join(', ')}`, round => {
+          const reports = failures.map(({ seed, failure }) => `${failure}\n  ${replayCommand(seed, kind)}`)
+          assert.equal(reports.length, 0, reports.join('\n'))
+          assert.equal(summary.seeds, seeds.length)
+          round.diagnostic(`${summary.crashes} deaths, ${summary.seconds} s; not yet: ${missing}`)
+        })
+        if (failures.length > 0) return
       }
       assert.deepEqual(missing, [], 'what never happened was not tested')
     })
