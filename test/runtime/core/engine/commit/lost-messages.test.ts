@@ -164,6 +164,7 @@ test('retention spares a failed run whose mailbox a retry would deliver', async 
   const escrow = defineWorkflow({
     type: 'escrow',
     retainMs: '10m',
+    types: { events: {} as { type: 'CREDIT' } },
     *run({ key, receive }) {
       if (key === 'compensated') yield* undo(() => sleep(1))
       yield* sleep('1s')
