@@ -1,6 +1,6 @@
 /** The actors of the bank: those that book payments, and those that make them by each kind of message. */
 import type * as Perdure from 'perdure'
-import { type AnyActorLogic, assign, type PromiseActorLogic, sendTo, setup } from 'xstate'
+import type * as XState from 'xstate'
 
 /** What differs between deploys. The actors read it as they run. */
 export interface Build {
@@ -42,7 +42,7 @@ export interface Payment {
 
 type Amount = { id: string; cents: number; note?: string; isBad?: boolean }
 export type Credit = ({ type: 'credit' } & Amount) | ({ type: 'tip' } & Amount)
-type PayLogic = PromiseActorLogic<unknown, { key: string; event: Credit }>
+type PayLogic = XState.PromiseActorLogic<unknown, { key: string; event: Credit }>
 export type Book = { book: [id: string, cents: number][] }
 
 const version = '1'
@@ -58,8 +58,8 @@ const eventOf = ({ type, id, cents, noteLength }: Payment): Credit => ({
 })
 const messageOf = (payment: Payment) => ({ key: payment.key, event: eventOf(payment) })
 
-/** @param perdure this build of the package, or a release */
-export function bankOf(perdure: typeof Perdure, build: Build, world: World) {
+/** Takes this build of Perdure or a release, each with its own copy of XState. */
+export function bankOf(perdure: typeof Perdure, xstate: typeof XState, build: Build, world: World) {
   const {
     asks,
     calls,
@@ -74,6 +74,7 @@ export function bankOf(perdure: typeof Perdure, build: Build, world: World) {
     step,
     undo,
   } = perdure
+  const { assign, sendTo, setup } = xstate
   const { tickMs } = world
   const account = { version, create: () => undefined }
   const safeOf = (key: string) => ref<Credit>('safe', key)
@@ -203,7 +204,7 @@ export function bankOf(perdure: typeof Perdure, build: Build, world: World) {
   }
 
   /** Pays by invoking that logic, or by a delayed `sendTo`. */
-  function machineOf(type: string, pay: AnyActorLogic) {
+  function machineOf(type: string, pay: XState.AnyActorLogic) {
     const machine = setup({
       types: { context: {} as { payment: Payment }, input: {} as Payment },
       actors: { pay: pay as PayLogic },

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import * as perdure from 'perdure'
 import { startNatsServer } from 'perdure/testing'
+import * as xstate from 'xstate'
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { testLimits } from '../../support/timeouts.js'
@@ -29,7 +30,7 @@ export function embeddedHost(): Host {
   const tickMs = 20_000
   const build: Build = { hasSends: true }
   const down: Partial<Record<Service, boolean>> = {}
-  const bank = bankOf(perdure, build, { tickMs, isDown: service => down[service] === true })
+  const bank = bankOf(perdure, xstate, build, { tickMs, isDown: service => down[service] === true })
   const client = new VirtualTimeRuntime({ actors: Object.values(bank), logger })
   return {
     client,
@@ -62,7 +63,7 @@ export async function clusterHost(first = THIS_BUILD) {
   }
 
   for (const name of names) await replace(name, undefined, first)
-  const bank = bankOf(perdure, { hasSends: true, hasTips: true }, { tickMs, isDown: () => false })
+  const bank = bankOf(perdure, xstate, { hasSends: true, hasTips: true }, { tickMs, isDown: () => false })
   const client = await perdure.connect({
     servers: server.url,
     actors: Object.values(bank),

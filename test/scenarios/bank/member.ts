@@ -1,5 +1,6 @@
 /** A member of the bank's cluster, on the build of Perdure that it is given. A file marks each service that is down. */
 import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type * as Perdure from 'perdure'
 import { type Build, bankOf } from './actors.js'
@@ -17,7 +18,11 @@ export interface Setting {
 const setting: Setting = JSON.parse(process.argv[2]!)
 const { build, tickMs, servers, directory, name } = setting
 const perdure: typeof Perdure = await import(setting.perdure)
-const bank = bankOf(perdure, build, { tickMs, isDown: service => existsSync(join(directory, service)) })
+const xstate = createRequire(setting.perdure)('xstate')
+const bank = bankOf(perdure, xstate, build, {
+  tickMs,
+  isDown: service => existsSync(join(directory, service)),
+})
 const runtime = await perdure.createRuntime({
   actors: Object.values(bank),
   path: join(directory, name),
