@@ -63,16 +63,16 @@ export async function clusterHost(first = THIS_BUILD) {
   }
 
   for (const name of names) await replace(name, undefined, first)
-  const bank = bankOf(perdure, xstate, { hasSends: true, hasTips: true }, { tickMs, isDown: () => false })
-  const client = await perdure.connect({
-    servers: server.url,
-    actors: Object.values(bank),
-    limits: testLimits,
-    logger,
-  })
+
+  /** A client may know only types that the members have. */
+  async function connect(): Promise<Pick<Host, 'client' | 'bank'>> {
+    const bank = bankOf(perdure, xstate, { ...build, hasTips: true }, { tickMs, isDown: () => false })
+    const options = { servers: server.url, actors: Object.values(bank), limits: testLimits, logger }
+    return { bank, client: await perdure.connect(options) }
+  }
+
   const host: Host = {
-    client,
-    bank,
+    ...(await connect()),
     setDown(service, isDown) {
       if (isDown) writeFileSync(join(directory, service), '')
       else rmSync(join(directory, service), { force: true })
@@ -82,13 +82,14 @@ export async function clusterHost(first = THIS_BUILD) {
       Object.assign(build, changes)
       if (downMs !== undefined) await killAll().then(() => delay(downMs))
       for (const name of names) await replace(name)
+      if (changes.hasSends) Object.assign(host, await host.client.close().then(connect))
     },
     async [Symbol.asyncDispose]() {
-      await client.close()
+      await host.client.close()
       await killAll()
       await server.stop()
       rmSync(directory, { recursive: true, force: true })
     },
   }
-  return { ...host, names, servers: server.url, replace }
+  return Object.assign(host, { names, servers: server.url, replace })
 }
