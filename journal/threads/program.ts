@@ -1,5 +1,5 @@
 /**
- * The program of the journal threads. bundle.mjs replaces this URL with the source text, so that an application bundled
+ * The program of the journal threads. scripts/bundle.mjs replaces this URL with the source text, so that an application bundled
  * together with Perdure needs no extra file.
  */
 export const program: URL | string = new URL('./main.js', import.meta.url)

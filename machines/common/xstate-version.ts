@@ -1,6 +1,6 @@
 /**
  * Refuses, when it is loaded, a release of XState outside of the peer dependency's range, about which package managers only warn. The
- * bundle loads this module before it reads any export of XState (bundle.mjs).
+ * bundle loads this module before it reads any export of XState (scripts/bundle.mjs).
  */
 import { createRequire } from 'node:module'
 import { SetupError } from '../../actors/errors/errors.js'

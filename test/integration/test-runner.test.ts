@@ -110,7 +110,7 @@ test('a file can be named from its folder, and a pattern that matches none of it
 test('a test file that is in no suite fails the run', t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-suites-'))
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
-  for (const name of ['test/run.mjs', 'test/runner', 'install'])
+  for (const name of ['test/run.mjs', 'test/runner', 'scripts'])
     cpSync(join(root, name), join(folder, name), { recursive: true })
   for (const name of ['actors', 'machines', 'journal', 'cluster', 'runtime', 'test/journal', 'test/other'])
     mkdirSync(join(folder, name))

@@ -10,14 +10,14 @@ const AS_NODE_20 = "data:text/javascript,Object.defineProperty(process.versions,
 test("'npm install' in a checkout on Node.js 20 reuses the SQLite that was compiled before", t => {
   const root = mkdtempSync(join(tmpdir(), 'perdure install-'))
   t.after(() => rmSync(root, { recursive: true }))
-  cpSync('install', join(root, 'install'), { recursive: true })
+  cpSync('scripts', join(root, 'scripts'), { recursive: true })
   const installed = join(root, 'node_modules/better-sqlite3')
   writePackage(join(root, 'node_modules/.better-sqlite3-12'), '12.0.0')
 
   for (const version of ['13.0.0', '13.1.0']) {
     writePackage(installed, version)
     // With this PATH, nothing can be downloaded or compiled.
-    execFileSync(process.execPath, ['--import', AS_NODE_20, 'install/prepare.mjs'], {
+    execFileSync(process.execPath, ['--import', AS_NODE_20, 'scripts/prepare.mjs'], {
       cwd: root,
       env: { PATH: root },
     })
@@ -34,7 +34,7 @@ test("'npm run shop' loads the bundle, since Node.js 20 cannot start a thread fr
     "console.log(require('node:module').createRequire(process.cwd() + '/').resolve('perdure'))",
   )
   const script: string = JSON.parse(readFileSync('package.json', 'utf8')).scripts.shop
-  const command = script.replace('node bundle.mjs && ', '').replace('examples/shop/main.ts', probe)
+  const command = script.replace('node scripts/bundle.mjs && ', '').replace('examples/shop/main.ts', probe)
   const env = { ...process.env, PATH: `node_modules/.bin:${process.env.PATH}` }
   assert.match(execSync(command, { env, encoding: 'utf8' }), /dist\/bundle\/index\.js/)
 })

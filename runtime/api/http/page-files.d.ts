@@ -1,2 +1,2 @@
-/** The files of the built page by name, gzipped and in base64. bundle-console.mjs writes the module. */
+/** The files of the built page by name, gzipped and in base64. scripts/bundle-console.mjs writes the module. */
 export declare const files: ReadonlyMap<string, string>

@@ -4,7 +4,7 @@
  */
 import { fileUrl } from './urls.js'
 
-/** Defined by bundle-console.mjs. */
+/** Defined by scripts/bundle-console.mjs. */
 declare const FILES: { readonly script: string; readonly style: string; readonly imports: readonly string[] }
 
 function link(rel: string, name: string): Promise<unknown> {

@@ -1,6 +1,6 @@
 /** Where the page finds its server; runtime/api/http/console-handler.ts serves these paths. */
 
-/** Defined by bundle-console.mjs. */
+/** Defined by scripts/bundle-console.mjs. */
 declare const LAYOUT_WORKER: string
 
 const BASE = `${location.origin}${location.pathname.replace(/\/$/, '')}/-`

@@ -30,7 +30,7 @@ const OPTIONS = {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  process.chdir(dirname(process.argv[1]))
+  process.chdir(join(import.meta.dirname, '..'))
   await bundleConsole()
 }
 
