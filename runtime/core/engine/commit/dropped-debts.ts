@@ -170,7 +170,11 @@ function droppedEvents(how: Dropping, before: ActorInstance, step: Applied, queu
   if (!isOver) return returning([...own, ...queue])
   // Held events are stepped after the end, so they may become dead letters or reopen the actor.
   const held = new Set(eventsIn(quarantine?.held))
-  return [...gone(own.filter(event => !held.has(event))), ...returning([...held, ...queue])]
+  // A client's event that has suspended the actor did reach its code, and is kept as a dead letter.
+  const unreceived = quarantine?.held.filter(
+    ({ commandId, sender }) => sender !== undefined || commandId !== quarantine.suspension?.commandId,
+  )
+  return [...gone(own.filter(event => !held.has(event))), ...returning([...eventsIn(unreceived), ...queue])]
 }
 
 function isOfErasure({ command }: JournalEntry): boolean {

@@ -121,10 +121,12 @@ test('a suspended run counts its compensations, and a quarantined one runs no co
   for (const type of ['GO', 'CREDIT']) await suspended.send({ type })
   assert.deepEqual(inShort((await suspended.terminate('r')).dropped), [
     'undo 1',
-    'event GO 1 may return',
     'event CREDIT 1 may return',
   ])
   const quarantined = await payoutOf('paused')
+  const letters = []
+  for await (const { error } of runtime.deadLetters.list()) letters.push(/'(\w+)'$/.exec(error.message)?.[1])
+  assert.deepEqual(letters.sort(), ['CREDIT', 'GO'])
   await quarantined.quarantine('r')
   assert.deepEqual(inShort((await quarantined.terminate('r')).dropped), ['undo', 'call transfer'])
 })
