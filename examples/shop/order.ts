@@ -75,13 +75,12 @@ const machine = setup({
         src: 'ship',
         input: ({ context }) => ({ key: context.key, input: { address: context.address } }),
         onDone: { target: 'delivered', actions: assign({ tracking: ({ event }) => event.output.tracking }) },
-        onError: 'undelivered',
+        // No `onError`: if its shipment fails, a paid order must fail too, so that it shows in Problems and can be retried.
       },
     },
     releasing: { invoke: { src: 'release', onDone: 'cancelled' } },
     soldOut: { type: 'final' },
     cancelled: { type: 'final' },
-    undelivered: { type: 'final' }, // it is paid, so staff must refund it or ship it by hand
     delivered: { type: 'final' },
   },
 })

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { createRuntime } from 'perdure'
+import { createRuntime, NonRetryableError } from 'perdure'
 import { createTestRuntime, explore } from 'perdure/testing'
 import { shopApp } from './app.ts'
 import { actors, order } from './order.ts'
@@ -14,12 +14,13 @@ import { shipment } from './shipment.ts'
 
 const TEAPOT = { sku: 'teapot', address: '1 High Street' }
 const gateway = { charge: async () => {} }
+const carrier = { book: async () => 'TRACK-1' }
 
 async function openShop(t: TestContext) {
   const stock = new Stock(':memory:')
   const runtime = await createTestRuntime({
     actors,
-    services: { stock, gateway, carrier: { book: async () => 'TRACK-1' } },
+    services: { stock, gateway, carrier },
   })
   t.after(() => runtime.stop())
   const app = shopApp(runtime)
@@ -72,6 +73,21 @@ test('a declined card cancels the order, and the teapot is offered again', async
   assert.equal(stock.available('teapot'), 1)
 })
 
+test('a paid order fails with its shipment, and a retry delivers it without a second charge', async t => {
+  const charge = t.mock.method(gateway, 'charge')
+  t.mock.method(carrier, 'book', () => Promise.reject(new NonRetryableError('refused')), { times: 1 })
+  const { runtime, request } = await openShop(t)
+  const { key: orderKey } = await request('PUT', '/orders/o-1', TEAPOT)
+  await request('POST', '/webhooks/payment', { id: 'payment-1', orderKey, cents: 4500 })
+  const handle = runtime.actor(order, orderKey)
+  assert.equal((await handle.getSnapshot())?.status, 'error')
+  await handle.retry()
+  await runtime.advance(0)
+  await request('POST', '/webhooks/delivery', { id: 'scan-1', orderKey })
+  assert.equal((await request('GET', '/orders/o-1')).state, 'delivered')
+  assert.equal(charge.mock.callCount(), 1)
+})
+
 test('a wrong order is refused with the field that is wrong', async t => {
   const { request } = await openShop(t)
   const { status, error } = await request('PUT', '/orders/o-1', { ...TEAPOT, quantity: 0 })
@@ -81,7 +97,7 @@ test('a wrong order is refused with the field that is wrong', async t => {
 
 test('an order that version 1 has left unpaid goes on after a deploy', async t => {
   const path = mkdtempSync(join(tmpdir(), 'shop-'))
-  const services = { stock: new Stock(':memory:'), gateway, carrier: { book: async () => 'TRACK-1' } }
+  const services = { stock: new Stock(':memory:'), gateway, carrier }
   const before = await createRuntime({ actors: [orderV1, shipment], path, services })
   await before.actor(orderV1, 'o-1').start({ ...TEAPOT, key: 'o-1' }, { until: 'unpaid' })
   await before.stop()

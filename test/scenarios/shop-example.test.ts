@@ -27,7 +27,7 @@ test('the shop type-checks and passes its own tests', async () => {
     '--test-reporter=tap',
     'examples/shop/shop.test.ts',
   )
-  assert.match(stdout, /# pass 7\n# fail 0/)
+  assert.match(stdout, /# pass 8\n# fail 0/)
 })
 
 test('the shop delivers an order, goes on after a kill, and stops in order', async t => {
