@@ -13,17 +13,21 @@ const print = (line: object): void => {
 const { membership } = owner
 print({ joined: true })
 
-// A busy loop, so that the check after a freeze runs before any timer or message is handled.
+// The thread is blocked most of the time, so that the check after a freeze runs before any timer or message is handled.
+const neverNotified = new Int32Array(new SharedArrayBuffer(4))
 let last = performance.now()
-const spin = (): void => {
-  for (const end = performance.now() + 15; performance.now() < end; ) {
-    const now = performance.now()
-    if (now - last > 1_000) print({ thawed: now - last, isValid: membership.isValid() })
-    last = now
-  }
+const checkForFreeze = (): void => {
+  const now = performance.now()
+  if (now - last > 1_000) print({ thawed: now - last, isValid: membership.isValid() })
+  last = now
+}
+const report = (): void => {
+  checkForFreeze()
+  Atomics.wait(neverNotified, 0, 0, 15)
+  checkForFreeze()
   owner.sample()
   const [sample] = owner.samples.splice(0).slice(-1)
   if (sample !== undefined) print({ ...sample, ...membership.validity(), atNs: String(sample.atNs) })
-  setImmediate(() => setImmediate(spin))
+  setImmediate(() => setImmediate(report))
 }
-spin()
+report()

@@ -9,8 +9,6 @@ import { serverFor } from '../../support/nats/nats-fixture.js'
 import { stopwatch } from '../../support/timeouts.js'
 
 const SHORT_MS = 1_000
-/** The last heartbeat may be a third of this old when a partition begins, and the next may be late on a busy machine. */
-const LEASE_MS = 7_500
 
 test('a member partitioned from NATS loses nothing acknowledged, and serves again afterwards', async t => {
   const { url } = await serverFor(t)
@@ -18,7 +16,6 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
   const fixture = await TillFixture.open(t, {
     servers: [[link.url], [url], [url]],
     clientServers: [url],
-    leaseMs: LEASE_MS,
   })
   t.after(() => link.close())
   const [parted, ...others] = fixture.members

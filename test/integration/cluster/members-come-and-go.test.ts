@@ -13,6 +13,7 @@ import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineMachine } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
+import { isSoak } from '../../support/effort.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { UNTIL_DRAINED } from '../../support/members.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
@@ -21,7 +22,7 @@ import { until } from '../../support/until.js'
 
 const SHARDS = 16
 const COUNTERS = 48
-const ASK_EVERY_MS = 20
+const ASK_EVERY_MS = isSoak ? 20 : 60
 const CALM_MS = 2_000
 const NAME = 'comers'
 const BUCKET = `${NAME}_shards`

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Kvm } from '@nats-io/kv'
+import { limits } from '../../../actors/limits/limits.js'
 import { openBucket } from '../../../cluster/members/buckets.js'
 import { LeaseCell } from '../../../cluster/members/lease-cell.js'
 import { LeaseRenewal } from '../../../cluster/members/lease-renewal.js'
@@ -14,8 +15,8 @@ import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16
-/** With the default, a stall of 1.8 seconds just before a heartbeat lets a lease lapse. */
-const limits = { leaseMs: 4_500 }
+/** For tests that assert a valid lease. With the default, a stall of 1.8 seconds just before a heartbeat lets it lapse. */
+const STEADY = { leaseMs: 4_500 }
 
 async function settled(owners: readonly ShardOwner[]): Promise<void> {
   const isOwned = (shard: number): boolean =>
@@ -39,7 +40,7 @@ const epochs = (owners: readonly ShardOwner[]): [string, number, number][] =>
   )
 
 test('a server outage longer than a lease: leases lapse, then resume with the same shards', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
@@ -49,7 +50,7 @@ test('a server outage longer than a lease: leases lapse, then resume with the sa
     owners.map(one => one.membership.isValid()),
     [false, false],
   )
-  assert.match(JSON.stringify(owners[0]?.membership.validity()), /has not renewed its lease of 4500 ms/)
+  assert.match(JSON.stringify(owners[0]?.membership.validity()), /has not renewed its lease of 3000 ms/)
   await delay(limits.leaseMs / 2)
   await fixture.server.restart()
   const back = performance.now()
@@ -61,7 +62,7 @@ test('a server outage longer than a lease: leases lapse, then resume with the sa
 })
 
 test('the bucket of shards is deleted: members rewrite it and keep their shards', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
@@ -82,7 +83,7 @@ test('the bucket of shards is deleted: members rewrite it and keep their shards'
 })
 
 test('the bucket of members is deleted: all get a new lease, and no shard changes its owner', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
@@ -108,7 +109,7 @@ async function linkTo(t: TestContext, url: string): Promise<Link> {
 }
 
 test('a renewal counts from before its write was sent, and is refused once others removed the key', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const link = await linkTo(t, fixture.server.url)
   const nc = await connectionTo(t, link.url)
   const kv = await openBucket(nc, 'perdure_members', 1)
@@ -146,7 +147,7 @@ test('a renewal counts from before its write was sent, and is refused once other
 })
 
 test("a member does not yield to its predecessor's heartbeats from a replica that lags", async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const kv = await openBucket(await connectionTo(t, fixture.server.url), 'perdure_members', 1)
   const about = { id: 'a', since: 1, program: 'p', host: 'h', versions: {}, weight: 1 }
   const renewalOf = (pid: number) =>
@@ -168,7 +169,7 @@ test("a member does not yield to its predecessor's heartbeats from a replica tha
 })
 
 test('a member whose watch is cut off declares no member dead, and still renews its own lease', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: STEADY })
   const a = await fixture.join('a')
   const link = await linkTo(t, fixture.server.url)
   const b = await fixture.join('b', {
@@ -178,7 +179,7 @@ test('a member whose watch is cut off declares no member dead, and still renews 
   await settled([a, b])
   const before = epochs([a, b])
   await link.partition()
-  await delay(limits.leaseMs * 2)
+  await delay(STEADY.leaseMs * 2)
   assert.equal(b.membership.isValid(), true)
   assert.deepEqual(
     b.membership
@@ -189,13 +190,13 @@ test('a member whose watch is cut off declares no member dead, and still renews 
   )
   await link.heal()
   await settled([a, b])
-  await delay(limits.leaseMs / 2)
+  await delay(STEADY.leaseMs / 2)
   assert.deepEqual(epochs([a, b]), before)
   tenuresOf(fixture.samples)
 })
 
-test('a member loses its shards within a lease if only its heartbeats are cut off', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+test('a member loses its shards if only its heartbeats are cut off', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const a = await fixture.join('a')
   const link = await linkTo(t, fixture.server.url)
   const b = await fixture.join('b', { heartbeats: { servers: link.url } })
@@ -212,7 +213,7 @@ test('a member loses its shards within a lease if only its heartbeats are cut of
 })
 
 test('epochs grow, and each is granted to one member, under concurrent claims', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const owners = [await fixture.join('a'), await fixture.join('b'), await fixture.join('c')]
   await settled(owners)
   const claims: { shard: number; epoch: number }[] = []
@@ -241,7 +242,7 @@ test('epochs grow, and each is granted to one member, under concurrent claims', 
 })
 
 test('a new member of an old cluster waits a lease before it trusts an empty shard table', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits, foundedMs: Date.now() - 3600_000 })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, foundedMs: Date.now() - 3600_000 })
   const begun = performance.now()
   const a = await fixture.join('a')
   assert.deepEqual(a.membership.claimable(), [])
@@ -263,15 +264,15 @@ test('a shard held by a session of a deleted members bucket eventually becomes f
 })
 
 test('blocking the main thread for longer than a lease costs a member no shard', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: STEADY })
   const owners = [await fixture.join('a'), await fixture.join('b')]
   await settled(owners)
   const before = epochs(owners)
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, limits.leaseMs * 1.5)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, STEADY.leaseMs * 1.5)
   assert.deepEqual(
     owners.map(one => one.membership.isValid()),
     [true, true],
   )
-  await delay(limits.leaseMs + 500)
+  await delay(STEADY.leaseMs + 500)
   assert.deepEqual(epochs(owners), before)
 })

@@ -16,6 +16,7 @@ import {
   tenuresOf,
   until,
 } from '../../support/cluster-member.js'
+import { isSoak } from '../../support/effort.js'
 import { memberLimits, stopwatch } from '../../support/timeouts.js'
 
 const PROGRAM = new URL('../../support/member-child.js', import.meta.url)
@@ -40,14 +41,13 @@ async function childFor(
   t: TestContext,
   fixture: OwnersFixture,
   id: string,
-  { env = {}, leaseMs = limits.leaseMs }: { env?: Record<string, string>; leaseMs?: number } = {},
+  { env = {} }: { env?: Record<string, string> } = {},
 ): Promise<Child> {
   const setting = {
     id,
     cluster: { servers: fixture.server.url },
     shards: SHARDS,
     foundedMs: Date.now(),
-    limits: { leaseMs },
   }
   const { process, output } = new ChildProgram(PROGRAM, [JSON.stringify(setting)], { env })
   t.after(() => process.kill('SIGKILL'))
@@ -74,7 +74,7 @@ test('the shards of a killed member are taken over, and never have two owners', 
   const a = await fixture.join('a')
   const tookMs: number[] = []
   let samples: OwnSample[] = []
-  for (const id of ['b', 'c', 'd']) {
+  for (const id of isSoak ? ['b', 'c', 'd'] : ['b']) {
     const child = await childFor(t, fixture, id)
     await until(`${id} owns`, () => areSettled(a, child))
     child.process.kill('SIGKILL')
@@ -128,19 +128,17 @@ test('a frozen member knows on thawing, before anything runs, that it is invalid
 })
 
 test('a freeze shorter than a lease costs no shard', async t => {
-  // The last heartbeat may be a third of a lease old, so only a sixth is left for stalls of a busy machine.
-  const leaseMs = 15_000
-  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: { leaseMs } })
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS })
   const a = await fixture.join('a')
-  const child = await childFor(t, fixture, 'b', { leaseMs })
+  const child = await childFor(t, fixture, 'b')
   await until('b owns', () => areSettled(a, child))
   const before = child.samples.at(-1)?.owned
   child.process.kill('SIGSTOP')
-  await delay(leaseMs / 2)
+  await delay(limits.leaseMs / 2)
   child.process.kill('SIGCONT')
   await until('it thawed', () => child.thaws.length > 0)
   const count = child.samples.length
-  await until('b goes on', () => child.samples.length > count + 20)
+  await until('b goes on', () => child.samples.length > count + 20 && child.owns() > 0)
   assert.deepEqual(child.samples.at(-1)?.owned, before)
   child.process.kill('SIGKILL')
   tenuresOf([...child.samples, ...fixture.samples])

@@ -10,11 +10,11 @@ import { decode, encode } from '../../../actors/codec/codec.js'
 import { permissionsOf } from '../../../cluster/index.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import type { ClusterSettings } from '../../../runtime/hosts/member/compose-cluster.js'
-import { activity, connect, createRuntime, createWorker, defineWorkflow } from '../../../runtime/index.js'
+import { activity, connect, createWorker, defineWorkflow } from '../../../runtime/index.js'
 import { freePort } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { Running } from '../../scenarios/cli/terminal.js'
-import { owningAll } from '../../support/deployments.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { owningAll, startRuntime } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -55,12 +55,12 @@ function usersOf(permissions: Record<string, string>): string {
 
 async function memberOn(t: TestContext, cluster: ClusterSettings, errors: unknown[] = []) {
   const { path, remove } = temporaryDirectory()
-  const member = await createRuntime({
+  const member = await startRuntime({
     actors: [order, account],
     path,
     control: false,
     queues: 'elsewhere',
-    limits: { ...testLimits, checkpointEntriesMin: 1 },
+    limits: { checkpointEntriesMin: 1 },
     cluster: { shards: 2, ...cluster },
     logger: { warn() {}, error: (_: unknown, message: string) => void errors.push(message) },
   }).catch(error => {

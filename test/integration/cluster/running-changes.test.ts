@@ -200,7 +200,7 @@ test('a member waits for one with its id that is leaving, but not for ever', asy
     for await (const _ of nc.subscribe('$KV.perdure_members.web', { max: 3 }));
     await leaving.stop()
   }
-  const [next] = await Promise.all([start({ leaseMs: 20_000, stopMsMax: TIMEOUT_MS }), leave()])
+  const [next] = await Promise.all([start({ stopMsMax: TIMEOUT_MS }), leave()])
   assert.equal(await add(next), 2)
 })
 

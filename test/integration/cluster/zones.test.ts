@@ -1,8 +1,9 @@
 /** Members on two hosts: each host has every history, and a journal is deleted only when two other members have all of it. */
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
+import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type TestContext, test } from 'node:test'
+import { after, type TestContext, test } from 'node:test'
 import { Kvm } from '@nats-io/kv'
 import type { Finding } from '../../../actors/contract/system.js'
 import { type Limits, limitsWith } from '../../../actors/limits/limits.js'
@@ -22,6 +23,7 @@ import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member
 import { clusterFindings } from '../../../runtime/hosts/member/doctor/cluster-findings.js'
 import { extentOf } from '../../../runtime/hosts/member/shards/journal-extent.js'
 import { strict } from '../../support/http-fixture.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
 import { UNTIL_DRAINED } from '../../support/members.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
 import { inspectionLimits, NEVER_MS } from '../../support/timeouts.js'
@@ -36,42 +38,63 @@ const limits = limitsWith(inspectionLimits)
 const keyIn = (shard: number, prefix = 'old') =>
   [...'abcdefgh'].map(end => prefix + end).find(key => shardOf(`strict/${key}`, SHARDS.length) === shard)!
 
+const accessTo = (servers: string) =>
+  openCluster({ cluster: { servers }, clock, limits, mintId: mintCommandId })
+
+const purged = temporaryDirectory()
+after(() => purged.remove())
+let saving: Promise<void> | undefined
+
+/** Saves the server's store and the directory of `a1`. The log no longer has the entries of the old actors, so only journals do. */
+async function savePurgedCluster(t: TestContext): Promise<void> {
+  const fixture = await RepairFixture.open(t, [strict])
+  const checkpoints = { checkpointCheckMs: 50, checkpointEntriesMin: 5, checkpointEntriesPerActor: 1 }
+  const first = await fixture.start(
+    'a1',
+    { shards: SHARDS.length },
+    { ...LIMITS, ...checkpoints },
+    { host: 'a' },
+  )
+  const access = await accessTo(fixture.server.url)
+  const floors = new LogFloors(access.connection, access.layout)
+  const purge = async (shard: number) => {
+    await add(first, keyIn(shard), 3)
+    const journal = first.shard(shard)!.journal!
+    // A checkpoint includes the entries that are not materialized.
+    journal.materialize()
+    await until(() => journal.backlog().segments === 0 || undefined)
+    const { position } = journal
+    await until(async () => {
+      await add(first, keyIn(shard, 'filler'), 3)
+      return ((await floors.get(shard))?.position ?? 0) > position || undefined
+    })
+  }
+  await Promise.all(SHARDS.map(purge)).finally(() => access.close())
+  await fixture.stop('a1')
+  await fixture.server.kill()
+  await cp(fixture.server.storeDir, join(purged.path, 'nats'), { recursive: true })
+  await cp(fixture.path('a1'), join(purged.path, 'a1'), { recursive: true })
+}
+
 class Hosts {
   readonly members = new Map<string, ClusterMember>()
   fixture!: RepairFixture
   access!: ClusterAccess
 
-  /** Starts those members. The log no longer has the entries of the old actors, so only journals do. */
+  /** Starts those members on a copy of the purged cluster. */
   static async open(t: TestContext, ids: readonly string[]): Promise<Hosts> {
+    saving ??= savePurgedCluster(t)
+    await saving
     const hosts = new Hosts()
     t.after(() => Promise.all([hosts.access.close(), hosts.stopTogether()]))
     hosts.fixture = await RepairFixture.open(t, [strict])
-    const first = await hosts.start('a1', {
-      checkpointCheckMs: 50,
-      checkpointEntriesMin: 5,
-      checkpointEntriesPerActor: 1,
-    })
-    hosts.access = await openCluster({
-      cluster: { servers: hosts.fixture.server.url },
-      clock,
-      limits,
-      mintId: mintCommandId,
-    })
-    const floors = new LogFloors(hosts.access.connection, hosts.access.layout)
-    const purge = async (shard: number) => {
-      await add(first, keyIn(shard), 3)
-      const journal = first.shard(shard)!.journal!
-      // A checkpoint includes the entries that are not materialized.
-      journal.materialize()
-      await until(() => journal.backlog().segments === 0 || undefined)
-      const { position } = journal
-      await until(async () => {
-        await add(first, keyIn(shard, 'filler'), 3)
-        return ((await floors.get(shard))?.position ?? 0) > position || undefined
-      })
-    }
-    await Promise.all(SHARDS.map(purge))
-    await first.stop()
+    const { server } = hosts.fixture
+    await server.kill()
+    rmSync(server.storeDir, { recursive: true })
+    await cp(join(purged.path, 'nats'), server.storeDir, { recursive: true })
+    await cp(join(purged.path, 'a1'), hosts.fixture.path('a1'), { recursive: true })
+    await server.restart()
+    hosts.access = await accessTo(server.url)
     for (const id of ids) await hosts.start(id)
     await hosts.settled()
     return hosts

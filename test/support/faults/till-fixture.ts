@@ -40,7 +40,6 @@ export interface TillFixtureOptions {
   /** The server URLs for the clients. */
   readonly clientServers: readonly string[]
   readonly replicas?: number
-  readonly leaseMs?: number
 }
 
 export class TillFixture {
@@ -63,7 +62,7 @@ export class TillFixture {
 
   /** Resolves once every member owns the shards assigned to it and every till has answered. */
   static async open(t: TestContext, options: TillFixtureOptions): Promise<TillFixture> {
-    const { servers, clientServers, replicas = 1, leaseMs } = options
+    const { servers, clientServers, replicas = 1 } = options
     const directory = mkdtempSync(join(tmpdir(), 'perdure-tills-'))
     const members: TillMember[] = []
     t.after(async () => {
@@ -72,7 +71,7 @@ export class TillFixture {
     })
     for (const [n, of] of servers.entries()) {
       const cluster = { servers: of, name: NAME, member: `m${n}`, shards: SHARDS, replicas }
-      members.push(await TillMember.start(t, { directory, leaseMs, cluster }))
+      members.push(await TillMember.start(t, { directory, cluster }))
     }
     const client = await connect({
       actors: [tillOf(), tally],

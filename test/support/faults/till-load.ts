@@ -12,7 +12,7 @@ import { tillOf } from './till.js'
 const till = tillOf()
 const PAY_EVERY = 3
 /** The pause between an answer and the next command: keeps commands in flight without saturating the machine. */
-const PAUSE_MS = isSoak ? 10 : 150
+const PAUSE_MS = isSoak ? 10 : 400
 /** The wait before a retry after an error. */
 const AGAIN_MS = 25
 

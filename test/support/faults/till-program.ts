@@ -13,7 +13,6 @@ import { tally, tillOf } from './till.js'
 export interface TillProgram {
   /** A directory that all members share, where their side effects are recorded. */
   readonly directory: string
-  readonly leaseMs: number | undefined
   readonly cluster: {
     readonly servers: readonly string[]
     readonly name: string
@@ -34,7 +33,7 @@ export interface TillOutput {
   }
 }
 
-const { directory, leaseMs, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
+const { directory, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
 const say = (logged: TillOutput) => writeSync(1, `${JSON.stringify(logged)}\n`)
 
 /**
@@ -68,7 +67,7 @@ const runtime = (await createRuntime({
   path: join(directory, cluster.member),
   logger: { warn: log('warn'), error: log('error') },
   control: false,
-  limits: { ...faultTestLimits, ...(leaseMs !== undefined && { leaseMs }) },
+  limits: faultTestLimits,
   cluster,
 })) as ClusterMember
 
