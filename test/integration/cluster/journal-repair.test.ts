@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { LogMismatchError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
 import { strict } from '../../support/http-fixture.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
@@ -16,8 +17,8 @@ import { NEVER_MS } from '../../support/timeouts.js'
 import { ended, until } from '../../support/until.js'
 
 const JOURNAL = 'PERDURE_JOURNAL'
-/** On a busy machine a member takes many seconds to open and announce its journals. */
-const WAIT_FOR_BOTH = { logRemadeWaitMs: 12_000 }
+/** The users' wait, since on a busy machine a member takes many seconds to open and announce its journals. */
+const WAIT_FOR_BOTH = { logRemadeWaitMs: limits.logRemadeWaitMs }
 
 async function brokenIn(member: ClusterMember): Promise<LogMismatchError> {
   const error = await until(async () => member.broken.get(0))
