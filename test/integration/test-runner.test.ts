@@ -107,6 +107,17 @@ test('a file can be named from its folder, and a pattern that matches none of it
   assert.equal(status, 1)
 })
 
+test('`npm test` and `all --rest` together run every file, and none twice with short effort', () => {
+  const program = `
+    import { listTests, restOf, SUITES } from './test/runner/suites.mjs'
+    const stages = [...SUITES.fast, ...SUITES.all.map(restOf)]
+    const efforts = path => stages.filter(stage => stage.takes(path)).map(stage => stage.effort).join('+')
+    console.log([...new Set(listTests().map(efforts))].sort().join())`
+  const args = ['--input-type=module', '-e', program]
+  const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' })
+  assert.equal(stdout.trim(), 'full,short,short+full', stderr)
+})
+
 test('a test file that is in no suite fails the run', t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-suites-'))
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))

@@ -23,6 +23,7 @@ const globalsAtStart = globals()
 const left = []
 for (let file = await next(); file !== undefined; file = await next()) {
   const env = { ...process.env }
+  Object.assign(process.env, file.env)
   const before = cpuMs()
   await run(file)
   process.send({ type: 'used', cpuMs: cpuMs() - before })

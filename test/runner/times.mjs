@@ -1,4 +1,4 @@
-/** The table of how long each file takes, by which the longest start first. `--record` writes the times of a run into it. */
+/** The table of how long each file takes. The longest start first, and `npm test` leaves them out. `--record` writes the times of a run into it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 
 const TABLE = new URL('times.json', import.meta.url)
@@ -7,9 +7,12 @@ const recorded = JSON.parse(readFileSync(TABLE, 'utf8'))
 /** Shorter files are not recorded, since their order hardly matters. */
 const SECONDS_MIN = 3
 
+export function secondsOf(source, effort) {
+  return recorded[effort][source] ?? 0
+}
+
 export function longestFirst(sources, effort) {
-  const seconds = source => recorded[effort][source] ?? 0
-  return sources.toSorted((a, b) => seconds(b) - seconds(a))
+  return sources.toSorted((a, b) => secondsOf(b, effort) - secondsOf(a, effort))
 }
 
 /**
