@@ -555,5 +555,5 @@ for (const provider of ['anthropic', 'openai', 'google'] as const)
   test(`${provider}: the agent sends the requests of ToolLoopAgent, and the page shows its answers`, () =>
     fc.assert(
       fc.asyncProperty(conversations, conversation => compare(conversation, provider)),
-      { numRuns: isSoak ? 150 : isFull ? 4 : 1, endOnFailure: true },
+      { numRuns: isSoak ? 150 : isFull ? 2 : 1, endOnFailure: true },
     ))

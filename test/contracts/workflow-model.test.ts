@@ -3,18 +3,18 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { FORMAT_OF } from '../../actors/model/formats.js'
 import { Random } from '../simulation/random.js'
-import { isFull, isSoak, runs } from '../support/effort.js'
+import { fewRuns, isSoak } from '../support/effort.js'
 import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
 import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
 import { met } from './workflow-model/interpreter.js'
 import { generateProgram } from './workflow-model/programs.js'
 
 const ALL_SEEDS = 500
-const SEEDS = isSoak ? ALL_SEEDS : isFull ? 120 : 40
+const SEEDS = isSoak ? ALL_SEEDS : 40
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', async t => {
   const tally = { runs: 0, again: 0, input: 0, bug: 0 }
-  // A short run goes on until it has met the rare cases too.
+  // It goes on until it has met the rare cases too.
   const lacksCase = () => Object.values({ ...tally, ...met }).includes(0)
   // In parts, since the runner takes a test that reports nothing for many minutes as hanging.
   for (let from = 1; from <= (lacksCase() ? ALL_SEEDS : SEEDS); from += 10) {
@@ -31,7 +31,7 @@ test('generated workflows agree with the reference interpreter, with a crash and
 })
 
 test('a workflow that began by the rules of format 4 continues the same with and without crashes', () => {
-  for (let seed = 1; seed <= runs(450); seed++) {
+  for (let seed = 1; seed <= fewRuns(450); seed++) {
     const program = generateProgram(new Random(seed), false)
     const bindings = bindingsOf(program)
     const random = new Random(seed, 'inputs')

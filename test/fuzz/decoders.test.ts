@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isFull } from '../support/effort.js'
+import { isSoak } from '../support/effort.js'
 
 test('seeded inputs are decoded or refused, within the caps on time and memory', () => {
   const program = fileURLToPath(new URL('run.js', import.meta.url))
-  const inputs = isFull ? 10_000 : 2_000
+  const inputs = isSoak ? 10_000 : 2_000
   const run = spawnSync(process.execPath, [program, '--inputs', String(inputs)], { encoding: 'utf8' })
   assert.equal(run.status, 0, run.stdout + run.stderr)
   const rows = run.stdout

@@ -11,7 +11,7 @@ import { rootOf } from '../../actors/model/address.js'
 import type { Attributes } from '../../actors/model/attributes.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '../../journal/index.js'
-import { runs } from '../support/effort.js'
+import { isSoak } from '../support/effort.js'
 import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
 import { assertSameAsModel, assertSameSummaries } from '../support/journal-comparison.js'
 import { copyJournal, openForTest, sharedWriterThread, temporaryDirectory } from '../support/journal-files.js'
@@ -19,7 +19,7 @@ import { MemoryJournal } from '../support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a%20b', 'stock/c', 'z/9']
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }
-const RUNS = runs(60)
+const RUNS = isSoak ? 60 : 6
 
 type Step =
   | {

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { isFull, isSoak } from '../support/effort.js'
+import { isSoak, slowTest } from '../support/effort.js'
 import { drawPlan, type Move } from './plan.js'
 import { playSeed } from './seeds.js'
 
 const ALL_SEEDS = 300
-const SEEDS = isSoak ? ALL_SEEDS : isFull ? 90 : 30
+const SEEDS = isSoak ? ALL_SEEDS : 30
 
 // No fault of the ledger concerns the disk, so it need not wait for one.
 if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm'
@@ -20,10 +20,15 @@ async function play(seed: number): Promise<void> {
   if (failure !== undefined) assert.fail(failure)
 }
 
-for (let from = 1; from <= SEEDS; from += 30)
-  test(`the six promises hold for the seeds ${from} to ${from + 29}`, async () => {
-    for (let seed = from; seed < from + 30; seed++) await play(seed)
+for (let from = 1; from <= SEEDS; from += 10)
+  test(`the six promises hold for the seeds ${from} to ${from + 9}`, async () => {
+    for (let seed = from; seed < from + 10; seed++) await play(seed)
   })
+
+slowTest('and for the first seed that ends with `perdure verify`', () => {
+  assert.ok(drawPlan(90).verifies)
+  return play(90)
+})
 
 // An operation that is always refused would break no promise.
 test('the operations of those seeds took effect', async () => {
@@ -43,7 +48,7 @@ test('the operations of those seeds took effect', async () => {
   ]
   for (const [pattern, ...rows] of expected) {
     const hasHappened = () => happened.some(line => pattern.test(line))
-    // A short run may not have drawn a rare one. It goes on with the seeds that have its rows.
+    // Few seeds may not draw a rare one. The test goes on with the seeds that have its rows.
     for (let seed = SEEDS + 1; seed <= ALL_SEEDS && !hasHappened(); seed++) {
       const drawn = drawPlan(seed).moves.map(move => move.row)
       if (rows.every(row => drawn.includes(row))) await play(seed)

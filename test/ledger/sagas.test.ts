@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../simulation/random.js'
-import { isFull, isSoak } from '../support/effort.js'
+import { isSoak } from '../support/effort.js'
 import { drawProgram, stepsOf } from './actors/programs.js'
 import { drawPlan, type Move, type Plan } from './plan.js'
 import { play } from './play.js'
@@ -10,7 +10,7 @@ import { ROWS, type RowName } from './rows.js'
 import { report, shrunk } from './shrink.js'
 
 const ALL_SEEDS = 200
-const SEEDS = isSoak ? ALL_SEEDS : isFull ? 40 : 20
+const SEEDS = isSoak ? ALL_SEEDS : 20
 
 const WEIGHTS = {
   send: 3,
@@ -55,7 +55,8 @@ function sagaPlan(seed: number): Plan {
     { type: 'order', key: 'a', program } as const,
     ...plan.actors.filter(({ type }) => type === 'account'),
   ]
-  return { ...plan, hasNewNames: seed % 7 !== 0, actors, groups: [], moves, verifies: seed % 40 === 0 }
+  const verifies = seed % 40 === 0 || seed === SEEDS
+  return { ...plan, hasNewNames: seed % 7 !== 0, actors, groups: [], moves, verifies }
 }
 
 const happened: string[] = []

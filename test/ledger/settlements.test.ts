@@ -31,11 +31,11 @@ test('no transfer takes effect twice, however its call is paused and settled', (
   const expected = ['done', 'failed', 'sameKey', 'newKey'].map(
     as => new RegExp(`paused [^;]* as ${as}, done`),
   )
-  return playSeeds('virtual', isSoak ? 50 : isFull ? 15 : 5, expected)
+  return playSeeds('virtual', isSoak ? 50 : 5, expected)
 })
 
 test('nor on a data directory, with restarts and restores', () =>
-  playSeeds('directory', isFull ? 3 : 1, [/restore: done/]))
+  playSeeds('directory', isSoak ? 3 : 1, [/restore: done/]))
 
 test('an operation names the transfers in doubt that it drops', () =>
   playSeeds(

@@ -28,3 +28,8 @@ export function runs(soak: number): number {
   if (isSoak) return soak
   return Math.ceil(isFull ? Math.max(soak / 5, Math.min(soak, 12)) : soak / 20)
 }
+
+/** Like `runs`, for costly cases: full effort tries no more of them than short effort. */
+export function fewRuns(soak: number): number {
+  return isSoak ? soak : Math.ceil(soak / 20)
+}

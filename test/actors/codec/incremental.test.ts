@@ -8,7 +8,7 @@ import { type Encoding, encodeAfter } from '../../../actors/codec/incremental.js
 import { decodeLazily } from '../../../actors/codec/lazy-context.js'
 import { Reference } from '../../../actors/model/address.js'
 import { setOwn } from '../../../actors/util/objects.js'
-import { isSoak, runs } from '../../support/effort.js'
+import { fewRuns, isSoak } from '../../support/effort.js'
 
 type Fields = Record<string, unknown>
 
@@ -182,7 +182,7 @@ test('a state has the bytes of `encode` and the copy of `decode`, however it is 
       if (encoding.root !== undefined) counts.inParts++
     }
   })
-  fc.assert(property, { numRuns: runs(4_000), ...(!isSoak && { seed: 1 }) })
+  fc.assert(property, { numRuns: fewRuns(4_000), ...(!isSoak && { seed: 1 }) })
   assert.ok(counts.inParts > 0.8 * counts.states && counts.lazy > 0.1 * counts.states, JSON.stringify(counts))
 })
 

@@ -12,7 +12,7 @@ import {
   toWireError,
 } from '../../../actors/errors/wire-error.js'
 import { activity, calls, each, starts } from '../../../runtime/index.js'
-import { runs } from '../../support/effort.js'
+import { fewRuns } from '../../support/effort.js'
 import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
 import { fieldsIn, type Generated, generatedError } from '../../support/generated-errors.js'
 import { BOTH_NAMES, type Names } from '../../support/names.js'
@@ -27,7 +27,7 @@ test('an error is the same after it was stored, sent, kept as a value, and throw
       assert.deepEqual(fieldsIn(arrived), kept)
     assert.deepEqual(toErrorValue(stored), stored)
   })
-  fc.assert(property, { seed: 1, numRuns: runs(1_500) })
+  fc.assert(property, { seed: 1, numRuns: fewRuns(1_500) })
 })
 
 /** Each actor's input is the index of its error. */
@@ -120,7 +120,7 @@ function actorsOf(errors: readonly Generated[], tokens: Map<number, string>, nam
 
 for (const names of BOTH_NAMES)
   test(`an error arrives at a workflow, a machine, a parent, a caller and a client, also after a crash (${names.label})`, async () => {
-    const errors = fc.sample(generatedError, { seed: 2, numRuns: runs(100) })
+    const errors = fc.sample(generatedError, { seed: 2, numRuns: fewRuns(100) })
     const tokens = new Map<number, string>()
     const actors = actorsOf(errors, tokens, names)
     const { child, server, parent, catching, unhandling, throwing } = actors

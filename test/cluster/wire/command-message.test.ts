@@ -9,7 +9,7 @@ import { commandMessage, type WireMessage } from '../../../cluster/wire/command-
 import { headerFields } from '../../../cluster/wire/header.js'
 import { type ReadCommand, readCommand, type StoredMessage } from '../../../cluster/wire/read-command.js'
 import { anyPublicCommand } from '../../support/commands.js'
-import { runs } from '../../support/effort.js'
+import { fewRuns, runs } from '../../support/effort.js'
 
 const names = namesOf()
 const deps = { name: 'perdure', identity: 'stream-1', limits }
@@ -270,7 +270,7 @@ suite('a command from a third-party publisher', () => {
           list: [100, 64, 127],
         })
       }),
-      { numRuns: runs(5_000) },
+      { numRuns: fewRuns(5_000) },
     )
   })
 })

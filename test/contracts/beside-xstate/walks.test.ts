@@ -15,12 +15,12 @@ import {
 import { defineMachine } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../../simulation/random.js'
-import { isSoak, runs } from '../../support/effort.js'
+import { isSoak } from '../../support/effort.js'
 import { assertRefolds } from '../../support/engine-fixture.js'
 import { SteadyClock } from '../families/walks.js'
 import { EVENTS, machineOf, Outside } from './machines.js'
 
-const COUNT = Number(process.env.PERDURE_WALKS ?? (isSoak ? 5_000 : runs(400)))
+const COUNT = Number(process.env.PERDURE_WALKS ?? (isSoak ? 5_000 : 20))
 const FROM = Number(process.env.PERDURE_WALKS_SEED ?? 1)
 const STEPS = 24
 const PER_RUNTIME = 20

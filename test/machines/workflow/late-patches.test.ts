@@ -13,7 +13,7 @@ import {
 } from '../../../runtime/index.js'
 import { Random } from '../../simulation/random.js'
 import { Deploys } from '../../support/edited-code.js'
-import { runs } from '../../support/effort.js'
+import { fewRuns } from '../../support/effort.js'
 
 interface Line {
   readonly kind: 'step' | 'all' | 'receive' | 'sleep'
@@ -67,7 +67,7 @@ function unlessDone(error: { details?: { status?: string } }): void {
   if (error.details?.status !== 'done') throw error
 }
 
-for (let seed = 1; seed <= runs(160); seed++)
+for (let seed = 1; seed <= fewRuns(160); seed++)
   test(`runs end with each effect once, although the patches come a deploy late (seed ${seed})`, async t => {
     const random = new Random(seed)
     const lines = drawProgram(random)

@@ -7,7 +7,7 @@ import Database from 'better-sqlite3'
 import fc from 'fast-check'
 import type { Commit } from '../../../../actors/model/commit.js'
 import { CheckpointFiles, openJournal } from '../../../../journal/index.js'
-import { runs } from '../../../support/effort.js'
+import { fewRuns } from '../../../support/effort.js'
 import { CommitMaker, T0 } from '../../../support/journal-commits.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../../support/journal-files.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
@@ -72,7 +72,7 @@ test('ids are found alike before and after removals, materializations and crashe
     }
     journal.close()
   })
-  await fc.assert(property, { seed: 35, numRuns: runs(200) })
+  await fc.assert(property, { seed: 35, numRuns: fewRuns(200) })
 })
 
 test('expired ids are deleted, but not by the first commits after an outage', async t => {

@@ -5,10 +5,11 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { createServer, type IncomingMessage, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { assign, createMachine, setup } from 'xstate'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../../actors/contract/contract.js'
@@ -122,12 +123,21 @@ suite('the parameters of a request', () => {
     if (name === 'whyEach') own.push(['addresses', ['order/o']])
     const fields = { ...Object.fromEntries(own), ...(part === 'body' && { [parameter]: 'item' }) }
     passed = undefined
-    const { status, body } = await ask(urlOf(name, part === 'query' ? `${parameter}=item` : ''), {
-      method,
-      body: method === 'GET' ? undefined : fields,
-    })
-    assert.equal(status, passed === undefined ? 400 : 409, `${name}, ${parameter} in the ${part}`)
-    return passed === undefined ? (body.error as Error).message : undefined
+    // There are thousands of these requests, and `fetch` costs more than the handler.
+    const sent = request(urlOf(name, part === 'query' ? `${parameter}=item` : ''), { method })
+    if (method !== 'GET') {
+      const text = JSON.stringify(fields)
+      sent.setHeader('content-type', 'application/json').setHeader('content-length', Buffer.byteLength(text))
+      sent.write(text)
+    }
+    const [response] = (await once(sent.end(), 'response')) as [IncomingMessage]
+    const { error } = (await json(response)) as { error: Error }
+    assert.equal(
+      response.statusCode,
+      passed === undefined ? 400 : 409,
+      `${name}, ${parameter} in the ${part}`,
+    )
+    return passed === undefined ? error.message : undefined
   }
 
   for (const name of verbNames)

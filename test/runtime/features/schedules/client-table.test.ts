@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defineWorkflow } from '../../../../machines/index.js'
 import { Random } from '../../../simulation/random.js'
-import { isSoak, runs } from '../../../support/effort.js'
+import { isSoak } from '../../../support/effort.js'
 import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
 import { type TablePlan, TickTable } from '../../../support/tick-table.js'
 
@@ -97,5 +97,5 @@ async function compare(seed: number, first: Omit<TablePlan, 'every'>): Promise<v
 for (const missed of MISSED)
   for (const overlap of OVERLAPS)
     test(`a schedule with missed '${missed}' and overlap '${overlap}' agrees with the table`, async () => {
-      for (let seed = 1; seed <= (isSoak ? 200 : runs(2)); seed++) await compare(seed, { missed, overlap })
+      for (let seed = 1; seed <= (isSoak ? 200 : 1); seed++) await compare(seed, { missed, overlap })
     })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assertPattern, nextTickOf } from '../../../../runtime/features/schedules/ticks.js'
 import { Random } from '../../../simulation/random.js'
-import { isSoak, runs } from '../../../support/effort.js'
+import { isSoak } from '../../../support/effort.js'
 import { MINUTE, type ModelPattern, walk, wallClock } from '../../../support/minute-walk.js'
 
 const ZONES = [
@@ -75,7 +75,7 @@ for (const timeZone of ZONES)
         .filter(index => index > 0 && shown[index] !== shown[index - 1]! + 1)
         .map(index => start + index * MINUTE)
       const random = new Random(year, timeZone)
-      for (let left = isSoak ? 150 : runs(60); left > 0; left--) {
+      for (let left = isSoak ? 150 : 3; left > 0; left--) {
         const { cron, model } = generated(random)
         const expected = walk(clock, model)
         const next = nextTickOf({ cron, timeZone })

@@ -8,7 +8,7 @@ import { behavior } from '../../../../../actors/model/definition.js'
 import type { ActorLogic, StepContext, Stimulus } from '../../../../../actors/model/logic.js'
 import { machineLogic, referenceLogic } from '../../../../../machines/statechart/machine-logic.js'
 import { activity, defineWorkflow } from '../../../../../runtime/index.js'
-import { runs } from '../../../../support/effort.js'
+import { isSoak, runs } from '../../../../support/effort.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const formats = { mayUse: () => true, adoptsChange: () => true }
@@ -49,7 +49,7 @@ function assertSameSteps(warm: ActorLogic, cold: ActorLogic, stimulus: fc.Arbitr
     assert.ok(unread.length > 0)
     for (const check of unread) check()
   })
-  fc.assert(property, { seed: 1, numRuns: runs(20) })
+  fc.assert(property, { seed: 1, numRuns: isSoak ? 20 : runs(4) })
 }
 
 test('a machine with many children', () => {

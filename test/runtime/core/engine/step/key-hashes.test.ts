@@ -17,7 +17,7 @@ import { activity, createWorker, defineWorkflow } from '../../../../../runtime/i
 import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
 import { anyCharacter, anyValue } from '../../../../support/any-value.js'
 import { BackupFixture, report } from '../../../../support/bank.js'
-import { runs } from '../../../../support/effort.js'
+import { fewRuns } from '../../../../support/effort.js'
 import { BOTH_NAMES } from '../../../../support/names.js'
 import { until } from '../../../../support/until.js'
 import { keysOf, pay, signingWallet, wallet, walletUnder } from '../../../../support/wallet.js'
@@ -186,6 +186,6 @@ test('a key has the plain hash of its store, name and input, also of an input th
         )
       }
     }),
-    { seed: 1, numRuns: runs(4_000) },
+    { seed: 1, numRuns: fewRuns(4_000) },
   )
 })

@@ -9,7 +9,7 @@ import { fromStore } from '@xstate/store'
 import { type AnyActorLogic, createActor, SimulatedClock } from 'xstate'
 import { type AnyDefinition, defineMachine, defineStore } from '../../../../../runtime/index.js'
 import { Deploys, HOUR_MS } from '../../../../support/edited-code.js'
-import { isFull, runs } from '../../../../support/effort.js'
+import { fewRuns, isFull, runs } from '../../../../support/effort.js'
 import {
   drawEdit,
   type Edit,
@@ -185,7 +185,9 @@ async function judge(t: TestContext, edit: Edit, past: Past): Promise<string> {
 
 test('an edit fits, suspends the actor, or is named', async t => {
   const counts: Record<string, number> = {}
-  for (let seed = 1; seed <= runs(800); seed++) {
+  const rare = isFull ? ['named', 'named for a shape', 'suspended for a shape'] : []
+  const missing = () => ['fits', 'begun', 'suspended', ...rare].filter(verdict => !counts[verdict])
+  for (let seed = 1; seed <= (missing().length > 0 ? runs(800) : fewRuns(800)); seed++) {
     const edit = drawEdit(seed)
     const past = await pastOf(edit)
     if (past.isEdited) continue
@@ -198,11 +200,5 @@ test('an edit fits, suspends the actor, or is named', async t => {
     })
   }
   t.diagnostic(JSON.stringify(counts))
-  for (const verdict of [
-    'fits',
-    'begun',
-    'suspended',
-    ...(isFull ? ['named', 'named for a shape', 'suspended for a shape'] : []),
-  ])
-    assert.ok(counts[verdict], verdict)
+  assert.deepEqual(missing(), [])
 })

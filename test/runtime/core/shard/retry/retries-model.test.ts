@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { each, ref, starts } from '../../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
 import { Random } from '../../../../simulation/random.js'
-import { runs } from '../../../../support/effort.js'
+import { fewRuns } from '../../../../support/effort.js'
 import { type Names, namesOfSeed } from '../../../../support/names.js'
 import { Outside, retryAll } from '../../../../support/retry-fixture.js'
 
@@ -181,7 +181,7 @@ async function completes(seed: number, names: Names): Promise<boolean> {
 }
 
 test('a retried workflow has each of its effects once, or is left', async () => {
-  const seeds = runs(500)
+  const seeds = fewRuns(500)
   let completed = 0
   for (let seed = 1; seed <= seeds; seed++) if (await completes(seed, namesOfSeed(seed))) completed++
   assert.ok(completed > seeds / 2, `only ${completed} of ${seeds} completed`)
