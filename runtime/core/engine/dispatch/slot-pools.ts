@@ -6,8 +6,13 @@
 import type { Limits } from '../../../../actors/limits/limits.js'
 import { type Address, isBuiltIn, typeOf } from '../../../../actors/model/address.js'
 import type { InvocationToken } from '../../../../actors/model/command.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
 import { Queue } from '../../util/queue.js'
 import { nameOf, type PoolKind } from '../step/attempt-commands.js'
+import type { Attempt } from './attempt.js'
+
+/** A function that never returns must not take a place forever. */
+export const KEPT_PLACE_MS = 60_000
 
 export class SlotPool {
   running = 0
@@ -58,9 +63,18 @@ export class SlotPools {
   readonly users: SlotPool
   readonly #builtIn = new Map<string, SlotPool>()
   readonly #limits: Limits
+  readonly #clock: Clock
+  readonly #onFreed: (pool: SlotPool) => void
+  /** Each frees the place of an attempt that has timed out, and whose function still runs. */
+  readonly #keptPlaces = new Set<() => void>()
+  /** The plain promises that still hold a slot, each with the function that cancels its timer. */
+  readonly #slotTimers = new Map<Attempt, () => void>()
 
-  constructor(limits: Limits) {
+  /** @param onFreed called when a slot becomes free at another time than the end of its attempt */
+  constructor(limits: Limits, clock: Clock, onFreed: (pool: SlotPool) => void) {
     this.#limits = limits
+    this.#clock = clock
+    this.#onFreed = onFreed
     this.users = new SlotPool(limits.activitiesRunningMax, limits.dispatchQueueMax)
   }
 
@@ -85,5 +99,55 @@ export class SlotPools {
     if (kind === 'users') return this.users.waiting + suspects < max
     for (const pool of this.#builtIn.values()) if (pool.waiting >= max) return false
     return true
+  }
+
+  take(attempt: Attempt): void {
+    const { source, token } = attempt.request
+    this.of(token.actor).running++
+    if (source.policy.isErrorFinal) this.#freeLater(attempt)
+  }
+
+  /** A plain promise may run for as long as its state lasts. A thousand such listeners would otherwise block every activity. */
+  #freeLater(attempt: Attempt): void {
+    const cancelTimer = this.#clock.after(KEPT_PLACE_MS, () => {
+      this.free(attempt)
+      this.#onFreed(this.of(attempt.request.token.actor))
+    })
+    this.#slotTimers.set(attempt, cancelTimer)
+  }
+
+  free(attempt: Attempt): void {
+    const { source, token } = attempt.request
+    if (source.policy.isErrorFinal) {
+      this.#slotTimers.get(attempt)?.()
+      if (!this.#slotTimers.delete(attempt)) return
+    }
+    this.of(token.actor).running--
+  }
+
+  /** Counts an attempt that has timed out toward all limits until the returned function is called, at most for `KEPT_PLACE_MS`. */
+  keepPlace(actor: Address, freeInQueue: () => void): () => void {
+    const pool = this.of(actor)
+    const free = (): void => {
+      if (!this.#keptPlaces.delete(free)) return
+      cancelTimer()
+      freeInQueue()
+      pool.running--
+      this.#onFreed(pool)
+    }
+    const cancelTimer = this.#clock.after(KEPT_PLACE_MS, free)
+    pool.running++
+    this.#keptPlaces.add(free)
+    return free
+  }
+
+  freeKeptPlaces(): void {
+    for (const free of this.#keptPlaces) free()
+  }
+
+  /** Requires `freeKeptPlaces`. */
+  freeAll(): void {
+    for (const attempt of this.#slotTimers.keys()) this.free(attempt)
+    for (const pool of this.all()) pool.running = 0
   }
 }

@@ -491,7 +491,7 @@ suite('settle', () => {
     const { journal, host } = rt.engine.shard
     const append = journal.append.bind(journal)
     const write = t.mock.method(journal, 'append', async (...commit: Parameters<typeof append>) => {
-      await until(() => host.runner.settling.size || undefined)
+      await until(() => host.runner.starter.settling.size || undefined)
       return append(...commit)
     })
     const start = rt.engine.service.submit({

@@ -143,10 +143,8 @@ class LazyProcess {
       journal: journal as unknown as Journal,
       bindings,
       limits,
-      runner: {
-        hasSpace: () => true,
-        wantsMore: () => false,
-        takeOverflow: () => false,
+      starter: { hasSpace: () => true, wantsMore: () => false, takeOverflow: () => false },
+      reconciler: {
         run: ({ record: { address } }) => {
           const isLost = this.lostAttempts.hasLosses(shard.instances.get(address)!)
           assert.ok(
