@@ -37,7 +37,7 @@ export class Sequencer {
     return { turn, leave: () => this.#remove(key, link) }
   }
 
-  /** Delays later calls until `work`, which has begun, has settled. */
+  /** Delays later calls until `work`, which has begun, has ended. */
   hold(key: string, work: Promise<unknown>): void {
     const { leave } = this.enter(key)
     work.then(leave, leave)

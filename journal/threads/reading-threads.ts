@@ -16,7 +16,7 @@ function keyOf(directory: string): string {
   }
 }
 
-/** Notes that a thread reads the journal until `work` settles. */
+/** Notes that a thread reads the journal until `work` ends. */
 export function readByThread<Result>(directory: string, work: Promise<Result>): Promise<Result> {
   const noted: Promise<Result> = work.finally(() => reading.delete(noted))
   reading.set(noted, keyOf(directory))
@@ -40,7 +40,7 @@ export async function queryByThread<Result>(
   return await readByThread(directory, start())
 }
 
-/** New queries wait until `work` has settled. */
+/** New queries wait until `work` has ended. */
 export async function withoutQueries(directory: string, work: () => Promise<void>): Promise<void> {
   const key = keyOf(directory)
   const done = work()

@@ -65,7 +65,7 @@ export class FailedTasks {
   }
 
   /** Returns the task if the code that began it has to fail. Otherwise rejects its calls. */
-  settle(number: number): BackgroundTask | undefined {
+  handle(number: number): BackgroundTask | undefined {
     const failed = this.#open.get(number)
     // Changed code may replay without that failure.
     if (failed === undefined) return undefined

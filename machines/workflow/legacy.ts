@@ -23,7 +23,7 @@ import type { Recorder } from './recorder.js'
 import { Scheduler } from './scheduler.js'
 import { type Made, StepMaker, type WorkflowMistake } from './steps.js'
 import type { Step } from './types.js'
-import { type Progress, type Resumption, resume, type Settled, suspended, Unwinding } from './unwinding.js'
+import { type Completion, type Progress, type Resumption, resume, suspended, Unwinding } from './unwinding.js'
 import { Waits } from './waits.js'
 
 /** The newest rules that a step may use. */
@@ -51,8 +51,8 @@ class LegacyBody extends Body {
     super(definition, start, { Scheduler: LegacyScheduler, StepMaker: LegacyStepMaker, Waits: LegacyWaits })
   }
 
-  override settleFailedTask(): boolean {
-    return isFromRules6(this.recorder) && super.settleFailedTask()
+  override handleFailedTask(): boolean {
+    return isFromRules6(this.recorder) && super.handleFailedTask()
   }
 
   /** Under the rules 1, a `receive` takes one of the further outcomes when it begins. */
@@ -90,7 +90,7 @@ class LegacyWaits extends Waits {
   }
 
   override timeOut(id: string): void {
-    if (isRules1(this.recorder)) this.settle({ id, output: undefined }, 'timer')
+    if (isRules1(this.recorder)) this.complete({ id, output: undefined }, 'timer')
     else super.timeOut(id)
   }
 
@@ -132,7 +132,7 @@ class LegacyWaits extends Waits {
   }
 
   /** Without a copy, what the code changes in the error's `details` is recorded. */
-  protected override failureOf(error: ErrorValue): Settled {
+  protected override failureOf(error: ErrorValue): Completion {
     return isFromRules6(this.recorder) ? super.failureOf(error) : { ok: false, error: errorOf(error) }
   }
 }
@@ -172,7 +172,7 @@ class LegacyScheduler extends Scheduler {
     super.stop(branch)
   }
 
-  protected override end(branch: Branch, result: Settled): void {
+  protected override end(branch: Branch, result: Completion): void {
     this.#stopped.delete(branch)
     super.end(branch, result)
   }
@@ -181,7 +181,7 @@ class LegacyScheduler extends Scheduler {
     branch: Branch,
     how: Resumption,
     claims: readonly Claim[],
-    failure?: Settled,
+    failure?: Completion,
   ): void {
     super.endJoin(branch, how, claims, isRules1(this.recorder) ? undefined : failure)
   }
@@ -194,7 +194,7 @@ class LegacyScheduler extends Scheduler {
     return isFromRules6(this.recorder)
   }
 
-  protected override unwinding(steps: Step<unknown>, failure: Settled | undefined): Unwinding {
+  protected override unwinding(steps: Step<unknown>, failure: Completion | undefined): Unwinding {
     return new LegacyUnwinding(steps, failure, this.recorder)
   }
 }
@@ -206,7 +206,7 @@ class LegacyUnwinding extends Unwinding {
   /** The number of frames when the stop was adopted. The last of these may have continued by no fault of its own. */
   #adoptedDepth: number | undefined
 
-  constructor(outermost: Step<unknown>, failure: Settled | undefined, recorder: Recorder) {
+  constructor(outermost: Step<unknown>, failure: Completion | undefined, recorder: Recorder) {
     super(outermost, failure)
     this.#outermost = outermost
     this.#recorder = recorder
@@ -219,7 +219,7 @@ class LegacyUnwinding extends Unwinding {
     return resume(this.#outermost, first.ok ? 'stop' : first)
   }
 
-  override resume(how: Settled): Progress {
+  override resume(how: Completion): Progress {
     return isRules1(this.#recorder) ? resume(this.#outermost, how) : super.resume(how)
   }
 

@@ -13,19 +13,19 @@ import { COMPILED_GENERATOR, isMadeStep, WorkflowMistake } from './steps.js'
 import { contains, type TryStatement } from './try-statements.js'
 import type { Step, StepRequest } from './types.js'
 
-export type Settled =
+export type Completion =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly error: unknown }
 
 /** How a generator is resumed: with the result of its step, or to end it. */
-export type Resumption = Settled | 'stop'
+export type Resumption = Completion | 'stop'
 
 /** A generator that was resumed has either ended or requested a step. */
-export type Progress = Settled | { readonly request: StepRequest }
+export type Progress = Completion | { readonly request: StepRequest }
 
 /** The result of a stopped generator, unless a `finally` block returns a value. */
 export const STOPPED = Symbol('stopped')
-export const ENDED: Settled = { ok: true, value: STOPPED }
+export const ENDED: Completion = { ok: true, value: STOPPED }
 
 export function resume(generator: Step<unknown>, how: Resumption): Progress {
   if (how === 'stop') return attempt(() => generator.return(STOPPED))
@@ -77,12 +77,12 @@ export class Unwinding {
   #finishedStart = 0
   #escapes = 0
   /** The error that was last thrown into the last frame. */
-  #handled: Settled | undefined
-  #failure: Settled | undefined
-  #replaced: ((failure: Settled) => void) | undefined
+  #handled: Completion | undefined
+  #failure: Completion | undefined
+  #replaced: ((failure: Completion) => void) | undefined
 
   /** Stops the innermost generator, usually that of a step. @param failure of a clean-up within that step */
-  constructor(outermost: Step<unknown>, failure: Settled | undefined) {
+  constructor(outermost: Step<unknown>, failure: Completion | undefined) {
     this.#failure = failure
     const { frames, stopped } = stackOf(outermost)
     this.frames = frames
@@ -91,7 +91,7 @@ export class Unwinding {
   }
 
   /** The last error of the clean-up so far. */
-  get failure(): Settled | undefined {
+  get failure(): Completion | undefined {
     return this.#failure
   }
 
@@ -105,13 +105,13 @@ export class Unwinding {
   }
 
   /** Begins with the `finally` blocks. @param replaced gets each error of the clean-up that a later one replaces */
-  start(replaced?: (failure: Settled) => void): Progress {
+  start(replaced?: (failure: Completion) => void): Progress {
     this.#replaced = replaced
     return this.#continueFrom(this.first)
   }
 
   /** Continues the `finally` blocks with the result of their step. */
-  resume(how: Settled): Progress {
+  resume(how: Completion): Progress {
     return this.#continueFrom(resume(this.#running, how))
   }
 
@@ -166,13 +166,13 @@ export class Unwinding {
     this.#fail(this.#handled ?? { ok: false, error })
   }
 
-  #fail(failure: Settled): void {
+  #fail(failure: Completion): void {
     if (this.#failure !== undefined) this.#replaced?.(this.#failure)
     this.#failure = failure
   }
 
   /** What the last frame has ended with. A value that no `finally` block has returned shows that it escaped. */
-  #resultOf(result: Settled): Settled {
+  #resultOf(result: Completion): Completion {
     if (!result.ok) this.#fail(result)
     if (!result.ok || result.value === STOPPED) return result
     const source = this.source()

@@ -80,7 +80,7 @@ class Commits {
       pending: [],
       published: [],
       deadLetters: [],
-      settledLetters: [],
+      resolvedLetters: [],
     }
   }
 

@@ -325,7 +325,9 @@ test('a second start with another input and an event for an ended actor are refu
   await assert.rejects(order.send({ type: 'PAID' }, { start: INPUT }), { code: 'NotHandled' })
   assert.equal(deadLetters(rt).length, 0)
   const command = { kind: 'message', commandId: 'late', target: order.id, event: { type: 'PAID' } } as const
-  await new Promise(settle => rt.engine.shard.host.deliver({ command, bytes: 0, wantsNoReply: true, settle }))
+  await new Promise(respond =>
+    rt.engine.shard.host.deliver({ command, bytes: 0, wantsNoReply: true, respond }),
+  )
   assert.deepEqual(
     deadLetters(rt).map(({ error }) => error.code),
     ['NotHandled'],

@@ -55,11 +55,11 @@ export function lettersContract(name: string, kind: JournalKind): void {
       it('are removed by the commit that settles them, and their ids are not reused', async () => {
         await commit([{ address: 'order/1' }], { deadLetters: [letter('a'), letter('b'), letter('c')] })
         const [a, b, c] = idsOf()
-        await commit([], { settledLetters: [{ id: b!, how: 'dropped', reason: 'no use' }] })
+        await commit([], { resolvedLetters: [{ id: b!, how: 'dropped', reason: 'no use' }] })
         assert.deepEqual([idsOf(), journal.countDeadLetters()], [[a, c], 2])
         assert.equal(journal.deadLetter(b!), undefined)
         await commit([{ address: 'order/1' }], {
-          settledLetters: [{ id: c!, how: 'redriven' }],
+          resolvedLetters: [{ id: c!, how: 'redriven' }],
           deadLetters: [letter('d')],
         })
         const [, d] = idsOf()
@@ -67,7 +67,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
         assert.equal([a, b, c].includes(d), false)
         assert.equal(journal.deadLetter(d!)?.command.commandId, 'd')
         assert.deepEqual(
-          [...journal.commits(0)].flatMap(one => one.settledLetters),
+          [...journal.commits(0)].flatMap(one => one.resolvedLetters),
           [
             { id: b, how: 'dropped', reason: 'no use' },
             { id: c, how: 'redriven' },
@@ -79,7 +79,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
         await commit([{ address: 'order/1' }], { deadLetters: [letter('a')] })
         const [id] = idsOf()
         const materialize = (...ids: string[]) =>
-          commit([], { settledLetters: ids.map(id => ({ id, how: 'dropped' as const })) })
+          commit([], { resolvedLetters: ids.map(id => ({ id, how: 'dropped' as const })) })
         await assert.rejects(materialize(id!, id!), /removes dead letter/)
         await assert.rejects(materialize('000000000009-0000'), /000000000009-0000/)
         assert.deepEqual(idsOf(), [id])

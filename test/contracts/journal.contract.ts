@@ -432,13 +432,13 @@ export function journalContract(name: string, kind: JournalKind): void {
             if (at === 1) materialize()
           }
           materialize()
-          const shape = ({ first, at, entries, published, deadLetters, settledLetters }: Commit) => ({
+          const shape = ({ first, at, entries, published, deadLetters, resolvedLetters }: Commit) => ({
             first,
             at,
             entries,
             published,
             deadLetters,
-            settledLetters,
+            resolvedLetters,
           })
           const found = (after: number) => [...journal.commits(after)].map(({ records: _, ...rest }) => rest)
           assert.deepStrictEqual(found(0), made.map(shape))

@@ -209,7 +209,7 @@ function commitOf(maker: CommitMaker, step: Extract<Step, { kind: 'commit' }>, m
     deadLetters: step.dead
       ? [{ position: maker.position + 1, at: T0, command, error: { name: 'E', message: 'm' } }]
       : [],
-    settledLetters: letter === undefined ? [] : [{ id: letter.id, how: 'dropped', reason: 'r' }],
+    resolvedLetters: letter === undefined ? [] : [{ id: letter.id, how: 'dropped', reason: 'r' }],
   })
 }
 

@@ -82,7 +82,7 @@ export class DurableModel {
       const name = `${command.target} ${command.commandId}`
       this.buried.set(name, (this.buried.get(name) ?? 0) + 1)
     }
-    this.#letters += commit.deadLetters.length - commit.settledLetters.length
+    this.#letters += commit.deadLetters.length - commit.resolvedLetters.length
   }
 
   /** Records the attempts that may start now. Each crash that lost a ready task raises its attempt number by one. */
@@ -160,7 +160,7 @@ export class DurableModel {
   /** Whether a commit was stored. If it has no entries, its pending commands, losses or dead letters show that. */
   #isThere(commit: Commit, journal: Journal): boolean {
     if (commit.entries.length > 0) return journal.position >= commit.first
-    if (commit.deadLetters.length !== commit.settledLetters.length)
+    if (commit.deadLetters.length !== commit.resolvedLetters.length)
       return journal.countDeadLetters() !== this.#letters
     if (commit.losses !== undefined && digest(journal.losses()) !== digest(commit.losses)) return false
     return digest(journal.pending()) === digest(commit.pending)
@@ -177,8 +177,8 @@ export class DurableModel {
 }
 
 /** Omits dead letters, which are removed from their commit once one of them is settled. */
-function commitDigest({ first, at, entries, published, settledLetters }: StoredCommit | Commit): string {
-  return digest({ first, at, entries, published, settledLetters })
+function commitDigest({ first, at, entries, published, resolvedLetters }: StoredCommit | Commit): string {
+  return digest({ first, at, entries, published, resolvedLetters })
 }
 
 /** Ignores whether the state's bytes are a Buffer or a Uint8Array. */

@@ -107,7 +107,7 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'dead letters that come back',
     likelySeed: 25,
-    journal: journal => committing(journal, commit => ({ ...commit, settledLetters: [] })),
+    journal: journal => committing(journal, commit => ({ ...commit, resolvedLetters: [] })),
   },
   {
     name: 'sent commands sent twice',

@@ -87,7 +87,7 @@ export function sendUnawaited(
   commandId = `unawaited-${++unawaitedCount}`,
 ): Promise<unknown> {
   const command = { kind: 'message', commandId, target, event } as const
-  return new Promise(settle => shard.inbox.offer({ command, bytes: 1, wantsNoReply: true, settle }))
+  return new Promise(respond => shard.inbox.offer({ command, bytes: 1, wantsNoReply: true, respond }))
 }
 
 /** Asserts that replaying each actor's entries gives its committed record. Returns the number of entries replayed. */

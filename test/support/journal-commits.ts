@@ -33,7 +33,7 @@ export interface CommitExtras {
   readonly pending?: readonly Command[]
   readonly published?: readonly PublishedEvent[]
   readonly deadLetters?: readonly DeadLetter[]
-  readonly settledLetters?: readonly ResolvedLetter[]
+  readonly resolvedLetters?: readonly ResolvedLetter[]
   readonly losses?: readonly Loss[]
   readonly removals?: Removals
 }
@@ -78,7 +78,7 @@ export class CommitMaker {
       pending: [],
       published: [],
       deadLetters: [],
-      settledLetters: [],
+      resolvedLetters: [],
       ...extras,
     }
   }

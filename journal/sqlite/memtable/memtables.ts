@@ -44,7 +44,7 @@ export class MemTables {
     if (contents.removals === undefined) return added
     const { roots } = contents.removals
     current.removeLettersOf(roots, this.deadLetters())
-    for (const id of this.#rows.lettersOf(roots)) current.settledLetters.add(id)
+    for (const id of this.#rows.lettersOf(roots)) current.resolvedLetters.add(id)
     return added
   }
 
@@ -198,12 +198,12 @@ export class MemTables {
 
   /** Whether a commit here has redriven or dropped the letter, which may be in the table. */
   isLetterRemoved(id: string): boolean {
-    return this.#memTables.some(memTable => memTable.settledLetters.has(id))
+    return this.#memTables.some(memTable => memTable.resolvedLetters.has(id))
   }
 
   /** Ids of the letters that commits here have redriven or dropped. */
-  settledLetters(): ReadonlySet<string> {
-    return new Set(this.#memTables.flatMap(memTable => [...memTable.settledLetters]))
+  resolvedLetters(): ReadonlySet<string> {
+    return new Set(this.#memTables.flatMap(memTable => [...memTable.resolvedLetters]))
   }
 
   /** The references to blobs that commits here have added and not released. */

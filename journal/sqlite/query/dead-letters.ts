@@ -64,7 +64,7 @@ export class Letters {
   count(): number {
     const memTables = this.#memTables()
     const before = memTables.firstNumber
-    const gone = [...memTables.settledLetters()].filter(id => {
+    const gone = [...memTables.resolvedLetters()].filter(id => {
       const location = deadLetterLocation(id)
       return location !== undefined && location.commit < before && this.#row(location) !== undefined
     })

@@ -20,7 +20,7 @@ export class Barrier {
     this.#clock = clock
   }
 
-  /** Delays later calls until `opening` has settled. */
+  /** Delays later calls until `opening` has ended. */
   closeUntil(address: Address, opening: Promise<unknown>): void {
     this.#actors.hold(address, opening)
   }

@@ -136,10 +136,10 @@ export class Reconnecting {
 
   #sleep(delayMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const finish = (settle: () => void) => {
+      const finish = (end: () => void) => {
         cancel()
         stopListening()
-        settle()
+        end()
       }
       const cancel = this.clock.after(delayMs, () => finish(resolve))
       const stopListening = this.onEnd(error => finish(() => reject(error)))

@@ -190,7 +190,7 @@ export class BlobGate {
     return this.#roots.passed(rootOf(address))
   }
 
-  /** The blobs stay pinned until `submit` has settled. @throws OverloadedError, and as `BlobUpload.store` */
+  /** The blobs stay pinned until `submit` has ended. @throws OverloadedError, and as `BlobUpload.store` */
   async send<Result>(
     command: Command,
     store: BlobStore,

@@ -34,11 +34,11 @@ export async function applyRestoredCommands(
   directory: string,
   { shard: { host, journal }, bindings }: Pick<EmbeddedRuntime, 'shard' | 'bindings'>,
 ): Promise<void> {
-  let settled: Promise<unknown>[] = []
+  let outcomes: Promise<unknown>[] = []
   let [bufferedBytes, last] = [0, 0]
   const commit = async () => {
-    await Promise.all(settled)
-    settled = []
+    await Promise.all(outcomes)
+    outcomes = []
     bufferedBytes = 0
     if (appliedIn(journal.taken()) < last)
       throw new UnavailableError(
@@ -50,12 +50,12 @@ export async function applyRestoredCommands(
     const refusal = isExternal ? await checkCommand(command, undefined, bindings) : undefined
     const bytes = encodedLength(command)
     const place = { inbox: 'commands', sequence, hash: '' } as const
-    settled.push(
-      new Promise(settle => host.deliver({ command, bytes, place, refusal, wantsNoReply: true, settle })),
+    outcomes.push(
+      new Promise(respond => host.deliver({ command, bytes, place, refusal, wantsNoReply: true, respond })),
     )
     bufferedBytes += bytes
     last = sequence
-    if (settled.length >= COMMANDS_AT_ONCE || bufferedBytes >= BYTES_AT_ONCE) await commit()
+    if (outcomes.length >= COMMANDS_AT_ONCE || bufferedBytes >= BYTES_AT_ONCE) await commit()
   }
   await commit()
   rmSync(journalFiles(directory).commands)

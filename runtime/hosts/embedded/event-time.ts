@@ -54,7 +54,7 @@ interface ActorQueue {
   readonly items: Queue<Item>
   next: Item | undefined
   busy: boolean
-  settled: Waiting[]
+  idleWaiters: Waiting[]
 }
 
 /** A caller that waits for a condition that may never hold. */
@@ -132,7 +132,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) throw this.#ended
       const queue = this.#queueOf(addressOf(type, key))
-      queue.settled.push({ resolve, reject })
+      queue.idleWaiters.push({ resolve, reject })
       this.#advance(queue)
     })
   }
@@ -173,7 +173,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   #queueOf(root: Address): ActorQueue {
     let queue = this.#queues.get(root)
     if (queue === undefined) {
-      queue = { root, items: new Queue(), next: undefined, busy: false, settled: [] }
+      queue = { root, items: new Queue(), next: undefined, busy: false, idleWaiters: [] }
       this.#queues.set(root, queue)
     }
     return queue
@@ -205,8 +205,8 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   #end(error: PerdureError): void {
     this.#ended = error
     this.#waits.stop()
-    for (const { next, items, settled } of this.#queues.values())
-      for (const item of [...(next === undefined ? [] : [next]), ...items.toArray(), ...settled])
+    for (const { next, items, idleWaiters } of this.#queues.values())
+      for (const item of [...(next === undefined ? [] : [next]), ...items.toArray(), ...idleWaiters])
         item.reject(error)
     this.#queues.clear()
     this.#quiet?.reject(error)
@@ -217,7 +217,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     if (queue.busy || this.#pendingRoots.has(queue.root)) return
     const family = this.#family(queue.root)
     if (this.#hasPendingWork(family)) return
-    if (queue.settled.length > 0) for (const settled of queue.settled.splice(0)) settled.resolve()
+    if (queue.idleWaiters.length > 0) for (const waiter of queue.idleWaiters.splice(0)) waiter.resolve()
     queue.next ??= queue.items.shift()
     const until = queue.next?.command.at ?? (this.#finishing ? Number.MAX_VALUE : Number.NEGATIVE_INFINITY)
     const timer = firstTimer(family, until)
@@ -229,7 +229,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 
   #close(queue: ActorQueue): void {
-    if (queue.settled.length > 0) return
+    if (queue.idleWaiters.length > 0) return
     this.#queues.delete(queue.root)
     if (this.#queues.size > 0) return
     this.#quiet?.resolve()

@@ -10,7 +10,7 @@ function delivery(number: number): Delivery {
   return {
     command: { kind: 'message', commandId: `${number}`, target: 'order/o-1', event: { type: 'A' } },
     bytes: 10,
-    settle: () => {},
+    respond: () => {},
   }
 }
 

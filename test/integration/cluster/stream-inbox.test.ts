@@ -51,8 +51,8 @@ suite('an inbox of commands', () => {
     assert.deepEqual([first?.wantsNoReply, second?.wantsNoReply], [true, false])
     assert.deepEqual([first?.place?.sequence, second?.place?.sequence], [2, 3])
     const refused = { ok: false, error: new InvalidEventError('order/o-1', 'a', 'b') } as const
-    first?.settle(refused)
-    second?.settle(refused)
+    first?.respond(refused)
+    second?.respond(refused)
     assert.deepEqual(
       replies.map(([subject]) => subject),
       ['perdure.r.me.1'],

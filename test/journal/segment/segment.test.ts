@@ -59,7 +59,7 @@ describe('the contents of a segment', () => {
   })
 })
 
-function headsOf({ entries, records, deadLetters, settledLetters }: Commit) {
+function headsOf({ entries, records, deadLetters, resolvedLetters }: Commit) {
   return {
     entries: entries.map(({ address, seq }) => ({ address, seq })),
     records: records.map(({ record, index, persistSnapshot }) => {
@@ -67,6 +67,6 @@ function headsOf({ entries, records, deadLetters, settledLetters }: Commit) {
       return { record: { address, version, seq, position, at, status }, index, persistSnapshot }
     }),
     deadLetters,
-    settledLetters,
+    resolvedLetters,
   }
 }

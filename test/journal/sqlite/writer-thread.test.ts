@@ -59,7 +59,7 @@ const letter = (position: number) => ({
   command: { kind: 'timer' as const, commandId: 't', target: 'order/1', timer: position },
   error: { name: 'E', message: 'm' },
 })
-const settles = (id: string) => ({ settledLetters: [{ id, how: 'dropped' as const, reason: 'r' }] })
+const settles = (id: string) => ({ resolvedLetters: [{ id, how: 'dropped' as const, reason: 'r' }] })
 
 describe('rows that the writer thread has not reported yet', () => {
   it('change no result: nothing is duplicated, lost, or seen too early', async () => {

@@ -88,14 +88,14 @@ export class SimulatedInbox implements Inbox {
     const place: InboxPosition = { inbox: kind, sequence: message.sequence, hash: hashOf(message) }
     if ('command' in message) {
       const { command, refusal, reply, unwanted } = message
-      const settle: Delivery['settle'] = answer => {
+      const respond: Delivery['respond'] = answer => {
         // A reply may be lost.
         if (process.alive && random.chance(0.95)) reply?.(answer)
         if (process.alive) unwanted?.(answer)
       }
       const replying = reply === undefined ? { wantsNoReply: true } : {}
       return [
-        { command, bytes: 100, place, ...replying, ...(refusal === undefined ? {} : { refusal }), settle },
+        { command, bytes: 100, place, ...replying, ...(refusal === undefined ? {} : { refusal }), respond },
       ]
     }
     const { commands } = message
@@ -104,7 +104,7 @@ export class SimulatedInbox implements Inbox {
       bytes: 100,
       wantsNoReply: true,
       place: at === commands.length - 1 ? place : { ...place, index: at + 1 },
-      settle: () => {},
+      respond: () => {},
     }))
   }
 }

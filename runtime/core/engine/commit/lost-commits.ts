@@ -35,19 +35,19 @@ export function deliveriesOf(open: OpenCommit | undefined): readonly Delivery[] 
 
 export function refuseAll(deliveries: readonly Delivery[], reason: string): void {
   for (const delivery of deliveries)
-    delivery.settle({ ok: false, error: new UnavailableError(reason, delivery.command.target) })
+    delivery.respond({ ok: false, error: new UnavailableError(reason, delivery.command.target) })
 }
 
 /** Fails commands that may still be applied, now or when the journal is reopened. */
 export function failWithUnknownOutcome(deliveries: readonly Delivery[], reason: string): void {
-  for (const { command, settle } of deliveries)
-    settle({ ok: false, error: new OutcomeUnknownError(command.target, reason, command.commandId) })
+  for (const { command, respond } of deliveries)
+    respond({ ok: false, error: new OutcomeUnknownError(command.target, reason, command.commandId) })
 }
 
 /** @param areKept whether the commands will be committed once there is space; if not, they may be sent again later */
 export function replyJournalFull(deliveries: readonly Delivery[], reason: string, areKept: boolean): void {
-  for (const { command, settle } of deliveries) {
+  for (const { command, respond } of deliveries) {
     const error = new JournalFullError(command.target, reason, areKept ? command.commandId : undefined)
-    settle({ ok: false, error })
+    respond({ ok: false, error })
   }
 }

@@ -38,13 +38,13 @@ export class WaitingReplies {
   /** Replies now, or once the state matches. Call it before subscribers are notified of any later step. */
   reply(delivery: Delivery, applied: AppliedCommand): void {
     // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
-    const { until, command, bytes, settle } = delivery
+    const { until, command, bytes, respond } = delivery
     const matches = until === undefined ? undefined : matchesUntil(command.target, until)
     const { status } = applied.snapshot
     if (matches === undefined || matches(applied.snapshot) || status !== 'active')
-      return settle({ ok: true, applied })
+      return respond({ ok: true, applied })
     const size = bytes + applied.state.length
-    if (!this.#hasSpace(size)) return settle({ ok: true, applied })
+    if (!this.#hasSpace(size)) return respond({ ok: true, applied })
     const { followers, clock, limits } = this.#deps
     this.#count++
     this.#bytes += size
@@ -52,7 +52,7 @@ export class WaitingReplies {
       this.#count--
       this.#bytes -= size
       for (const stop of stops) stop()
-      settle({ ok: true, applied: result })
+      respond({ ok: true, applied: result })
     }
     const giveUp = () => end(applied)
     const onStep = ({ entry, instance }: FollowedStep) => {

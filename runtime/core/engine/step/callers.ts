@@ -33,7 +33,7 @@ export function addCaller(draft: Draft, id: string, token: InvocationToken): voi
 }
 
 /** Sends their results to the callers whose calls are no longer pending. */
-export function settleCallers(draft: Draft): void {
+export function replyToCallers(draft: Draft): void {
   const { record, binding } = draft
   const { callers = [] } = record
   if (binding.hasNoCode && record.status === 'active') return

@@ -56,7 +56,7 @@ export class ReplicatedLog implements CommitLog {
   }
 
   /** Resolves once the last commit is in the journal or was refused. */
-  async settled(): Promise<void> {
+  async whenIdle(): Promise<void> {
     await this.#inFlight.catch(() => {})
   }
 

@@ -34,13 +34,13 @@ export class Crashes {
       let latest: Promise<AppliedCommand>
       const send = () => {
         const sent = submit()
-        const settle = () => {
+        const finish = () => {
           if (sent !== latest) return
           this.#unanswered.delete(send)
           sent.then(resolve, reject)
         }
         latest = sent
-        sent.then(settle, settle)
+        sent.then(finish, finish)
       }
       send()
       this.#unanswered.add(send)

@@ -47,7 +47,7 @@ async function scannedToFind(letters: number): Promise<number> {
       await journal.append(
         maker.make(actors, {
           deadLetters,
-          settledLetters: gone.map(({ id }) => ({ id, how: 'dropped' as const })),
+          resolvedLetters: gone.map(({ id }) => ({ id, how: 'dropped' as const })),
         }),
       )
     }

@@ -70,7 +70,7 @@ function shard(t: TestContext, stepMs: number, isMember = false) {
         target: `cart/${sent}`,
         event: { type: 'ADD' },
       }
-      inbox.offer({ command, bytes: 1, settle: ({ ok }) => resolve(ok) })
+      inbox.offer({ command, bytes: 1, respond: ({ ok }) => resolve(ok) })
     })
   /** Resolves with the number of events that were applied. */
   const send = async (length: number) =>

@@ -166,8 +166,8 @@ suite('a shard host', () => {
       const brought = Array.from({ length: 20 }, (_, n): Delivery => {
         const event = { type: 'WRITE', text: `${n}` }
         const command: Command = { kind: 'message', commandId: `${n}`, target: 'note/n', event }
-        const settle = ({ ok }: CommandOutcome) => void settled.push(`${n} ${ok}`)
-        return { command, bytes: 1, place: { inbox: 'commands', sequence: n + 1, hash: '' }, settle }
+        const respond = ({ ok }: CommandOutcome) => void settled.push(`${n} ${ok}`)
+        return { command, bytes: 1, place: { inbox: 'commands', sequence: n + 1, hash: '' }, respond }
       })
       let appends = 0
       const host = new ShardHost({

@@ -53,7 +53,7 @@ async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}) 
   }
   /** Delivers a payment that was stored that long after the test began. */
   const stored = (target: string, afterMs: number) =>
-    new Promise(settle => {
+    new Promise(respond => {
       const command = { kind: 'message', commandId: `p-${++ids}`, target, event: { type: 'PAID' } } as const
       const storedAt = began + afterMs
       rt.engine.shard.host.feed({
@@ -62,7 +62,7 @@ async function fixture(t: TestContext, more: AnyDefinition[] = [], limits = {}) 
         storedAt,
         isOfOutbox: true,
         wantsNoReply: true,
-        settle,
+        respond,
       })
     })
   const bidsOf = async (key: string) => (await rt.actor(auction, key).getSnapshot())?.output
@@ -121,7 +121,7 @@ test("a client's late command waits for the messages of other shards that were i
   const stream = (inbox: 'sends' | 'commands', target: string, times: number[]) => {
     const arrivals = new Arrivals(() => {})
     const command = { kind: 'message', commandId: 'c', target, event: { type: 'PAID' } } as const
-    const delivery: Delivery = { command, bytes: 1, place: { inbox, sequence: 1, hash: '' }, settle() {} }
+    const delivery: Delivery = { command, bytes: 1, place: { inbox, sequence: 1, hash: '' }, respond() {} }
     for (const storedAt of times) arrivals.push({ ...delivery, storedAt }, undefined)
     return Object.assign(arrivals, { size: times.length, onArrival() {} })
   }

@@ -301,7 +301,7 @@ suite('the dead letter of an actor whose creation failed', () => {
       await settle(rt, { type: 'drop', letter: only(rt), reason: 'a typo' })
       await crashFor(rt, 10)
       assert.deepEqual(deadLetters(rt), [])
-      const settled = [...rt.engine.shard.journal.commits(0)].flatMap(one => one.settledLetters)
+      const settled = [...rt.engine.shard.journal.commits(0)].flatMap(one => one.resolvedLetters)
       assert.deepEqual(
         settled.map(({ how, reason }) => [how, reason]),
         [['dropped', 'a typo']],
@@ -327,18 +327,18 @@ test('a dead letter stays when its redrive is refused', async () => {
     pending: [],
     published: [],
     deadLetters: [{ position: 0, at: 0, command, error: { name: 'E', message: 'm' } }],
-    settledLetters: [],
+    resolvedLetters: [],
   })
   const letter = only(rt)
   await assert.rejects(settle(rt, { type: 'redrive', letter }), NotStartedError)
   assert.equal(only(rt), letter)
   // An order addressed to another actor cannot drop it either.
   const order = { type: 'drop', letter } as const
-  const settled = new Promise(settle => {
+  const settled = new Promise(respond => {
     rt.engine.shard.inbox.offer({
       command: { kind: 'operator', commandId: 'o', target: 'fragile/b', order },
       bytes: 1,
-      settle,
+      respond,
     })
   })
   const answer = (await settled) as { ok: boolean; error: Error }

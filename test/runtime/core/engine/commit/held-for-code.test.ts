@@ -63,7 +63,7 @@ async function heldStart(t: TestContext, format = CURRENT_FORMAT) {
   const versionUnder = async (definition: AnyDefinition) => {
     takeOver(definition, false)
     // Released commands are stepped before any of the inbox.
-    await new Promise(settle => inbox.offer({ command: start('other'), bytes: 1, settle }))
+    await new Promise(respond => inbox.offer({ command: start('other'), bytes: 1, respond }))
     return journal.read('parcel/held')?.record.version
   }
   return { journal, clock, versionUnder }

@@ -62,7 +62,7 @@ class Shard {
           event: { type: 'ADD', n: 1 },
         },
         bytes: 1,
-        settle: () => {},
+        respond: () => {},
       })
   }
 

@@ -19,7 +19,7 @@ function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
   /** The state value and seq of each reply. */
   const answered: [value: unknown, seq: number][] = []
   const ask = (value: string, seq: number, until: string | null = 'late') => {
-    const settle = (answer: CommandOutcome) => {
+    const respond = (answer: CommandOutcome) => {
       assert.ok(answer.ok && 'applied' in answer)
       answered.push([answer.applied.snapshot.value, answer.applied.seq])
     }
@@ -29,7 +29,7 @@ function fixture(bounds: Parameters<typeof limitsWith>[0] = {}) {
       ...instanceAt(value, seq).record,
       snapshot: stateOf(value),
     }
-    const delivery = { command, bytes: 10, settle, ...(until === null ? {} : { until }) }
+    const delivery = { command, bytes: 10, respond, ...(until === null ? {} : { until }) }
     replies.reply(delivery, applied as unknown as AppliedCommand)
   }
   const goTo = (ms: number) => {

@@ -45,7 +45,7 @@ async function setUp(t: TestContext, definition: AnyDefinition, limits: Partial<
           storedAt: rt.clock.now(),
           isOfOutbox: true,
           wantsNoReply: true,
-          settle() {},
+          respond() {},
         })
       }
       await rt.advance(0)

@@ -92,7 +92,7 @@ test('so do its queued events, also if it has nothing to compensate', async () =
   await using fixture = await fullImport('a loop', false)
   const { rt, actor } = fixture
   const command = { kind: 'message', target: actor.id, commandId: 'c', event: { type: 'CONFIRM' } } as const
-  rt.engine.shard.host.deliver({ command, bytes: 100, wantsNoReply: true, settle() {} })
+  rt.engine.shard.host.deliver({ command, bytes: 100, wantsNoReply: true, respond() {} })
   await rt.advance(0)
   assert.equal(rt.engine.service.load().queuedEvents, 1)
   await actor.release({ drop: true })
