@@ -15,7 +15,7 @@ import { historyOf } from '../support/engine-fixture.js'
 import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 
 const PROGRAM = new URL('../support/control-child.js', import.meta.url)
-const KILLS = 5
+const KILLS = isSoak ? 5 : 2
 const SENDERS = 8
 const SENDS = 60
 const CROWD = 300

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { bundled } from '../support/bundled.js'
-import { runs } from '../support/effort.js'
+import { isSoak } from '../support/effort.js'
 import { openForTest, temporaryDirectory, writers } from '../support/journal-files.js'
 import { refusal } from '../support/journal-refusal.js'
 
@@ -61,7 +61,7 @@ for (const { name, ownThread } of writers)
   describe(`a process that is killed while it appends, ${name}`, () => {
     it('leaves an intact journal with every acknowledged commit', async () => {
       let reached = 0
-      for (let round = 0; round < runs(6); round++) {
+      for (let round = 0; round < (isSoak ? 6 : 2); round++) {
         const child = startChild('append', ownThread)
         let acknowledged = 0
         for (let lines = 0; lines < 20 + round * 13; lines++) acknowledged = Number(await child.line())

@@ -35,7 +35,7 @@ import { person } from '../support/note-taker.js'
 import { findLitestream } from '../support/programs.js'
 import { filesWith } from '../support/stored-text.js'
 import { NEVER_MS, TIMEOUT_MS } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { until, untilCostly } from '../support/until.js'
 
 const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
 const LIMITS = { replicaSyncMs: 100, walBytesMax: 256 * 1024, replicaOpenMsMax: 10_000 }
@@ -82,7 +82,7 @@ async function setUp(t: TestContext) {
       const local = fixture.path('data/.journal.db-litestream/ltx/0')
       const last = await until(() => (existsSync(local) ? readdirSync(local).sort().at(-1) : undefined))
       // The next one may have read the log already.
-      await until(async () => (await newest()) > Number.parseInt(last, 16) + 1 || undefined)
+      await untilCostly(async () => (await newest()) > Number.parseInt(last, 16) + 1 || undefined)
     },
   }
 }
@@ -121,7 +121,7 @@ test('after a kill and the loss of the directory, the replica has all that was a
       const expected = await until(() => (acknowledged.size === 4 ? [...acknowledged] : undefined))
       await synced()
       await child.end()
-      await until(async () => isGone(await stateOf(pid())) || undefined)
+      await untilCostly(async () => isGone(await stateOf(pid())) || undefined)
       const pages = `${path}/.journal.db-litestream/ltx`
       assert.ok(existsSync(pages))
       const survivor = await fixture.start('data')
@@ -351,7 +351,7 @@ for (const compactInPlaceBytesMax of [1, 2 ** 30])
     await assert.rejects(runtime.compact(), /without calling its argument/)
     hook = rewrite => stop().then(rewrite).finally(start)
     const uploaded = (key: string) =>
-      until(async () => {
+      untilCostly(async () => {
         const file = await download().catch(() => undefined)
         return file && readFileSync(file).includes(key) ? file : undefined
       })
@@ -374,7 +374,7 @@ test('a runtime that has lost its directory ends its Litestream', async t => {
   const runtime = await fixture.start('data', options)
   rmSync(fixture.path('data/holder.json'))
   await assert.rejects(note(runtime, 'ann', 'refused'))
-  await until(async () => isGone(await stateOf(pid())) || undefined)
+  await untilCostly(async () => isGone(await stateOf(pid())) || undefined)
 })
 
 test('an idle runtime does so too, and leaves the files to its successor', async t => {
@@ -383,7 +383,7 @@ test('an idle runtime does so too, and leaves the files to its successor', async
   const pages = fixture.path('data/.journal.db-litestream/ltx')
   await until(() => existsSync(pages) || undefined)
   writeFileSync(fixture.path('data/holder.json'), '{}')
-  await until(async () => isGone(await stateOf(pid())) || undefined)
+  await untilCostly(async () => isGone(await stateOf(pid())) || undefined)
   assert.match(fixture.errors.join(), /has lost its data directory/)
   await assert.rejects(note(runtime, 'ann', 'refused'))
   await fixture.stopAll()
@@ -731,7 +731,7 @@ test('a snapshot or a daemon that hangs is restarted, each time after twice as l
   await uploadOf(runtime)
   await until(() => process.kill(pid(), 'SIGSTOP'))
   await note(runtime, 'written-while-it-hangs', 'text')
-  await until(async () => {
+  await untilCostly(async () => {
     const file = await download().catch(() => undefined)
     return (file !== undefined && readFileSync(file).includes('written-while-it-hangs')) || undefined
   })

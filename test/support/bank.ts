@@ -15,14 +15,14 @@ import {
   type AnyDefinition,
   activity,
   asks,
-  createRuntime,
   defineStore,
   defineWorkflow,
   type Runtime,
   type RuntimeOptions,
 } from '../../runtime/index.js'
 import { perdure } from '../scenarios/cli/terminal.js'
-import { NEVER_MS, testLimits } from './timeouts.js'
+import { startRuntime } from './members.js'
+import { NEVER_MS } from './timeouts.js'
 
 export const OPENING = 100
 
@@ -102,7 +102,7 @@ export class BackupFixture {
   }
 
   async start(name: string, options: Partial<RuntimeOptions> = {}): Promise<Runtime> {
-    const runtime = await createRuntime({
+    const runtime = await startRuntime({
       actors: this.#actors,
       path: this.path(name),
       logger: {
@@ -111,7 +111,6 @@ export class BackupFixture {
       },
       ...options,
       limits: {
-        ...testLimits,
         leaveMsMax: 100,
         stopMsMax: 100,
         retentionSweepMs: 50,

@@ -7,7 +7,7 @@ import { bundled } from './bundled.js'
 
 const EXIT_WITH_PARENT = new URL('./exit-with-parent.js', import.meta.url).href
 const OFTEN_STARTED =
-  /((faulty|counter|press|strict|hanging)-member|(till|order|erasing|outbox|consumer)-program|-child)\.js$/
+  /((faulty|counter|press|strict|hanging)-member|(till|order|erasing|outbox|consumer|replicated)-program|-child)\.js$/
 
 export interface ChildSetting {
   /** Added to this process's environment. */

@@ -6,8 +6,10 @@
  *   A stop hands the remaining shards over in order nevertheless, and goes on sending histories that no other member has.
  * - `clusterAckMs` (`inspectionLimits`): the test makes each request once, or counts messages. For a user a late reply means a repetition
  *   under the same id, or a retryable error.
- * - `leaseMs`: the test shows that something does not wait for a lease, counts work that heartbeats would add to, or asserts that a lease is
- *   valid at all times. For a user an overdue lease is only a pause.
+ * - `leaseMs`: the test shows that something does not wait for a lease, counts work that heartbeats or an overdue lease would add to, or
+ *   asserts that a lease is valid at all times. For a user an overdue lease is only a pause. A member of an earlier release ends its shards then,
+ *   so its cluster has a long lease too.
+ * - `leaseMs` of a worker or a consumer: the test counts deliveries. For a user a longer stall means a repetition under the same idempotency key.
  */
 import { limitsWith } from '../../actors/limits/limits.js'
 import { thisProcess } from '../../runtime/compose.js'

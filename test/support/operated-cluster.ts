@@ -24,7 +24,7 @@ import {
 import { between, type Link } from './faults/link.js'
 import { joinMember } from './members.js'
 import { inspectionLimits, memberLimits } from './timeouts.js'
-import { until } from './until.js'
+import { until, untilCostly } from './until.js'
 
 const LIMITS = { ...memberLimits, leaveMsMax: 100, shardRetryMs: 50, streamsCheckMs: 200 }
 
@@ -126,7 +126,7 @@ export class OperatedCluster {
       lines = findings.map(({ verdict, about, found, advice }) => `${verdict} ${about}: ${found}; ${advice}`)
       return lines.find(line => pattern.test(line))
     }
-    await until(look, () => lines.join('\n'))
+    await untilCostly(look, () => lines.join('\n'))
   }
 
   #options(limits: Partial<Limits>) {

@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { createRuntime } from '../../runtime/index.js'
+import { isSoak } from './effort.js'
 import { person } from './note-taker.js'
 
 const [path, options = '{}'] = process.argv.slice(2)
@@ -15,7 +16,7 @@ await Promise.all(
     for (let notes = ((await actor.getSnapshot())?.context.notes ?? 0) + 1; ; notes++) {
       await actor.send({ type: 'NOTE', text: `note ${notes}` })
       console.log(key, notes)
-      await delay(notes % 20)
+      await delay((notes % 20) * (isSoak ? 1 : 8))
     }
   }),
 )

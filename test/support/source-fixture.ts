@@ -5,7 +5,7 @@ import type { Api } from '../../actors/contract/contract.js'
 import type { SourceView } from '../../actors/contract/system.js'
 import type { Client } from '../../runtime/index.js'
 import { connectionTo, jetstreamOf, managerOf } from './nats/nats-fixture.js'
-import { until } from './until.js'
+import { untilCostly } from './until.js'
 
 export async function rawStream(
   t: Pick<TestContext, 'after'>,
@@ -29,7 +29,7 @@ export function apiOf(client: Client): Api {
 /** Waits until the only source has these fields. */
 export function sourceIs(client: Client, expected: Partial<SourceView>): Promise<SourceView> {
   let view: SourceView | undefined
-  return until(
+  return untilCostly(
     async () => {
       view = (await apiOf(client).system()).sources?.[0]
       return Object.entries(expected).every(([field, value]) => Object(view)[field] === value)

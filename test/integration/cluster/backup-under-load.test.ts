@@ -2,16 +2,17 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import type { Runtime } from '../../../runtime/index.js'
 import { account, all, BackupFixture, OPENING, report, textsIn, transfer, vault } from '../../support/bank.js'
-import { isFull, isSoak } from '../../support/effort.js'
+import { isSoak } from '../../support/effort.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
-const ACCOUNTS = isFull ? 1_000 : 100
+const ACCOUNTS = isSoak ? 1_000 : 200
 const OWNERS = Array.from({ length: ACCOUNTS }, (_, number) => `a${number}`)
-const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 150 : 60
+const TRANSFERS_BEFORE = isSoak ? 5_000 : 100
 const SHARDS = isSoak ? [5, 32] : [5]
 /** Everything that may be purged is purged within moments, unless the backup holds it. */
 const PURGING = {
@@ -58,6 +59,7 @@ test('transfers go on during a backup, and each ends once wherever it is restore
       const handle = member.actor(transfer, key)
       await handle.start(inputOf(next++))
       outputs.set(key, await handle.output())
+      if (!isSoak && isBlocked) await delay(200)
     }
   })
   await until(() => (outputs.size >= TRANSFERS_BEFORE && handled.size > 0) || undefined)

@@ -1,8 +1,9 @@
 import { test } from 'node:test'
-import { connect, createRuntime } from '../../../runtime/index.js'
+import { connect } from '../../../runtime/index.js'
 import { DEBTORS, debtsContract } from '../../contracts/debts.contract.js'
 import { keptLines } from '../../support/debtors.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { startRuntime } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { memberLimits, testLimits } from '../../support/timeouts.js'
 
@@ -12,7 +13,7 @@ test('the debts of a cluster', async t => {
   const { url: servers } = await serverFor(t)
   const logger = keptLines()
   const limits = { ...memberLimits, leaveMsMax: 100 }
-  await using runtime = await createRuntime({
+  await using runtime = await startRuntime({
     ...DEBTORS,
     path,
     cluster: { servers, shards: 3 },

@@ -23,7 +23,7 @@ import { KEYS, travelWith } from '../../support/journey.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { sourceRoot } from '../../support/source-root.js'
 import { memberLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { until, untilCostly } from '../../support/until.js'
 import type { VersionedMember } from '../../support/versioned-member.js'
 
 const PROGRAM = new URL('../../support/versioned-member.js', import.meta.url)
@@ -109,7 +109,7 @@ class Mixed {
       seen = owns
       return holds(owns) || undefined
     }
-    await until(look, () => JSON.stringify(seen))
+    await untilCostly(look, () => JSON.stringify(seen))
   }
 
   /** Provokes failed steps, whose entries use a newer format when that is allowed. Returns the formats written. */

@@ -15,9 +15,10 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import type { Limits } from '../../../actors/limits/limits.js'
-import { createRuntime, PerdureError, type Runtime } from '../../../runtime/index.js'
+import { PerdureError, type Runtime } from '../../../runtime/index.js'
 import type { NatsServer, ServerOptions } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { counter } from '../../support/faulty-actors.js'
+import { startRuntime } from '../../support/members.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -54,7 +55,7 @@ async function fixture(
   const path = await mkdtemp(join(tmpdir(), 'perdure-full-servers-'))
   const logged: string[] = []
   const say = (_: object, message: string) => void logged.push(message)
-  const runtime = await createRuntime({
+  const runtime = await startRuntime({
     actors: [counter],
     path,
     control: false,

@@ -28,7 +28,7 @@ import { type News, newsroom, publish } from '../../support/newsroom.js'
 import { OperatedCluster } from '../../support/operated-cluster.js'
 import { filesWith } from '../../support/stored-text.js'
 import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { until, untilCostly } from '../../support/until.js'
 
 const billing = (type: string) =>
   defineWorkflow({
@@ -43,15 +43,15 @@ const billing = (type: string) =>
     },
   })
 const [bill, draft] = [billing('bill'), billing('draft')]
-const limits = { ...testLimits, retentionSweepMs: 50, leaveMsMax: 100, stopMsMax: 100 }
+const limits = { ...testLimits, retentionSweepMs: 250, leaveMsMax: 100, stopMsMax: 100 }
 const steady = { leaseMs: TIMEOUT_MS }
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 const OLDER_SYNC = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n)
 const handled = (group: ConsumerGroup<unknown>, count: number) =>
-  until(async () => (await group.status()).handled >= count || undefined)
+  untilCostly(async () => (await group.status()).handled >= count || undefined)
 const removed = (client: Client, type: typeof bill) =>
-  until(async () => (await client.count(type)) === 0 || undefined)
+  untilCostly(async () => (await client.count(type)) === 0 || undefined)
 
 async function open(t: TestContext) {
   const fixture = await BackupFixture.open(t, [bill, draft, newsroom])
@@ -308,7 +308,7 @@ test('a backup without the history gives a group its unhandled events from the s
   await until(() => journal.backlog().segments === 0 || undefined)
   const { position } = journal
   const floors = new LogFloors(await connectionFor(t, url), { names: namesOf() })
-  await until(async () => {
+  await untilCostly(async () => {
     await publish(first, 'filler')
     return ((await floors.get(0))?.position ?? 0) > position || undefined
   })

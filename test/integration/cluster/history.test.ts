@@ -21,7 +21,7 @@ import { UNTIL_DRAINED } from '../../support/members.js'
 import { newsroom, publish } from '../../support/newsroom.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { until, untilCostly } from '../../support/until.js'
 
 const ticker = defineStore({
   type: 'ticker',
@@ -56,7 +56,7 @@ async function purged(t: TestContext, begin?: (member: ClusterMember) => Promise
   journal.materialize()
   await until(() => journal.backlog().segments === 0 || undefined)
   const { position } = journal
-  await until(async () => {
+  await untilCostly(async () => {
     await add(member, 'filler', 3)
     return ((await floors.get(0))?.position ?? 0) > position || undefined
   })

@@ -4,9 +4,12 @@ import { test } from 'node:test'
 import { drawPlan } from '../../ledger/plan.js'
 import { play } from '../../ledger/play.js'
 import { playSeed } from '../../ledger/seeds.js'
-import { runs } from '../../support/effort.js'
+import { isSoak } from '../../support/effort.js'
 
-for (let seed = 1; seed <= Math.ceil(runs(60) / 2); seed++)
+/** The seed 4 uses the new names, and 5 the deprecated ones. */
+const SEEDS = isSoak ? Array.from({ length: 30 }, (_, index) => index + 1) : [4, 5]
+
+for (const seed of SEEDS)
   test(`the six promises hold on a cluster for the seed ${seed}`, async () => {
     const { failure } = await playSeed(seed, { onCluster: true })
     if (failure !== undefined) assert.fail(failure)

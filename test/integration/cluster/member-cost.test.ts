@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import { limitsWith } from '../../../actors/limits/limits.js'
 import { connectCluster } from '../../../cluster/connection/connection.js'
 import { prepareStreams } from '../../../cluster/index.js'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { activity, createRuntime, defineWorkflow } from '../../../runtime/index.js'
+import { activity, defineWorkflow } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { startRuntime } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { NEVER_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -29,10 +29,9 @@ test('a workflow of four steps takes at most 3.2 messages, with 128 in flight', 
   const server = await serverFor(t)
   const { path, remove } = temporaryDirectory()
   // A busy machine must not cause repetitions or takeovers.
-  const limits = { ...testLimits, leaseMs: 60_000, clusterAnswerMs: NEVER_MS, changesWaitMs: NEVER_MS }
-  const runtime = await createRuntime({ actors: [order], path, cluster: { servers: server.url }, limits })
+  const limits = { leaseMs: 60_000, clusterAnswerMs: NEVER_MS, changesWaitMs: NEVER_MS }
+  const runtime = await startRuntime({ actors: [order], path, cluster: { servers: server.url }, limits })
   t.after(() => runtime.stop().finally(remove))
-  await until(() => (runtime as ClusterMember).owned.length === 16 || undefined)
   const received = async () => Number((await until(() => server.monitor('/varz'))).in_msgs)
   const before = await received()
   let next = 0

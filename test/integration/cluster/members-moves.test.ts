@@ -110,7 +110,7 @@ test('the only member leaves without waiting, and the next member owns all shard
 })
 
 test('shards keep their uneven assignment beside a member of format 6, and are evened out after it', async t => {
-  const fixture = await OwnersFixture.open(t, { shards: 12, limits: { leaseMs: 20_000, formatWaitMs: 1 } })
+  const fixture = await OwnersFixture.open(t, { shards: 12, limits: { formatWaitMs: 1 } })
   const old = await fixture.join('orders-0', { format: 6 })
   const others = [await fixture.join('orders-1'), await fixture.join('orders-2')]
   const own = (owners: readonly ShardOwner[], counts: readonly number[]) =>

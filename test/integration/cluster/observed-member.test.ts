@@ -14,11 +14,12 @@ import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '
 import { shardOf } from '../../../cluster/connection/names.js'
 import type { Message } from '../../../runtime/addons/inspector/protocol.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { createRuntime, type RuntimeOptions } from '../../../runtime/index.js'
+import type { RuntimeOptions } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { Listener } from '../../runtime/addons/inspector/orders.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { ledger, watchedOrder } from '../../support/engine-watched.js'
+import { joinMember } from '../../support/members.js'
 import { connectionTo } from '../../support/nats/nats-fixture.js'
 import { Scrape } from '../../support/prometheus-text.js'
 import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
@@ -64,18 +65,17 @@ async function observedMember(
   name: string,
   options: Partial<RuntimeOptions> = {},
 ): Promise<ClusterMember> {
-  const runtime = await createRuntime({
+  const runtime = await joinMember({
     actors: [order, ledger],
     path: newDirectory(),
     control: false,
     metrics: true,
     tracing: provider.getTracer('test'),
     cluster: clusterOf(name, 'watched'),
-    limits: testLimits,
     ...options,
   })
   t.after(() => runtime.stop())
-  return runtime as ClusterMember
+  return runtime
 }
 
 async function scraped(member: ClusterMember): Promise<Scrape> {

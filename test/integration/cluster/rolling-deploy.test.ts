@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { z } from 'zod'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
@@ -11,10 +12,11 @@ import { activity, connect, defineStore, defineWorkflow, starts } from '../../..
 import { attempts, paymentWith } from '../../support/changing-code.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
+import { isSoak } from '../../support/effort.js'
 import { UNTIL_DRAINED } from '../../support/members.js'
 import { BOTH_NAMES } from '../../support/names.js'
 import { testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { until, untilCostly } from '../../support/until.js'
 
 const pack = activity(async () => 'packed')
 const types = { events: {} as { type: 'CONFIRM' } }
@@ -82,7 +84,7 @@ async function ordersBeforePurge(t: TestContext, deploy: Awaited<ReturnType<type
   const floors = new LogFloors(await connectionFor(t, deploy.url), { names: namesOf() })
   const sent = new Map<string, string>()
   await owningAll(member)
-  await until(async () => {
+  await untilCostly(async () => {
     await Promise.all(
       Array.from({ length: 8 }, async () => {
         const key = `early-${sent.size}`
@@ -116,6 +118,7 @@ test('three members under load are replaced one by one, with empty disks and cod
         if ((await actor.start()).held) held++
         await actor.send({ type: 'CONFIRM' })
         sent.set(key, definition.version)
+        if (!isSoak) await delay(200)
       }
     })
     loads.set(name, async () => {

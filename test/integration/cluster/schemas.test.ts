@@ -18,6 +18,7 @@ import {
 } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { listeningLogger } from '../../support/engine-fixture.js'
+import { joinMember, startRuntime } from '../../support/members.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { assertSendOrder, basket } from '../../support/send-order.js'
 import { memberLimits } from '../../support/timeouts.js'
@@ -111,7 +112,7 @@ test('embedded', async () => {
 
 test('in a cluster', async () => {
   const cluster = { servers: server.url }
-  await using member = await createRuntime({
+  await using member = await startRuntime({
     ...setup,
     path: join(root, 'member'),
     queues: 'elsewhere',
@@ -132,11 +133,11 @@ test('a start that reopens an actor on a new member awaits the schemas of its he
   const cluster = { servers: server.url, name: 'reopening', shards: 1 }
   const options = { ...setup, path: join(root, 'reopening'), cluster }
   {
-    await using member = await createRuntime(options)
+    await using member = await joinMember(options)
     await member.actor(notes, 'a').send({ type: 'FAIL' }, { start: undefined })
     await member.actor(notes, 'a').send({ type: 'NOTE', text: 'held' })
   }
-  await using member = await createRuntime(options)
+  await using member = await joinMember(options)
   await member.actor(notes, 'a').start()
   assert.equal((await member.actor(notes, 'a').getSnapshot())?.output, 'held')
 })

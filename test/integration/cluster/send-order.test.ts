@@ -7,10 +7,11 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect as connectNats } from '@nats-io/transport-node'
-import { connect, createRuntime } from '../../../runtime/index.js'
+import { connect } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/tools/testing/index.js'
 import { slowTest } from '../../support/effort.js'
 import { between } from '../../support/faults/link.js'
+import { startRuntime } from '../../support/members.js'
 import { basket } from '../../support/send-order.js'
 import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -31,7 +32,7 @@ async function setUp(t: TestContext) {
   async function addMember(name: string) {
     const link = await between(url)
     const cluster = { servers: link.url, shards: 1 }
-    const member = await createRuntime({ ...options, path: join(root, name), control: false, cluster })
+    const member = await startRuntime({ ...options, path: join(root, name), control: false, cluster })
     ends.push(() => member.stop().then(() => link.close()))
     return link
   }

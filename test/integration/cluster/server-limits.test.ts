@@ -8,9 +8,10 @@ import { type TestContext, test } from 'node:test'
 import { connect as connectTo } from '@nats-io/transport-node'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { ClusterSettings } from '../../../runtime/hosts/member/compose-cluster.js'
-import { createRuntime, type Runtime } from '../../../runtime/index.js'
+import type { Runtime } from '../../../runtime/index.js'
 import type { ServerOptions } from '../../../runtime/tools/testing/nats-server/start-server.js'
 import { counter } from '../../support/faulty-actors.js'
+import { startRuntime } from '../../support/members.js'
 import { managerOf, serverFor } from '../../support/nats/nats-fixture.js'
 import { talker } from '../../support/talker.js'
 import { memberLimits } from '../../support/timeouts.js'
@@ -33,7 +34,7 @@ async function memberOn(
   const url = options.config === undefined ? server.url : server.url.replace('//', '//a:a@')
   const path = await mkdtemp(join(tmpdir(), 'perdure-limits-'))
   t.after(() => rm(path, { recursive: true, force: true, maxRetries: 20 }))
-  const runtime = await createRuntime({
+  const runtime = await startRuntime({
     actors: [counter, talker],
     path,
     control: false,
@@ -147,7 +148,7 @@ test('max_consumers of 50: the default number of shards fits, and 64 shards are 
   const { runtime, url } = await memberOn(t, account('max_consumers: 50'))
   await assertWorks(runtime)
   await assert.rejects(
-    createRuntime({ actors: [counter], path: tmpdir(), cluster: { servers: url, name: 'many', shards: 64 } }),
+    startRuntime({ actors: [counter], path: tmpdir(), cluster: { servers: url, name: 'many', shards: 64 } }),
     { code: 'ServerUnfit', message: /max_consumers.*found 50: .*at most 12 shards/ },
   )
 })

@@ -6,8 +6,9 @@ import { controlApi } from '../../../runtime/api/control/control-api.js'
 import { writeRequest } from '../../../runtime/api/http/write-request.js'
 import { SystemClock } from '../../../runtime/core/util/system-clock.js'
 import { callByName } from '../../../runtime/core/views/forwarding-api.js'
-import { type Client, connect, createRuntime, type RuntimeOptions } from '../../../runtime/index.js'
+import { type Client, connect, type RuntimeOptions } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { startRuntime } from '../../support/members.js'
 import { chat } from '../../support/sized/actors.js'
 import { memberLimits, TIMEOUT_MS } from '../../support/timeouts.js'
 import type { Fields } from './cases.js'
@@ -45,7 +46,7 @@ export async function openDoors(servers?: string): Promise<{ doors: Door[]; clos
   const { path, remove } = temporaryDirectory()
   const limits = { ...memberLimits, remoteReplyMsMax: TIMEOUT_MS, leaveMsMax: 100 }
   const options = { actors: [order, chat], authorize, limits, logger: { warn() {}, error() {} } }
-  const runtime = await createRuntime({
+  const runtime = await startRuntime({
     ...options,
     path,
     ...(servers && { cluster: { servers, shards: 1 } }),

@@ -3,8 +3,9 @@
 import { assign, sendTo, setup } from 'xstate'
 import type { PostgresOutbox } from '../../../runtime/addons/outbox/postgres/index.js'
 import { streamSource } from '../../../runtime/addons/source/index.js'
-import { createRuntime, defineMachine, defineWorkflow, type Runtime, step } from '../../../runtime/index.js'
-import { memberLimits, NEVER_MS } from '../../support/timeouts.js'
+import { defineMachine, defineWorkflow, type Runtime, step } from '../../../runtime/index.js'
+import { joinMember } from '../../support/members.js'
+import { NEVER_MS } from '../../support/timeouts.js'
 
 export type Paid = { type: 'PAID'; n: number }
 
@@ -127,14 +128,14 @@ export function openShop(
       to.actor(actors[kind]!, key).send(event)
     },
   })
-  return createRuntime({
+  return joinMember({
     actors,
     path,
     logger,
     outbox,
     sources: [source],
     metrics: true,
-    limits: { ...memberLimits, catchUpMsMax, leaveMsMax: 500 },
+    limits: { catchUpMsMax, leaveMsMax: 500 },
     ...(cluster && { cluster: { servers, name: cluster, shards: 2 } }),
   })
 }

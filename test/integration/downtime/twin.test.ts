@@ -41,7 +41,8 @@ interface Payment {
 type Outcomes = Record<string, number[]>
 
 const SPAN_MS = 1_000
-const ORDERS = 30
+/** At least one for each kind of order and each input. */
+const ORDERS = isSoak ? 30 : 15
 
 let postgres: PostgresServer
 before(async () => {
@@ -206,7 +207,7 @@ async function compare(t: TestContext, isCluster: boolean, absence: Absence, see
     return copy
   }
 
-  const { orders, payments, client, stored } = await leave(SPAN_MS)
+  const { orders, payments, client, stored } = await leave(2 * SPAN_MS)
   for (const payment of payments) {
     await reach(payment.at)
     stored.push({ ...payment, at: await store(payment) })

@@ -28,7 +28,7 @@ after(async () => {
 test('on a shared directory, exactly the committed transactions are applied, once and in order', async t => {
   const path = join(directory.path, 'shared')
   const options = () => ({ path, ifHeld: 'share', limits: testLimits })
-  await run(t, { table: 'shared', transactions: 2_000, kills: isSoak ? 12 : 4, options }, () =>
+  await run(t, { table: 'shared', transactions: isSoak ? 2_000 : 600, kills: isSoak ? 12 : 2, options }, () =>
     connect({ actors: [list], path, limits: testLimits }),
   )
 })

@@ -17,14 +17,14 @@ import {
 } from '../../../runtime/addons/outbox/postgres/index.js'
 import { outboxStore } from '../../../runtime/addons/outbox/store.js'
 import { SystemClock } from '../../../runtime/core/util/system-clock.js'
-import { activity, createRuntime, defineWorkflow, type RuntimeOptions } from '../../../runtime/index.js'
+import { activity, defineWorkflow, type RuntimeOptions } from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { blocksOf, readPage } from '../../support/manual.js'
+import { startRuntime } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { add, itemsOf, lettersOf, list, OWNER } from '../../support/outbox-actors.js'
 import { inTransaction, type PostgresServer, startPostgres } from '../../support/postgres.js'
-import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const COMMAND_LINE = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
@@ -73,9 +73,9 @@ async function fixture(t: TestContext, options: PostgresOutboxOptions = {}, pool
   return {
     ...{ pool, table, path, outbox },
     async start(more: Partial<RuntimeOptions> = {}) {
-      const limits = { ...testLimits, leaveMsMax: 100, ...more.limits }
+      const limits = { leaveMsMax: 100, ...more.limits }
       const logger = { warn: log, error: log }
-      const runtime = await createRuntime({ actors: [list], path, outbox, logger, ...more, limits })
+      const runtime = await startRuntime({ actors: [list], path, outbox, logger, ...more, limits })
       t.after(() => runtime.stop())
       return runtime
     },

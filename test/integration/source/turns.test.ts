@@ -7,7 +7,6 @@ import { type StreamSourceOptions, streamSource } from '../../../runtime/addons/
 import {
   type AnyDefinition,
   asks,
-  createRuntime,
   defineMachine,
   defineStore,
   defineWorkflow,
@@ -16,9 +15,9 @@ import {
   step,
 } from '../../../runtime/index.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
+import { joinMember } from '../../support/members.js'
 import { serverFor } from '../../support/nats/nats-fixture.js'
 import { rawStream, sourceIs } from '../../support/source-fixture.js'
-import { memberLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const profile = defineStore({
@@ -38,12 +37,11 @@ async function fixture(t: TestContext, shards: number) {
   })
   const servers = (await serverFor(t)).url
   const start = async (definition: AnyDefinition, route: StreamSourceOptions['route']) => {
-    runtime = await createRuntime({
+    runtime = await joinMember({
       actors: [profile, definition],
       path,
       cluster: { servers, shards },
       sources: [streamSource({ name: 'orders', stream: 'ORDERS', route })],
-      limits: memberLimits,
       logger: { warn() {}, error() {} },
     })
     return runtime
