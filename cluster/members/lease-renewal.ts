@@ -9,6 +9,7 @@
 import type { KV, KvEntry } from '@nats-io/kv'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
+import { failureText } from './failure-text.js'
 import { instant, type LeaseCell } from './lease-cell.js'
 import { type MemberInfo, type MemberRecord, readMember, sessionOf } from './member-record.js'
 
@@ -76,7 +77,7 @@ export class LeaseRenewal {
       })
     } catch (error) {
       if (!isRevisionConflict(error))
-        throw new UnavailableError(`member ${key}: its heartbeat was not acknowledged: ${String(error)}`)
+        throw new UnavailableError(`member ${key}: its heartbeat was not acknowledged: ${failureText(error)}`)
       await this.#conflict()
       return false
     }

@@ -7,6 +7,7 @@
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
 import { isRevisionConflict } from './buckets.js'
+import { failureText } from './failure-text.js'
 import type { Location } from './location.js'
 import { readObject } from './member-record.js'
 
@@ -95,7 +96,9 @@ export class ShardTable {
       return true
     } catch (error) {
       if (!isRevisionConflict(error))
-        throw new UnavailableError(`could not update shard ${shard} in the shard table: ${String(error)}`)
+        throw new UnavailableError(
+          `could not update shard ${shard} in the shard table: ${failureText(error)}`,
+        )
     }
     const found = await this.#view.kv.get(key)
     const value = found === null ? undefined : this.#read(key, found.value)

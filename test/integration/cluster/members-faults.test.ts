@@ -144,6 +144,10 @@ test('a renewal counts from before its write was sent, and is refused once other
     'its key was removed: other members considered it dead, or the bucket was recreated',
     'session after 1',
   ])
+
+  // A write then has no responder, as during an election.
+  await kv.destroy()
+  await assert.rejects(renewal.beat(), /not acknowledged: no NATS server serves the bucket now/)
 })
 
 test("a member does not yield to its predecessor's heartbeats from a replica that lags", async t => {
