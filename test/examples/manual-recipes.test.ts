@@ -1,6 +1,6 @@
 /** Runs the files of "Recipes". The one that needs PostgreSQL is in test/integration/outbox. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, before, test } from 'node:test'
 import type { Client } from 'perdure'
 import { createTestRuntime } from 'perdure/testing'
 import { importPage, type PageWorkflow } from '../support/import-page.js'
@@ -11,21 +11,33 @@ const page = await importPage<
     signer: { request(url: string): unknown }
     builder: { run(action: string, commit: string): unknown }
     onEncoded(runtime: Client, id: string, url: string): Promise<unknown>
-    onSigned(runtime: Client, key: string, secret: string, by: string): Promise<number>
+    onSigned(runtime: Client, key: string, token: string, by: string): Promise<number>
   }
 >('docs/guides/recipes.md')
 const logger = { warn() {}, error() {} }
 
+before(() => {
+  process.env.CALLBACK_SECRET = 'the secret of this test'
+})
+after(() => {
+  delete process.env.CALLBACK_SECRET
+})
+
 test('a webhook finds its run, whether it comes early, late or twice', async () => {
-  await using runtime = await createTestRuntime({ actors: [page.slot, page.video], logger })
+  const warnings: string[] = []
+  await using runtime = await createTestRuntime({
+    actors: [page.slot, page.video],
+    logger: { ...logger, warn: (_, message) => warnings.push(message) },
+  })
   const webhook = (id: string) => page.onEncoded(runtime, id, `${id}.mp4`)
   page.encoder.submit = file => `v-${file}`
-  await webhook('v-early')
+  for (const _ of [1, 2]) await webhook('v-early')
   const files = ['early', 'late', 'never']
   for (const file of files) await runtime.actor(page.video, file).start(file)
   await runtime.advance('1h')
   await runtime.crash()
   for (const id of ['v-late', 'v-late', 'v-early']) await webhook(id)
+  assert.deepEqual(warnings, [])
   await runtime.advance('7d')
   const results = files.map(file =>
     runtime
@@ -44,11 +56,16 @@ test('the URL of a request whose response was lost is accepted, and no other', a
   await runtime.advance('1h')
   await runtime.crash()
   assert.deepEqual(urls, [urls[0], urls[0]])
-  const secret = urls[0]!.split('/').at(-1)!
-  assert.equal(await page.onSigned(runtime, 'c', 'wrong', 'eve'), 404)
-  assert.equal(await page.onSigned(runtime, 'other', secret, 'eve'), 404)
-  for (const _ of [1, 2]) assert.equal(await page.onSigned(runtime, 'c', secret, 'ann'), 200)
+  const token = urls[0]!.split('/').at(-1)!
+  for (const wrong of ['', 'wrong', 'é'.repeat(token.length)])
+    assert.equal(await page.onSigned(runtime, 'c', wrong, 'eve'), 404)
+  await runtime.actor(page.contract, 'other').start()
+  await runtime.advance('1h')
+  assert.equal(await page.onSigned(runtime, 'other', token, 'eve'), 404)
+  for (const _ of [1, 2]) assert.equal(await page.onSigned(runtime, 'c', token, 'ann'), 200)
   assert.equal(await runtime.actor(page.contract, 'c').output(), 'ann')
+  await runtime.actor(page.contract, 'other').cancel('withdrawn')
+  assert.equal(await page.onSigned(runtime, 'other', urls[2]!.split('/').at(-1)!, 'bob'), 404)
 })
 
 test('the newest push is built once the replaced build is removed', async () => {
