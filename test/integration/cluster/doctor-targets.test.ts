@@ -1,13 +1,18 @@
 /** What `perdure doctor` checks when there are both a directory and servers. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRuntime } from '../../../runtime/index.js'
 import { ofClusterOrDirectory } from '../../../runtime/tools/cli/commands/doctor.js'
-import { Running } from '../../scenarios/cli/terminal.js'
+import { cart } from '../../scenarios/cli/shop.js'
+import { main, perdure, Running, shop } from '../../scenarios/cli/terminal.js'
 import { makeDeadLetter } from '../../support/dead-letter.js'
 import { strict } from '../../support/http-fixture.js'
+import { blocksOf, readPage } from '../../support/manual.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
 import { add, RepairFixture } from '../../support/repair-fixture.js'
+import { until } from '../../support/until.js'
 
 test('a directory is checked instead of a cluster only when it is named, or there is no cluster', async t => {
   const fixture = await RepairFixture.open(t)
@@ -66,4 +71,37 @@ test('every lost stream is a finding, and the start of a member brings these bac
   assert.deepEqual(await badStreams(), lost)
   await fixture.start('m1')
   assert.deepEqual(await badStreams(), [])
+})
+
+test("the manual's checks before a deploy read the shards of a member or a backup", async t => {
+  const fixture = await RepairFixture.open(t, [cart, strict])
+  const member = await fixture.start('m1', { shards: 2 })
+  writeFileSync(fixture.path('perdure'), `#!/bin/sh\nexec '${process.execPath}' '${main}' "$@"`, {
+    mode: 0o755,
+  })
+  const env = { ...process.env, PATH: `${fixture.path('')}:${process.env.PATH}` }
+  const { code } = blocksOf(readPage('docs/operate/deploying.md')).find(({ title }) => title === 'cluster')!
+  const [doctor, verify] = code.split('\n') as [string, string]
+  /** Resolves with the output, and the verdict of the exit code. */
+  const run = (line: string, directory: string) =>
+    new Promise<string>(resolve => {
+      const script = line.replace('/var/lib/orders', fixture.path(directory)).replace('./orders.ts', shop)
+      execFile('sh', ['-c', script], { env }, (error, out, err) =>
+        resolve(`${out}${err}${error ? 'failed' : 'passed'}`),
+      )
+    })
+  await member.actor(cart, 'c-1').ask({ type: 'add', item: 'tea' })
+  await perdure(undefined, 'backup', fixture.path('backup'), '--nats', fixture.server.url)
+  mkdirSync(`${fixture.shard('m1')}.set-aside-1`)
+  for (const directory of ['m1', 'backup']) {
+    assert.match(await run(doctor, directory), /good +versions +all active actors have.*passed$/s)
+    assert.match(await run(verify, directory), /^(.*: 0 cannot continue\n){2}passed$/)
+  }
+
+  for (let index = 0; index < 10; index++) await add(member, `s-${index}`, 1)
+  const missing = /bad +versions +no definition of strict@\S+ \(10 active\)\n.*failed$/s
+  await until(async () => missing.exec(await run(doctor, 'm1')) ?? undefined)
+  await fixture.stop('m1')
+  assert.match(await run(doctor, 'm1'), missing)
+  assert.match(await run(verify, 'm1'), /strict\/s-0 cannot continue.*failed$/s)
 })

@@ -11,7 +11,7 @@ import type { Description, Pause } from '../../../../actors/contract/views.js'
 import { PerdureError, SetupError, type SetupErrorCode } from '../../../../actors/errors/errors.js'
 import { limits } from '../../../../actors/limits/limits.js'
 import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { Journal, ListFilter } from '../../../../actors/ports/journal.js'
+import type { ActorCount, Journal, ListFilter } from '../../../../actors/ports/journal.js'
 import {
   assertNotHeldElsewhere,
   checkIntegrity,
@@ -76,10 +76,8 @@ export async function directoryFindings(path: string, actors: string | undefined
     ...versionFindings(journal.counts(), types),
     ...(bindings === undefined ? [] : definitionFindings(bindings, journal)),
   ]
-  const checks = [
-    ...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []),
-    ...shardsIn(path).map(shard => checkShard(shard, path)),
-  ]
+  const shards = shardsIn(path).map(shard => checkShard(shard, path, bindings))
+  const checks = [...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []), ...shards]
   return [
     finding,
     ...pauseFindings(readPause(path)),
@@ -87,6 +85,9 @@ export async function directoryFindings(path: string, actors: string | undefined
     ...(isOfMember ? memberFindings(path) : []),
     diskFinding(path, checks),
     ...checks.flatMap(({ findings }) => findings),
+    // Not with a member's own definitions, which may lack a version during a rolling deploy.
+    ...(isEmbedded || bindings === undefined ? [] : versionFindings(totalCounts(shards), types)),
+    ...shards.flatMap(({ refusals }) => refusals).slice(0, 1),
     ...(isEmbedded && checks[0]?.integrity !== undefined
       ? await groupFindings(path, running !== undefined)
       : []),
@@ -173,13 +174,37 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
   }
 }
 
-function checkShard(shard: number, path: string): JournalCheck {
-  const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), () => [])
+interface ShardCheck extends JournalCheck {
+  readonly counts: readonly ActorCount[]
+  /** Of the given definitions. */
+  readonly refusals: readonly Finding[]
+}
+
+function checkShard(shard: number, path: string, bindings: Bindings | undefined): ShardCheck {
+  let counts: readonly ActorCount[] = []
+  let refusals: readonly Finding[] = []
+  const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), journal => {
+    if (bindings === undefined) return []
+    counts = journal.counts()
+    refusals = definitionFindings(bindings, journal)
+    return []
+  })
   const advice = `stop the member and move shard-${shard} away: the shard is then read again from the cluster's log`
   return {
     ...check,
+    counts,
+    refusals,
     findings: check.findings.map(finding => (finding.verdict === 'bad' ? { ...finding, advice } : finding)),
   }
+}
+
+function totalCounts(shards: readonly ShardCheck[]): ActorCount[] {
+  const totals = new Map<string, ActorCount>()
+  for (const one of shards.flatMap(({ counts }) => counts)) {
+    const key = JSON.stringify([one.type, one.version, one.status])
+    totals.set(key, { ...one, count: one.count + (totals.get(key)?.count ?? 0) })
+  }
+  return [...totals.values()]
 }
 
 function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): Finding[] {
