@@ -8,7 +8,14 @@ import { z } from 'zod'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { activity, connect, defineStore, defineWorkflow, starts } from '../../../runtime/index.js'
+import {
+  type AnyDefinition,
+  activity,
+  connect,
+  defineStore,
+  defineWorkflow,
+  starts,
+} from '../../../runtime/index.js'
 import { attempts, paymentWith } from '../../support/changing-code.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '../../support/deployments.js'
@@ -278,4 +285,23 @@ test('a client with a new type connects while only some members have it', async 
     await one.start()
     assert.equal(await one.output(), 'shipped')
   }
+})
+
+test('clients need a new version before the members, and a new type after them', async t => {
+  const deploy = await deployments(t)
+  const clientOf = (actors: readonly AnyDefinition[]) =>
+    connect({ actors, servers: deploy.url, limits: testLimits })
+  const member = await deploy('a', [orderV1])
+  await assert.rejects(clientOf([order, shipment]), /unknown actor type 'shipment'/)
+  await using old = await clientOf([orderV1])
+  await using early = await clientOf([order])
+  await early.actor(order, 'o-1').start()
+  assert.equal((await early.actor(order, 'o-1').getSnapshot())?.version, '1')
+  await member.stop()
+  await (await deploy('a', NEW)).actor(order, 'o-2').start()
+  assert.equal((await early.actor(order, 'o-2').getSnapshot())?.version, '2')
+  await assert.rejects(
+    async () => (await old.actor(orderV1, 'o-2').getSnapshot())?.context,
+    /this client was not given/,
+  )
 })
