@@ -19,7 +19,8 @@ import { cachedEslint, cachedOrms, cachedProgram, PROGRAMS } from '../dist/test/
 
 const INSTALLERS = {
   'nats-server': installNatsServer,
-  chromium: () => aptInstall('chromium') || succeeds('playwright-core', ['install', 'chromium']),
+  chromium: () =>
+    aptInstall('chromium-headless-shell') || succeeds('playwright-core', ['install', 'chromium']),
   postgres: () => aptInstall('postgresql'),
   orms: () => installPackages('orms', cachedOrms(), generatePrismaClient),
   eslint: () => installPackages('eslint', cachedEslint()),

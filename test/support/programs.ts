@@ -35,7 +35,9 @@ export async function lacks(name: string): Promise<string | false> {
 export function findChromium(): string | undefined {
   // Loaded only here: it would add its time and memory to every bench.
   const { chromium }: typeof import('playwright-core') = createRequire(import.meta.url)('playwright-core')
-  return process.env.CHROMIUM ?? [...onPath('chromium'), chromium.executablePath()].find(existsSync)
+  // The full browser spends seconds of CPU on each window, even if it is headless.
+  const installed = [...onPath('chromium-headless-shell'), ...onPath('chromium')]
+  return process.env.CHROMIUM ?? [...installed, chromium.executablePath()].find(existsSync)
 }
 
 export function findPromtool(): string | undefined {
