@@ -40,6 +40,7 @@ async function started(t: TestContext, command: string[], env: Record<string, st
     PORT: '0',
     REPLICAS: '1',
     SHARDS: '2',
+    NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
   }
   const environment = { ...env, ...local, ...(server && { NATS_URL: server.url }) }
   assert.match(command[0]!, /\bnode$/)
