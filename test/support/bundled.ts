@@ -27,7 +27,10 @@ export function bundled(program: URL): string {
     format: 'esm',
     external: EXTERNAL,
     banner: { js: BANNER },
-    alias: { perdure: fileURLToPath(new URL('../../runtime/index.js', import.meta.url)) },
+    alias: {
+      perdure: fileURLToPath(new URL('../../runtime/index.js', import.meta.url)),
+      'perdure/nats': fileURLToPath(new URL('../../runtime/addons/source/index.js', import.meta.url)),
+    },
     tsconfigRaw: {},
   })
   renameSync(outfile, bundle)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connect } from 'perdure'
 import { startNatsServer } from 'perdure/testing'
+import { isSoak } from '../../support/effort.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -13,7 +14,8 @@ import { checkout, Shop } from './shop.js'
 
 const MINUTE = 60_000
 const DAY = 24 * 60 * MINUTE
-const DAILY_ORDERS = 60
+/** Enough orders are left for the last day to have a refund, at which a process is killed. */
+const [ORDERS, DAILY_ORDERS] = isSoak ? [2_000, 60] : [380, 8]
 
 async function read<Body>({ client }: Shop, route: string): Promise<Body> {
   const response = await client.fetch(new Request(`http://localhost${route}`))
@@ -114,7 +116,7 @@ async function assertSettled({ client }: Shop, order: Order): Promise<boolean> {
 }
 
 async function badMonth(t: TestContext, servers?: string): Promise<void> {
-  const { title, orders } = await readOrders()
+  const { title, orders } = await readOrders(ORDERS)
   const { path, remove } = temporaryDirectory()
   const shop = new Shop(orders, processesOf(path, servers))
   try {

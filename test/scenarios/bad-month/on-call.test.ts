@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Client, connect } from 'perdure'
 import { startNatsServer } from 'perdure/testing'
+import { isSoak } from '../../support/effort.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -16,9 +17,11 @@ import type { Response, Setting } from './shop-child.js'
 
 const MINUTE = 60_000
 const DAY = 24 * 60 * MINUTE
-const DAILY_ORDERS = 70
+const [ORDERS, DAILY_ORDERS] = isSoak ? [2_000, 70] : [400, 14]
+/** At either size, each occurs before the outage and after it. */
+const ERRORS = isSoak ? { errorBefore: 701, errorAfter: 499 } : { errorBefore: 141, errorAfter: 101 }
 /** One of that many orders has each fate. With `byHand`, support refunds it in the gateway's dashboard, and it is never shipped. */
-const FATES = { errorBefore: 701, errorAfter: 499, decline: 41, lostReply: 29, byHand: 53, canceled: 23 }
+const FATES = { ...ERRORS, decline: 41, lostReply: 29, byHand: 53, canceled: 23 }
 type Fate = keyof typeof FATES
 
 const checkout = sagaCheckoutOf(() => Promise.reject(new Error('a client runs no step')))
@@ -149,7 +152,7 @@ async function assertEnded(month: Month, order: Order): Promise<void> {
 }
 
 async function onCall(t: TestContext, servers?: string): Promise<void> {
-  const { title, orders } = await readOrders()
+  const { title, orders } = await readOrders(ORDERS)
   const { path, remove } = temporaryDirectory()
   const month = new Month(
     orders,

@@ -7,7 +7,7 @@ import { Business } from './business.js'
 import { clusterHost, embeddedHost } from './hosts.js'
 
 const SETTINGS = [
-  { where: 'embedded', open: embeddedHost, rounds: 10, seeds: isSoak ? 100 : 2 },
+  { where: 'embedded', open: embeddedHost, rounds: 10, seeds: isSoak ? 100 : 1 },
   { where: 'in a cluster', open: clusterHost, rounds: isSoak ? 10 : 5, seeds: isSoak ? 10 : 1 },
 ]
 
