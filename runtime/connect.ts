@@ -1,11 +1,11 @@
 /** Builds a client for a runtime in another process from a transport, the definitions and the local clock. */
 
 import { resolve } from 'node:path'
-import { refuseOption } from '../actors/contract/queues.js'
-import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
-import { OptionNames } from '../actors/options/option-names.js'
-import type { ClusterOptions } from '../cluster/index.js'
-import type { AnyDefinition } from '../machines/index.js'
+import { refuseOption } from '#actors/contract/queues.js'
+import { type LimitOptions, limitsWith } from '#actors/limits/limits.js'
+import { OptionNames } from '#actors/options/option-names.js'
+import type { ClusterOptions } from '#cluster/index.js'
+import type { AnyDefinition } from '#machines/index.js'
 import type { BaseClient } from './api/client/base-client.js'
 import type { Client } from './api/client/types.js'
 import { ACCESS_NAMES, type AccessOptions, accessOf } from './api/http/access.js'

@@ -9,8 +9,8 @@
  *
  * One object implements all the listeners, since there is one for each command in progress.
  */
-import type { Clock } from '../../actors/ports/clock.js'
-import type { Slot } from '../../actors/util/listeners.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { Slot } from '#actors/util/listeners.js'
 import type { Feed, FeedListener } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
 import type { StoreFailure, StoreListener } from './outgoing-commands.js'

@@ -2,11 +2,11 @@
  * Events as a client receives them: published events from the stream `EVENTS`, and live events of running activities.
  */
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
-import { decodeReceived, encode } from '../../actors/codec/codec.js'
-import { fromTaggedJson } from '../../actors/codec/tagged-json.js'
-import type { Address } from '../../actors/model/address.js'
-import type { ActorEvent } from '../../actors/model/command.js'
-import { onAbort } from '../../actors/util/listeners.js'
+import { decodeReceived, encode } from '#actors/codec/codec.js'
+import { fromTaggedJson } from '#actors/codec/tagged-json.js'
+import type { Address } from '#actors/model/address.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import { onAbort } from '#actors/util/listeners.js'
 import type { Names } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
 

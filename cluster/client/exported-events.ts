@@ -7,8 +7,8 @@
  */
 
 import type { JsMsg, StreamInfo } from '@nats-io/jetstream'
-import { parentOf } from '../../actors/model/address.js'
-import { type EventPage, isAfter, type LoggedEvent, parseOffset } from '../../actors/ports/event-log.js'
+import { parentOf } from '#actors/model/address.js'
+import { type EventPage, isAfter, type LoggedEvent, parseOffset } from '#actors/ports/event-log.js'
 import { lastEventToCopy, untilEventsCopied } from '../checkpoints/sent-retention.js'
 import { asUnavailable } from '../connection/connection.js'
 import { shardOf } from '../connection/names.js'

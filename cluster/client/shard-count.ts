@@ -3,10 +3,10 @@
  * again after a reconnect, when a shard gets an owner, and before a group of commands is sent if it was not read lately.
  */
 
-import { UnavailableError } from '../../actors/errors/errors.js'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
-import { coalesced } from '../../actors/util/coalesced.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { coalesced } from '#actors/util/coalesced.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { streamInfo } from '../streams/check-streams.js'
 import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'

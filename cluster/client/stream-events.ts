@@ -5,10 +5,10 @@
  */
 
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
-import type { Input } from '../../actors/contract/contract.js'
-import { UnavailableError } from '../../actors/errors/errors.js'
-import { encodeToken, parentOf } from '../../actors/model/address.js'
-import type { Clock } from '../../actors/ports/clock.js'
+import type { Input } from '#actors/contract/contract.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { encodeToken, parentOf } from '#actors/model/address.js'
+import type { Clock } from '#actors/ports/clock.js'
 import {
   type EventPage,
   eventIdOf,
@@ -17,10 +17,10 @@ import {
   type LoggedEvent,
   parseOffset,
   START_OFFSET,
-} from '../../actors/ports/event-log.js'
-import { defined } from '../../actors/util/defined.js'
-import { required } from '../../actors/util/invariant.js'
-import { onAbort, Wakeup } from '../../actors/util/listeners.js'
+} from '#actors/ports/event-log.js'
+import { defined } from '#actors/util/defined.js'
+import { required } from '#actors/util/invariant.js'
+import { onAbort, Wakeup } from '#actors/util/listeners.js'
 import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
 import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'

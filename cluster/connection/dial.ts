@@ -1,7 +1,7 @@
 /** Opens a connection to NATS over TCP or WebSocket, as the addresses say. */
 import { readFile } from 'node:fs/promises'
 import { connect, type NatsConnection, type NodeConnectionOptions, wsconnect } from '@nats-io/transport-node'
-import { SetupError } from '../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import { messageOf } from './message-of.js'
 import { openWithOwnTransport } from './own-transport.js'
 

@@ -6,8 +6,8 @@
  */
 
 import { hash } from 'node:crypto'
-import { LogMismatchError } from '../../actors/errors/errors.js'
-import type { InboxPosition } from '../../actors/model/commit.js'
+import { LogMismatchError } from '#actors/errors/errors.js'
+import type { InboxPosition } from '#actors/model/commit.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'

@@ -5,7 +5,7 @@
  */
 
 import { nuid } from '@nats-io/transport-node'
-import type { Limits } from '../../actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'

@@ -8,10 +8,10 @@
  * condition no longer holds.
  */
 
-import { LogMismatchError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
-import { sleep } from '../../actors/ports/timers.js'
+import { LogMismatchError, SetupError, UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { sleep } from '#actors/ports/timers.js'
 import type { Stalls } from '../connection/stalls.js'
 import type { Requests } from '../requests/requests.js'
 import { type ExpectingMessage, type PublishOutcome, publishAtomically } from './atomic-publish.js'

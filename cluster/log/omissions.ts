@@ -5,11 +5,11 @@
  * Invariant: an owner writes a notice atomically with the first commit in which it omits events of a type.
  */
 
-import { PerdureError } from '../../actors/errors/errors.js'
-import { type Address, encodeToken, typeOf } from '../../actors/model/address.js'
-import type { PublishedEvent } from '../../actors/model/commit.js'
-import type { Clock } from '../../actors/ports/clock.js'
-import { parseOffset, UNEXPORTED } from '../../actors/ports/event-log.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { type Address, encodeToken, typeOf } from '#actors/model/address.js'
+import type { PublishedEvent } from '#actors/model/commit.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { parseOffset, UNEXPORTED } from '#actors/ports/event-log.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type LogMessage } from './log-message.js'
 import type { LogDeps } from './stream-reads.js'

@@ -3,9 +3,9 @@
  * holds entries that the log has lost.
  */
 
-import { LogMismatchError } from '../../actors/errors/errors.js'
-import type { Commit } from '../../actors/model/commit.js'
-import type { LogPosition } from '../../actors/ports/journal.js'
+import { LogMismatchError } from '#actors/errors/errors.js'
+import type { Commit } from '#actors/model/commit.js'
+import type { LogPosition } from '#actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { ClusterNotes } from '../members/buckets.js'

@@ -7,7 +7,7 @@
  * Invariant: a lease counts from the moment before its write was sent, and only once that is acknowledged.
  */
 import type { KV, KvEntry } from '@nats-io/kv'
-import { UnavailableError } from '../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
 import { failureText } from './failure-text.js'
 import { instant, type LeaseCell } from './lease-cell.js'

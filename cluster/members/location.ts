@@ -1,6 +1,6 @@
 /** Where members run, and so which of them may be lost together. */
 import { inspect } from 'node:util'
-import { SetupError } from '../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 
 export interface Location {
   readonly host?: string | undefined

@@ -5,7 +5,7 @@
  * Invariant: no copy goes back to an older value.
  */
 import { type KV, Kvm } from '@nats-io/kv'
-import { STORED_NAME } from '../../actors/model/stored-names.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { ClusterNotes, openBucket, updateKey } from './buckets.js'

@@ -4,7 +4,7 @@
  *
  * Invariant: the epoch of a shard only grows.
  */
-import { UnavailableError } from '../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
 import { isRevisionConflict } from './buckets.js'
 import { failureText } from './failure-text.js'

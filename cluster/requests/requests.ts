@@ -7,10 +7,10 @@
  */
 
 import { headers, type Msg, type NatsConnection, type Subscription } from '@nats-io/transport-node'
-import { OverloadedError, TooLargeError, UnavailableError } from '../../actors/errors/errors.js'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
-import { shortLived } from '../../actors/util/short-lived.js'
+import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { shortLived } from '#actors/util/short-lived.js'
 import { messageOf } from '../connection/message-of.js'
 import { type Denial, DeniedError } from '../connection/permissions.js'
 import {

@@ -5,13 +5,13 @@
  * Commands are read as those of the stream are (wire/read-command.ts).
  */
 
-import { InvalidEventError, PerdureError } from '../../actors/errors/errors.js'
-import type { Limits } from '../../actors/limits/limits.js'
-import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
-import type { Address } from '../../actors/model/address.js'
-import { readAttemptToken } from '../../actors/model/attempt-token.js'
-import type { Command } from '../../actors/model/command.js'
-import { toMs } from '../../actors/options/duration.js'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
+import { readAttemptToken } from '#actors/model/attempt-token.js'
+import type { Command } from '#actors/model/command.js'
+import { toMs } from '#actors/options/duration.js'
 import {
   HEADER,
   type HeaderFields,

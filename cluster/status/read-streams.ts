@@ -2,8 +2,8 @@
  * Reads the status of servers, streams, checkpoints and log floors, for the command line.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
 import { CheckpointStore, type StoredCheckpoint } from '../checkpoints/checkpoint-store.js'
 import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
 import type { ClusterConnection } from '../connection/connection.js'

@@ -10,7 +10,7 @@ import {
   type StreamInfo,
 } from '@nats-io/jetstream'
 import { RequestError, TimeoutError } from '@nats-io/transport-node'
-import { UnavailableError } from '../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import type { ClusterLayout } from './stream-plans.js'

@@ -22,8 +22,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { SetupError } from '../../actors/errors/errors.js'
-import type { BackedUp } from '../../actors/ports/journal.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { BackedUp } from '#actors/ports/journal.js'
 import { translated } from '../files/database.js'
 import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files/directory.js'
 import { assertNotLocked } from '../files/lock.js'

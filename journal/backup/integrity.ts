@@ -1,8 +1,8 @@
 /** Checks a journal's integrity: the hash chain of its commits, SQLite's own structures, and the records of actors. */
 
-import { SetupError } from '../../actors/errors/errors.js'
-import { limits } from '../../actors/limits/limits.js'
-import type { Address } from '../../actors/model/address.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
 import { type Connection, connect, translating } from '../files/database.js'
 import { journalFiles } from '../files/directory.js'
 import { type SpaceNeeded, spaceNeeded } from '../files/file-space.js'

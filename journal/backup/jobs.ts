@@ -18,8 +18,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { SetupError } from '../../actors/errors/errors.js'
-import type { BackedUp } from '../../actors/ports/journal.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { BackedUp } from '#actors/ports/journal.js'
 import { type Connection, connect, fileBytes, openDatabase, translated } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { HighWaterFile, type HighWaterMark, readHighWater } from '../files/high-water.js'

@@ -6,7 +6,7 @@
  */
 
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
-import { SetupError } from '../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import { type Connection, checkpointWal, connect, openDatabase } from '../files/database.js'
 import { IS_WINDOWS, journalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import type { Segment } from '../segment/segment.js'

@@ -1,6 +1,6 @@
 /** The size of a journal's file, and the free disk space that it needs. */
 
-import type { Limits } from '../../actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.js'
 import { type Connection, fileBytes } from './database.js'
 
 const SPACE_FACTOR = 1.2

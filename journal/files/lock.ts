@@ -21,7 +21,7 @@ import { basename, join } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
 import { setTimeout as delay } from 'node:timers/promises'
 import type Database from 'better-sqlite3'
-import { SetupError } from '../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import { openDatabase, translated } from './database.js'
 import { type JournalFiles, journalFiles, makeDirectory } from './directory.js'
 

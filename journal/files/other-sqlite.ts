@@ -12,7 +12,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type Database from 'better-sqlite3'
-import { here } from '../../actors/util/here.js'
+import { here } from '#actors/util/here.js'
 import { assertCompatible, inodeOf } from './database.js'
 import { IS_WINDOWS } from './directory.js'
 

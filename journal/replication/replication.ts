@@ -13,8 +13,8 @@
  * index and builds it again, and an access in between would kill this process with SIGBUS.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { SetupError } from '../../actors/errors/errors.js'
-import type { Journal } from '../../actors/ports/journal.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { Journal } from '#actors/ports/journal.js'
 import { type Connection, connect } from '../files/database.js'
 import type { JournalLimits, JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { WriterGate } from '../sqlite/writer/writer-gate.js'

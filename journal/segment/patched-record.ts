@@ -7,11 +7,11 @@
  * Invariant: applying the changes to the lists that they were made from gives the newer lists exactly.
  */
 
-import { decode, plainWriter, writeKnown } from '../../actors/codec/codec.js'
-import type { PlainWriter } from '../../actors/codec/plain-writer.js'
-import { SplitBytes, type StateBytes } from '../../actors/codec/split-bytes.js'
-import { limits } from '../../actors/limits/limits.js'
-import type { RecordChange, StateAt } from '../../actors/model/commit.js'
+import { decode, plainWriter, writeKnown } from '#actors/codec/codec.js'
+import type { PlainWriter } from '#actors/codec/plain-writer.js'
+import { SplitBytes, type StateBytes } from '#actors/codec/split-bytes.js'
+import { limits } from '#actors/limits/limits.js'
+import type { RecordChange, StateAt } from '#actors/model/commit.js'
 import {
   type ActorRecord,
   type Child,
@@ -24,8 +24,8 @@ import {
   type Task,
   taskAt,
   withTask,
-} from '../../actors/model/record.js'
-import { required } from '../../actors/util/invariant.js'
+} from '#actors/model/record.js'
+import { required } from '#actors/util/invariant.js'
 import {
   type ById,
   type Identified,
@@ -33,7 +33,7 @@ import {
   itemIn,
   withItem,
   withoutItem,
-} from '../../actors/util/shared-list.js'
+} from '#actors/util/shared-list.js'
 import { patchedState, patchOf, writeLiteralPatch } from './patch.js'
 import {
   droppedSince,

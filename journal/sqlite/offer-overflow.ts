@@ -3,7 +3,7 @@
  * each takes about 180 bytes outside the heap. Nothing of it is stored: the index is rebuilt from the records.
  */
 
-import type { InvocationToken } from '../../actors/model/command.js'
+import type { InvocationToken } from '#actors/model/command.js'
 import { type Connection, openDatabase } from '../files/database.js'
 
 /** An attempt's place in the line of its key. Lower values go first, then earlier invocations and tasks. */

@@ -1,5 +1,5 @@
 /** Results and errors in a form that can be posted between threads. Structured cloning loses an error's class and fields. */
-import { SetupError, type SetupErrorCode } from '../../actors/errors/errors.js'
+import { SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
 import { translated } from '../files/database.js'
 
 export interface Failure {

@@ -1,7 +1,7 @@
 /** The event `answered` of an agent with `emitAnswers`. */
 
-import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
-import type { Effect, LogLine, StepContext } from '../../actors/model/logic.js'
+import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { Effect, LogLine, StepContext } from '#actors/model/logic.js'
 import { callerOf } from './call-ids.js'
 import { lastTextOf } from './messages.js'
 import type { Rules } from './open-calls.js'

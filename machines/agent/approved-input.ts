@@ -2,7 +2,7 @@
  * Checks a call that has waited for its approval against the tool's present schema. The schema gets what the model has sent, since
  * parsing a parsed input would convert it twice. The tool gets the approved values, also where a schema generates new ones each time.
  */
-import { isPlainObject } from '../../actors/codec/error-fields.js'
+import { isPlainObject } from '#actors/codec/error-fields.js'
 import type { StoredToolPart } from './messages.js'
 import type { Settings } from './settings.js'
 import type { OpenCall } from './state.js'

@@ -1,6 +1,6 @@
 /** The activity `edit`: checks the input that an approver has given to a call, as that of the model was checked. */
 import type { ModelMessage } from 'ai'
-import type { ActivityCall } from '../../actors/model/logic.js'
+import type { ActivityCall } from '#actors/model/logic.js'
 import { contentProblem, isRecord } from './inputs.js'
 import { piecesOf, toolPart } from './messages.js'
 import type { Settings } from './settings.js'

@@ -1,7 +1,7 @@
 /** Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted. */
 import { isDeepStrictEqual } from 'node:util'
 import { modelMessageSchema, type UIMessage } from 'ai'
-import type { ActorEvent } from '../../actors/model/command.js'
+import type { ActorEvent } from '#actors/model/command.js'
 import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.js'
 import { asJson, type Part } from './messages.js'
 import type { Settings } from './settings.js'

@@ -1,12 +1,12 @@
 /** The tool calls of an answer's last step: approves, starts and completes them. Part of a `Transition`, and as pure. */
 
-import { toErrorValue } from '../../actors/codec/codec.js'
-import type { ErrorValue } from '../../actors/errors/errors.js'
-import type { Address } from '../../actors/model/address.js'
-import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
-import type { Effect, StepContext } from '../../actors/model/logic.js'
-import { defined } from '../../actors/util/defined.js'
-import { required } from '../../actors/util/invariant.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { Effect, StepContext } from '#actors/model/logic.js'
+import { defined } from '#actors/util/defined.js'
+import { required } from '#actors/util/invariant.js'
 import { largestFileBytes } from './files.js'
 import { contentProblem, editsInput } from './inputs.js'
 import {

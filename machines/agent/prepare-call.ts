@@ -3,7 +3,7 @@
  * result is kept in memory, and `prepareCall` runs again in a process that does not have it.
  */
 import { asSchema, InvalidArgumentError, type ModelMessage } from 'ai'
-import type { ActivityCall } from '../../actors/model/logic.js'
+import type { ActivityCall } from '#actors/model/logic.js'
 import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
 import { callerOf } from './call-ids.js'
 import type { History } from './history.js'

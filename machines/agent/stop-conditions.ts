@@ -3,7 +3,7 @@
  * opaque functions, so the two are told apart by asking again without what the model did.
  */
 import { isStepCount, isToolUIPart, type StopCondition, type ToolSet } from 'ai'
-import type { ActivityCall } from '../../actors/model/logic.js'
+import type { ActivityCall } from '#actors/model/logic.js'
 import { type Part, recordOf, toolPart, withUpdate } from './messages.js'
 import type { Settings } from './settings.js'
 import type { ModelResult, RecordedStep } from './state.js'

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { asSchema, type ToolSet, type TypedToolCall, toUIMessageChunk } from 'ai'
-import { normalize } from '../../actors/codec/codec.js'
+import { normalize } from '#actors/codec/codec.js'
 import type { StoredInput } from './messages.js'
 import type { Settings } from './settings.js'
 

@@ -2,7 +2,7 @@
  * Types of definitions. Clients infer the types of an actor from the logic in them.
  */
 import type { AnyActorLogic, AnyStateMachine, SnapshotFrom, StateSchemaFrom } from 'xstate'
-import type { Definition } from '../../actors/model/definition.js'
+import type { Definition } from '#actors/model/definition.js'
 
 /** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. `argument` comes from `select`. */
 export type Selectors<Logic extends AnyActorLogic> = Record<

@@ -8,7 +8,7 @@
  */
 import { randomFillSync } from 'node:crypto'
 import { types } from 'node:util'
-import { BoundedMap } from '../../actors/util/bounded-map.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
 import { callSites, fileText, lineStartsIn, offsetInFile } from './call-sites.js'
 
 /** Larger than keys and ids; the smallest pool of nanoid. */

@@ -3,8 +3,8 @@
  * bundle loads this module before it reads any export of XState (scripts/bundle.mjs).
  */
 import { createRequire } from 'node:module'
-import { SetupError } from '../../actors/errors/errors.js'
-import { here } from '../../actors/util/here.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { here } from '#actors/util/here.js'
 
 /** The range of the peer dependency is `^` and this. */
 const OLDEST = '5.28.0'

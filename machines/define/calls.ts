@@ -8,11 +8,11 @@ import {
   type InputFrom,
   type PromiseActorLogic,
 } from 'xstate'
-import { SetupError } from '../../actors/errors/errors.js'
-import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
-import { behavior } from '../../actors/model/definition.js'
-import type { Duration } from '../../actors/options/duration.js'
-import { OptionNames } from '../../actors/options/option-names.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
+import { behavior } from '#actors/model/definition.js'
+import type { Duration } from '#actors/options/duration.js'
+import { OptionNames } from '#actors/options/option-names.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import { number } from '../invoke/activity-policy.js'
 import { tagged } from '../invoke/source-tag.js'

@@ -4,9 +4,9 @@
  * (runtime/core/engine/step/actor-instance.ts), since detecting them costs a walk over each state.
  */
 
-import { freezeDeep } from '../../actors/codec/codec.js'
-import type { Address } from '../../actors/model/address.js'
-import type { ActorLogic, Step, Stimulus } from '../../actors/model/logic.js'
+import { freezeDeep } from '#actors/codec/codec.js'
+import type { Address } from '#actors/model/address.js'
+import type { ActorLogic, Step, Stimulus } from '#actors/model/logic.js'
 import { machineOf, wrapLogic } from '../statechart/machine-of.js'
 
 /** Messages of V8 for changes to frozen values, and of `freezeDeep` for others. */

@@ -1,7 +1,7 @@
 /** Reads from a stored outline what an upgrade must know about code that is no longer registered. */
 
-import type { Behavior, Outline } from '../../actors/model/definition.js'
-import type { ActorLogic, Source } from '../../actors/model/logic.js'
+import type { Behavior, Outline } from '#actors/model/definition.js'
+import type { ActorLogic, Source } from '#actors/model/logic.js'
 import { itemsOf, machineFromOutline, nameOf, textOf } from '../statechart/diagram/chart-view.js'
 import { type AnyStateMachine, statesById } from '../statechart/interpreter/types.js'
 import { rememberMachine } from '../statechart/machine-of.js'

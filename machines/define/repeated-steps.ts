@@ -3,9 +3,9 @@
  * memory with the outcomes of the old one, matched by the names of their steps. Nothing is executed.
  */
 
-import type { ActorEvent } from '../../actors/model/command.js'
-import type { OldActor, RepeatedSteps } from '../../actors/model/definition.js'
-import type { ActorLogic, StepContext, Stimulus } from '../../actors/model/logic.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import type { OldActor, RepeatedSteps } from '#actors/model/definition.js'
+import type { ActorLogic, StepContext, Stimulus } from '#actors/model/logic.js'
 import { isCallName, nameOf } from '../workflow/pending-waits.js'
 import type { Outcome } from '../workflow/recorded-steps.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'

@@ -1,7 +1,7 @@
 /**
  * The names of the states of a machine, as clients use them to wait for a state.
  */
-import type { ActorLogic } from '../../actors/model/logic.js'
+import type { ActorLogic } from '#actors/model/logic.js'
 import { regionsOf } from '../statechart/interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.js'
 import { drawnAs, machineOf } from '../statechart/machine-of.js'

@@ -1,10 +1,10 @@
 /** What an upgrade to a workflow needs besides `migrate`: the values that its state holds, and the check of a replay. */
 
-import { toErrorValue } from '../../actors/codec/codec.js'
-import type { ActorEvent } from '../../actors/model/command.js'
-import type { Conversion, OldActor, WorkflowMigration } from '../../actors/model/definition.js'
-import { FORMAT_OF } from '../../actors/model/formats.js'
-import type { Timer } from '../../actors/model/record.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import type { Conversion, OldActor, WorkflowMigration } from '#actors/model/definition.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import type { Timer } from '#actors/model/record.js'
 import { assertNotRunning, kindOf } from '../statechart/migration/resume-machine.js'
 import type { Body } from '../workflow/body.js'
 import { InferredInputs } from '../workflow/legacy.js'

@@ -3,7 +3,7 @@
  * `provide`, `setup` and plain `createActor` keep and ignore.
  */
 import type { AnyActorLogic } from 'xstate'
-import type { Source } from '../../actors/model/logic.js'
+import type { Source } from '#actors/model/logic.js'
 
 const tag: unique symbol = Symbol.for('perdure.source')
 const structureTag: unique symbol = Symbol.for('perdure.structure')

@@ -1,5 +1,5 @@
 /** Finds the state that an invocation or a timer belongs to. */
-import type { ActorLogic } from '../../actors/model/logic.js'
+import type { ActorLogic } from '#actors/model/logic.js'
 import type { AnyStateMachine } from './interpreter/types.js'
 import { machineOf } from './machine-of.js'
 

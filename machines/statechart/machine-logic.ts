@@ -2,8 +2,8 @@
  * Selects the executor of a machine: compiled, or the reference executor if the machine has a construct that the compiler
  * does not support. The choice is made once for each machine, on first use, and can be inspected.
  */
-import type { Executor } from '../../actors/model/definition.js'
-import type { ActorLogic } from '../../actors/model/logic.js'
+import type { Executor } from '#actors/model/definition.js'
+import type { ActorLogic } from '#actors/model/logic.js'
 import { isUnsupportedAction } from './compiled/actions.js'
 import { CompiledLogic } from './compiled/compiled-logic.js'
 import { isUnsupportedGuard } from './compiled/guards.js'

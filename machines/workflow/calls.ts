@@ -5,9 +5,9 @@
  * Bounded: a pending call is in the mailbox or in the recorded steps, and only the newest finished calls are kept.
  */
 
-import { encodedLength } from '../../actors/codec/codec.js'
-import type { ErrorValue } from '../../actors/errors/errors.js'
-import { required } from '../../actors/util/invariant.js'
+import { encodedLength } from '#actors/codec/codec.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import { required } from '#actors/util/invariant.js'
 import { LongList } from './long-list.js'
 
 export interface StoredCall {

@@ -3,8 +3,8 @@
  * accepted. So it must leave no trace: it gets a frozen copy of the event, no random numbers, and none of the tools that have effects.
  */
 import { types } from 'node:util'
-import { copyKnown, freezeDeep, toErrorValue } from '../../actors/codec/codec.js'
-import type { ActorEvent } from '../../actors/model/command.js'
+import { copyKnown, freezeDeep, toErrorValue } from '#actors/codec/codec.js'
+import type { ActorEvent } from '#actors/model/command.js'
 import { resumeBody, runDeterministically } from '../common/deterministic-window.js'
 import type { Wait } from './branch.js'
 import type { Recorder } from './recorder.js'

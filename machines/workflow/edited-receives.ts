@@ -1,6 +1,6 @@
 /** A replay sets no timer, cancels none, and delivers no event. So a pending `receive` can differ from what its edited code asks for. */
-import { editionOf, FORMAT_OF, mayUse } from '../../actors/model/formats.js'
-import type { StepContext } from '../../actors/model/logic.js'
+import { editionOf, FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { StepContext } from '#actors/model/logic.js'
 import type { Body } from './body.js'
 
 /** The timer of a removed timeout must not end its `receive`: the code no longer checks the result, and would go on as if the event had come. */

@@ -4,9 +4,9 @@
  *
  * Invariant: the bytes are those of `encode`, provided that an item of such a list is never changed in place.
  */
-import { plainWriter } from '../../actors/codec/codec.js'
-import type { PlainWriter } from '../../actors/codec/plain-writer.js'
-import { limits } from '../../actors/limits/limits.js'
+import { plainWriter } from '#actors/codec/codec.js'
+import type { PlainWriter } from '#actors/codec/plain-writer.js'
+import { limits } from '#actors/limits/limits.js'
 import type { LongData } from './workflow-data.js'
 
 class EncodedList {

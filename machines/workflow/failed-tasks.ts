@@ -8,10 +8,10 @@
  *
  * Deterministic: that is decided when all branches wait, and recorded as an outcome, since a replay does not know the mailbox.
  */
-import { toErrorValue } from '../../actors/codec/codec.js'
-import type { ActorEvent } from '../../actors/model/command.js'
-import type { TaskFailure } from '../../actors/model/logic.js'
-import { defined } from '../../actors/util/defined.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import type { TaskFailure } from '#actors/model/logic.js'
+import { defined } from '#actors/util/defined.js'
 import { type BackgroundTask, type Branch, RUNNING } from './branch.js'
 import type { Waits } from './waits.js'
 

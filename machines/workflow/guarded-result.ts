@@ -1,7 +1,7 @@
 /** Gives the code of a workflow or a machine a guard in place of a result that was not stored. It may ignore the guard, but not use it. */
-import { freezeDeep } from '../../actors/codec/codec.js'
-import type { Source } from '../../actors/model/logic.js'
-import { mapUnstored, type UnstoredResult } from '../../actors/model/unstored-result.js'
+import { freezeDeep } from '#actors/codec/codec.js'
+import type { Source } from '#actors/model/logic.js'
+import { mapUnstored, type UnstoredResult } from '#actors/model/unstored-result.js'
 import { isInWindow } from '../common/deterministic-window.js'
 import { WorkflowMistake } from './steps.js'
 

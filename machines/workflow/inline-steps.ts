@@ -1,8 +1,8 @@
 /** The steps that are plain imports: `step`, an activity that is written where it is called, and `sleep`. */
 import { inspect, types } from 'node:util'
-import type { ActivityPolicy } from '../../actors/model/logic.js'
-import type { Duration } from '../../actors/options/duration.js'
-import { OptionNames } from '../../actors/options/option-names.js'
+import type { ActivityPolicy } from '#actors/model/logic.js'
+import type { Duration } from '#actors/options/duration.js'
+import { OptionNames } from '#actors/options/option-names.js'
 import { isReservedType } from '../common/schemas.js'
 import type { ActivityArguments } from '../invoke/activity.js'
 import { type ActivityOptions, editionPolicy } from '../invoke/activity-policy.js'

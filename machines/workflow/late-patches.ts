@@ -4,8 +4,8 @@
  *
  * Invariant: a run that fits without late patches gets none.
  */
-import { FORMAT_OF, mayUse } from '../../actors/model/formats.js'
-import type { StepContext } from '../../actors/model/logic.js'
+import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { StepContext } from '#actors/model/logic.js'
 import type { Body } from './body.js'
 import type { Recorded } from './recorded-steps.js'
 import type { Recorder } from './recorder.js'

@@ -8,11 +8,11 @@
  * - Rules 1, besides: the events of stopped branches and the errors of their `finally` blocks are lost, and a stop reaches only
  *   the innermost generator that has a step in such a block.
  */
-import type { ErrorValue } from '../../actors/errors/errors.js'
-import { errorOf } from '../../actors/errors/wire-error.js'
-import type { ActorEvent } from '../../actors/model/command.js'
-import { FIRST_FORMAT, FORMAT_OF, mayUse } from '../../actors/model/formats.js'
-import type { StepContext } from '../../actors/model/logic.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import { errorOf } from '#actors/errors/wire-error.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import { FIRST_FORMAT, FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { StepContext } from '#actors/model/logic.js'
 import { Body, type BodyDefinition, type BodyStart } from './body.js'
 import { ABANDONED, type Branch, RUNNING, type Turn, type Wait, type WaitTimer } from './branch.js'
 import { inputHash } from './input-hash.js'

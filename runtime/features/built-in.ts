@@ -3,13 +3,13 @@
  * the HTTP handler.
  */
 
-import { newerFilterIn } from '../../actors/contract/legacy.js'
-import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
-import { FORMAT_OF } from '../../actors/model/formats.js'
-import { Bindings, type ShardFeatures } from '../core/engine/index.js'
-import { lazyBehavior, noRuntime } from '../core/handle/lazy-behavior.js'
-import type { ActorService } from '../core/handle/service.js'
-import type { OfflineFeatures } from '../core/shard/offline-operations.js'
+import { newerFilterIn } from '#actors/contract/legacy.js'
+import { type Behavior, behavior, type Definition } from '#actors/model/definition.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { Bindings, type ShardFeatures } from '#runtime/core/engine/index.js'
+import { lazyBehavior, noRuntime } from '#runtime/core/handle/lazy-behavior.js'
+import type { ActorService } from '#runtime/core/handle/service.js'
+import type { OfflineFeatures } from '#runtime/core/shard/offline-operations.js'
 import { BATCH_TYPE, type BatchInput, batchActor } from './batches/batch-workflow.js'
 import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
 import { childEventWarning } from './consumer-groups/child-events.js'

@@ -1,9 +1,9 @@
 /** What schedules, batches and consumer groups do while their runtime is paused. */
 
-import { joined } from '../../actors/codec/split-bytes.js'
-import { typeOf } from '../../actors/model/address.js'
-import { required } from '../../actors/util/invariant.js'
-import { type PauseRules, snapshotOf } from '../core/engine/index.js'
+import { joined } from '#actors/codec/split-bytes.js'
+import { typeOf } from '#actors/model/address.js'
+import { required } from '#actors/util/invariant.js'
+import { type PauseRules, snapshotOf } from '#runtime/core/engine/index.js'
 import { BATCH_TYPE } from './batches/batch-workflow.js'
 import { GROUP_TYPE } from './consumer-groups/group-actor.js'
 import type { GroupState } from './consumer-groups/group-state.js'

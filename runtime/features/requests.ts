@@ -1,11 +1,11 @@
 /** Where features register the requests that they serve: their verbs, and the commands to their built-in actors. */
 
-import type { Api } from '../../actors/contract/contract.js'
-import type { Address } from '../../actors/model/address.js'
-import type { BuiltInType } from '../core/handle/built-in-type.js'
-import type { Recipient } from '../core/handle/service.js'
-import type { Retries } from '../core/shard/retry/retries.js'
-import type { Shard, ShardService } from '../core/shard/shard-service.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { Address } from '#actors/model/address.js'
+import type { BuiltInType } from '#runtime/core/handle/built-in-type.js'
+import type { Recipient } from '#runtime/core/handle/service.js'
+import type { Retries } from '#runtime/core/shard/retry/retries.js'
+import type { Shard, ShardService } from '#runtime/core/shard/shard-service.js'
 import { appliedIf } from './batches/apply-if.js'
 import { BATCH_TYPE } from './batches/batch-workflow.js'
 import { batchRequests } from './batches/requests.js'

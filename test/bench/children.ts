@@ -3,9 +3,9 @@
  * starts, ends and stops them with one event each.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineMachine } from '../../runtime/index.js'
-import { parent as fixture, limitsFor } from '../support/parent-machine.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime, defineMachine } from '#runtime/index.js'
+import { parent as fixture, limitsFor } from '#test/support/parent-machine.js'
 import type { Bench, Figure } from './bench.js'
 import { inFlight } from './in-flight.js'
 import { round } from './statistics.js'

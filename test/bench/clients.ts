@@ -3,7 +3,7 @@
  * closed load keeps a fixed number of orders in flight. An open load starts orders at a fixed rate, whether or not
  * earlier ones have ended, and measures latency from the scheduled start.
  */
-import type { Runtime } from '../../runtime/index.js'
+import type { Runtime } from '#runtime/index.js'
 import { type BenchOrder, order, orderOf } from './order-machine.js'
 import type { Latencies } from './statistics.js'
 

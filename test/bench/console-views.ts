@@ -1,7 +1,7 @@
 /** A part of the search bench: how long the requests of the console's views take while actors change and some are retrying. */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { activity, defineWorkflow, type Runtime } from '../../runtime/index.js'
+import { activity, defineWorkflow, type Runtime } from '#runtime/index.js'
 import type { Line } from './bench.js'
 import { inFlight } from './in-flight.js'
 import { scattered } from './scattered.js'

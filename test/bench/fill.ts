@@ -6,12 +6,12 @@
  * Each copy has its own attributes, so that their indexes are as scattered as that of the ids.
  */
 import { rmSync } from 'node:fs'
-import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
-import { behavior, type Definition } from '../../actors/model/definition.js'
-import { openJournal } from '../../journal/index.js'
-import { thisProcess } from '../../runtime/compose.js'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '../../runtime/index.js'
+import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.js'
+import { behavior, type Definition } from '#actors/model/definition.js'
+import { openJournal } from '#journal/index.js'
+import { thisProcess } from '#runtime/compose.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime } from '#runtime/index.js'
 import { tap } from './floor.js'
 import { attributesOf, order, orderOf } from './order-machine.js'
 

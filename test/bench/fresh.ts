@@ -2,8 +2,8 @@
  * Measures a new process that opens an existing journal: `node fresh.js idle DIR ACTORS` or `history DIR ENTRIES`.
  * Prints one line of JSON. Times start before the runtime is created and exclude module loading.
  */
-import { randomBits } from '../../machines/common/random.js'
-import { createRuntime } from '../../runtime/index.js'
+import { randomBits } from '#machines/common/random.js'
+import { createRuntime } from '#runtime/index.js'
 import type { Line } from './bench.js'
 import { idle } from './idle-machine.js'
 import { idleWorkflow } from './idle-workflow.js'

@@ -1,9 +1,9 @@
 /** A consumer group with an empty handler, embedded and on a cluster of one member: the rate on a backlog, and the delay of a single event. */
 import { join } from 'node:path'
-import { Wakeup } from '../../actors/util/listeners.js'
-import { createRuntime, defineMachine, type RuntimeOptions } from '../../runtime/index.js'
-import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
-import { newsroom as fixture } from '../support/newsroom.js'
+import { Wakeup } from '#actors/util/listeners.js'
+import { createRuntime, defineMachine, type RuntimeOptions } from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { newsroom as fixture } from '#test/support/newsroom.js'
 import type { Bench, Line } from './bench.js'
 import { Latencies, round } from './statistics.js'
 

@@ -15,8 +15,8 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Durability } from '../../journal/index.js'
-import { randomBits } from '../../machines/common/random.js'
+import type { Durability } from '#journal/index.js'
+import { randomBits } from '#machines/common/random.js'
 import type { Bench, BenchOptions, Figure, Line } from './bench.js'
 import { Clients } from './clients.js'
 import { fill, waitingBefore } from './fill.js'

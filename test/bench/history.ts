@@ -3,8 +3,8 @@
  * ms), then reads pages of its history.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '../../runtime/index.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime } from '#runtime/index.js'
 import type { Bench } from './bench.js'
 import { idle } from './idle-machine.js'
 import { inFlight } from './in-flight.js'

@@ -3,7 +3,7 @@
  * increments a counter.
  */
 import { assign, setup } from 'xstate'
-import { defineMachine } from '../../runtime/index.js'
+import { defineMachine } from '#runtime/index.js'
 import { attributesOf, type BenchOrder } from './order-machine.js'
 
 const waitMs = 90 * 24 * 3600_000

@@ -1,5 +1,5 @@
 /** The order of idle-machine.ts as a workflow. */
-import { defineWorkflow } from '../../runtime/index.js'
+import { defineWorkflow } from '#runtime/index.js'
 import type { BenchOrder } from './order-machine.js'
 
 const WAIT_MS = 90 * 24 * 3600_000

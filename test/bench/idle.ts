@@ -4,8 +4,8 @@
  * latency of a durable event and of a read for a random order. Targets: 300 MB, 10 ms.
  */
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '../../runtime/index.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime } from '#runtime/index.js'
 import type { Bench, BenchOptions, Figure, Line } from './bench.js'
 import { idle } from './idle-machine.js'
 import { idleWorkflow } from './idle-workflow.js'

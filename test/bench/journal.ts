@@ -3,10 +3,10 @@
  * materialization as it falls due. One line for each size; rates are medians of rounds.
  */
 import { join } from 'node:path'
-import { encode } from '../../actors/codec/codec.js'
-import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
-import { openJournal } from '../../journal/index.js'
-import { thisProcess } from '../../runtime/compose.js'
+import { encode } from '#actors/codec/codec.js'
+import type { Commit, JournalEntry, RecordChange } from '#actors/model/commit.js'
+import { openJournal } from '#journal/index.js'
+import { thisProcess } from '#runtime/compose.js'
 import type { Bench, Line } from './bench.js'
 import { Latencies, median, round } from './statistics.js'
 

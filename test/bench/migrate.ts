@@ -1,8 +1,8 @@
 /** The migrate bench: a batch upgrades many active actors while they get events, first with a `migrate` that fails. */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime, defineMachine, type Runtime } from '../../runtime/index.js'
-import { orderV1 as fixture, machineV2 } from '../support/versioned-orders.js'
+import { createRuntime, defineMachine, type Runtime } from '#runtime/index.js'
+import { orderV1 as fixture, machineV2 } from '#test/support/versioned-orders.js'
 import type { Bench, Line } from './bench.js'
 import { Latencies, round } from './statistics.js'
 

@@ -13,8 +13,8 @@
 
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '../../runtime/index.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime } from '#runtime/index.js'
 import type { Bench, BenchOptions, Line } from './bench.js'
 import { Clients } from './clients.js'
 import { fill } from './fill.js'

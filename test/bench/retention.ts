@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { directoryBytes } from '../../journal/files/directory.js'
-import { createRuntime, defineMachine } from '../../runtime/index.js'
+import { directoryBytes } from '#journal/files/directory.js'
+import { createRuntime, defineMachine } from '#runtime/index.js'
 import type { Bench } from './bench.js'
 import { type Actors, Clients } from './clients.js'
 import { orderMachine } from './order-machine.js'

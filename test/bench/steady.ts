@@ -2,8 +2,8 @@
  * Measures a steady load on one or more shards: a warm-up, then windows of equal length. Rates are medians of the
  * windows; latencies cover all windows together.
  */
-import type { Commit } from '../../actors/model/commit.js'
-import type { Shard } from '../../runtime/core/shard/shard-service.js'
+import type { Commit } from '#actors/model/commit.js'
+import type { Shard } from '#runtime/core/shard/shard-service.js'
 import type { Clients } from './clients.js'
 import { type Tap, tap } from './floor.js'
 import { type Latencies, median } from './statistics.js'

@@ -28,19 +28,13 @@ import {
 } from 'ai'
 import fc from 'fast-check'
 import { z } from 'zod'
-import {
-  type Answer,
-  callsTools,
-  modelAt,
-  says,
-  startModelServer,
-} from '../../examples/agents/model-server.js'
-import { type AgentContext, chatMessages, chatResponse, defineAgent } from '../../machines/agent/index.js'
-import { agentFixture } from '../support/agent-fixture.js'
-import { ChatPage } from '../support/chat-page.js'
-import { isFull, isSoak } from '../support/effort.js'
-import { FORMATS, type Format, type Item } from '../support/provider-formats.js'
-import { until } from '../support/until.js'
+import { type Answer, callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { type AgentContext, chatMessages, chatResponse, defineAgent } from '#machines/agent/index.js'
+import { agentFixture } from '#test/support/agent-fixture.js'
+import { ChatPage } from '#test/support/chat-page.js'
+import { isFull, isSoak } from '#test/support/effort.js'
+import { FORMATS, type Format, type Item } from '#test/support/provider-formats.js'
+import { until } from '#test/support/until.js'
 
 globalThis.AI_SDK_LOG_WARNINGS = false
 

@@ -2,16 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createMachine, emit, setup } from 'xstate'
-import {
-  activity,
-  asks,
-  calls,
-  defineClass,
-  defineMachine,
-  defineWorkflow,
-  starts,
-} from '../../runtime/index.js'
-import { until } from '../support/until.js'
+import { activity, asks, calls, defineClass, defineMachine, defineWorkflow, starts } from '#runtime/index.js'
+import { until } from '#test/support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
 class AddressUnknown extends Error {

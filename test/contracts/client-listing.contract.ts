@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { type Client, defineMachine, type Query } from '../../runtime/index.js'
-import { counterMachine } from '../support/engine-counter.js'
+import { type Client, defineMachine, type Query } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 

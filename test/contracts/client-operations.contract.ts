@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, type Client, type DeadLetter, defineWorkflow } from '../../runtime/index.js'
-import { BOTH_NAMES } from '../support/names.js'
-import { pausedPayout, payout } from '../support/paused-payouts.js'
-import { callsOf, payments } from '../support/payments.js'
-import { TIMEOUT_MS } from '../support/timeouts.js'
-import { ended, until } from '../support/until.js'
+import { activity, type Client, type DeadLetter, defineWorkflow } from '#runtime/index.js'
+import { BOTH_NAMES } from '#test/support/names.js'
+import { pausedPayout, payout } from '#test/support/paused-payouts.js'
+import { callsOf, payments } from '#test/support/payments.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { ended, until } from '#test/support/until.js'
 import { add, counter, counterUnder } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 

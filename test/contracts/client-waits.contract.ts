@@ -1,7 +1,7 @@
 /** Client contract: the verbs that wait after their command, as a client serves them over HTTP, and operations that return a state. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type Client, defineWorkflow, type PerdureError } from '../../runtime/index.js'
+import { type Client, defineWorkflow, type PerdureError } from '#runtime/index.js'
 import { add, counter } from './client.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 

@@ -1,9 +1,9 @@
 /** What released programs rely on, where the tests of each subject show only the behavior of the new names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { calls, defineActor, type PerdureError, workflow } from '../../runtime/index.js'
-import { counterMachine } from '../support/engine-counter.js'
-import { getJson, runtimeFor } from '../support/retry-fixture.js'
+import { calls, defineActor, type PerdureError, workflow } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { getJson, runtimeFor } from '#test/support/retry-fixture.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', reopen: 'ended' })
 

@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { type AnyActorLogic, createMachine, fromPromise } from 'xstate'
 import { z } from 'zod'
-import { limits } from '../../actors/limits/limits.js'
-import { behavior } from '../../actors/model/definition.js'
-import type { ActivitySource } from '../../actors/model/logic.js'
-import { openJournal } from '../../journal/index.js'
-import { QueueWorker } from '../../runtime/addons/worker/queue-worker.js'
-import { Bindings } from '../../runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '../../runtime/core/engine/verify/verify.js'
-import { checkDefinitions } from '../../runtime/core/engine/verify/versions.js'
+import { limits } from '#actors/limits/limits.js'
+import { behavior } from '#actors/model/definition.js'
+import type { ActivitySource } from '#actors/model/logic.js'
+import { openJournal } from '#journal/index.js'
+import { QueueWorker } from '#runtime/addons/worker/queue-worker.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { checkDefinitions } from '#runtime/core/engine/verify/versions.js'
 import {
   type ActivityOptions,
   type AnyDefinition,
@@ -28,10 +28,10 @@ import {
   NonRetryableError,
   step,
   workflow,
-} from '../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, deadLetters, gate, listeningLogger } from '../support/engine-fixture.js'
-import { until } from '../support/until.js'
+} from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, deadLetters, gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { until } from '#test/support/until.js'
 
 const quiet = { warn() {}, error() {} }
 

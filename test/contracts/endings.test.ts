@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ProblemsReply } from '../../actors/contract/problems.js'
-import { type Client, createRuntime, type PerdureError } from '../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, historyOf } from '../support/engine-fixture.js'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { DEPRECATED_NAMES, type Names } from '../support/names.js'
-import { faultTestLimits, NEVER_MS, testLimits } from '../support/timeouts.js'
-import { ended, until } from '../support/until.js'
+import type { ProblemsReply } from '#actors/contract/problems.js'
+import { type Client, createRuntime, type PerdureError } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, historyOf } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { DEPRECATED_NAMES, type Names } from '#test/support/names.js'
+import { faultTestLimits, NEVER_MS, testLimits } from '#test/support/timeouts.js'
+import { ended, until } from '#test/support/until.js'
 import { type Shape, Subject } from './endings/subject.js'
 
 type Handle = ReturnType<typeof handleOf>

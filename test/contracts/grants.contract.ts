@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
 import type { TestContext } from 'node:test'
-import type { RuntimeOptions } from '../../runtime/index.js'
-import { sha256 } from '../support/blob-actors.js'
-import { historyOf } from '../support/engine-fixture.js'
-import { account, clientOn, SECRET, watched, webFixture } from '../support/web-fixture.js'
+import type { RuntimeOptions } from '#runtime/index.js'
+import { sha256 } from '#test/support/blob-actors.js'
+import { historyOf } from '#test/support/engine-fixture.js'
+import { account, clientOn, SECRET, watched, webFixture } from '#test/support/web-fixture.js'
 
 const authorize: RuntimeOptions['authorize'] = (request, { key }) =>
   key !== 'other' && {

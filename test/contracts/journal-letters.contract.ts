@@ -1,9 +1,9 @@
 /** Part of the journal contract: dead letters, and counts of actors. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import type { DeadLetter } from '../../actors/model/commit.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '../support/journal-commits.js'
+import type { DeadLetter } from '#actors/model/commit.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '#test/support/journal-commits.js'
 import type { JournalKind } from './journal.contract.js'
 
 export function lettersContract(name: string, kind: JournalKind): void {

@@ -15,8 +15,8 @@ import {
   setup,
   stopChild,
 } from 'xstate'
-import type { ActorLogic, Stimulus } from '../../actors/model/logic.js'
-import { activity, ref, storeLogic } from '../../machines/index.js'
+import type { ActorLogic, Stimulus } from '#actors/model/logic.js'
+import { activity, ref, storeLogic } from '#machines/index.js'
 import type { LogicUnderTest } from './logic.contract.js'
 
 const events = (...types: string[]): Stimulus[] =>

@@ -1,5 +1,5 @@
 import { suite } from 'node:test'
-import { executors } from '../machines/stepping.js'
+import { executors } from '#test/machines/stepping.js'
 import { logicContract } from './logic.contract.js'
 import { fixtures } from './logic-fixtures.js'
 

@@ -14,8 +14,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { dirname, join, posix } from 'node:path'
 import { suite, test } from 'node:test'
 import { parseSync } from 'oxc-parser'
-import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '../support/manual.js'
-import { ApiReference, type Example } from '../support/reference/api.js'
+import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '#test/support/manual.js'
+import { ApiReference, type Example } from '#test/support/reference/api.js'
 
 const SCOPE = `
 import { activity, asks, connect, createRuntime, createWorker, defineMachine, defineStore, defineWorkflow, each, ref, sends, starts } from 'perdure'

@@ -1,4 +1,4 @@
-import { MemoryJournal } from '../support/memory-journal.js'
+import { MemoryJournal } from '#test/support/memory-journal.js'
 import { journalContract } from './journal.contract.js'
 
 journalContract('MemoryJournal', { open: () => new MemoryJournal(), dispose: () => {} })

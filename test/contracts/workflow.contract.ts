@@ -1,9 +1,9 @@
 /** The contract of workflows, for every kind of runtime and client. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, calls as callsTo, defineWorkflow, starts } from '../../runtime/index.js'
-import { TIMEOUT_MS } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { activity, calls as callsTo, defineWorkflow, starts } from '#runtime/index.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 import type { FixtureMaker } from './client-fixtures.js'
 
 const patience = { timeoutMs: TIMEOUT_MS }

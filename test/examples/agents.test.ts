@@ -4,10 +4,10 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
-import { indexManual } from '../../examples/agents/manual-index.js'
-import { callsTools, modelAt, says, startModelServer } from '../../examples/agents/model-server.js'
-import { refunds } from '../../examples/agents/refunds.js'
-import { temporaryDirectory } from '../support/journal-files.js'
+import { indexManual } from '#examples/agents/manual-index.js'
+import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { refunds } from '#examples/agents/refunds.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 test('refunds: a large refund waits for approval', async () => {
   const find = callsTools(['findOrder', { id: 'o-1' }])

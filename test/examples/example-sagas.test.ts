@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explore } from 'perdure/testing'
-import { purchase, shipment } from '../../examples/workflows/linked.js'
-import { trip } from '../../examples/workflows/saga.js'
+import { purchase, shipment } from '#examples/workflows/linked.js'
+import { trip } from '#examples/workflows/saga.js'
 
 const logger = { warn() {}, error() {} }
 

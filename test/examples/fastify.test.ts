@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 import { createService } from './fastify.js'
 
 /** Longer than a charge plus the one-second shipping delay take, even on a very busy machine. */

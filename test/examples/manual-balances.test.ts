@@ -8,12 +8,12 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { type AnyDefinition, type Client, createRuntime } from 'perdure'
 import { createTestRuntime, explore } from 'perdure/testing'
-import { Random } from '../simulation/random.js'
-import { slowTest } from '../support/effort.js'
-import { importPage, type PageWorkflow } from '../support/import-page.js'
-import { root } from '../support/manual.js'
-import { testLimits } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { Random } from '#test/simulation/random.js'
+import { slowTest } from '#test/support/effort.js'
+import { importPage, type PageWorkflow } from '#test/support/import-page.js'
+import { root } from '#test/support/manual.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 type Amount = { owner: string; cents: number; status?: string }
 

@@ -4,10 +4,10 @@ import { after, before, beforeEach, suite, test } from 'node:test'
 import { type Client, NonRetryableError } from 'perdure'
 import { explore } from 'perdure/testing'
 import type Stripe from 'stripe'
-import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
-import { importPage, type PageWorkflow } from '../support/import-page.js'
-import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '../support/stripe-stand-in.js'
-import { TIMEOUT_MS } from '../support/timeouts.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { importPage, type PageWorkflow } from '#test/support/import-page.js'
+import { StripeAccount, serveStripe, signedWebhook, WEBHOOK_SECRET } from '#test/support/stripe-stand-in.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
 
 interface PageExports {
   checkout: PageWorkflow

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Client } from 'perdure'
 import { createTestRuntime } from 'perdure/testing'
-import { importPage, type PageWorkflow } from '../support/import-page.js'
+import { importPage, type PageWorkflow } from '#test/support/import-page.js'
 
 const page = await importPage<
   Record<'slot' | 'video' | 'contract' | 'branch' | 'plan', PageWorkflow> & {

@@ -14,7 +14,7 @@ import {
   type WorkflowLogic,
 } from 'perdure'
 import { explore } from 'perdure/testing'
-import { blocksOf, readPages } from '../support/manual.js'
+import { blocksOf, readPages } from '#test/support/manual.js'
 
 type Saga = ActorDefinition<WorkflowLogic<object, unknown, NoEvent, object, NoEvent>>
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isSoak } from '../support/effort.js'
+import { isSoak } from '#test/support/effort.js'
 
 test('seeded inputs are decoded or refused, within the caps on time and memory', () => {
   const program = fileURLToPath(new URL('run.js', import.meta.url))

@@ -5,7 +5,7 @@
 import { parseArgs } from 'node:util'
 import { getHeapStatistics } from 'node:v8'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { temporaryDirectory } from '../support/journal-files.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 import * as files from './files.js'
 import { Dice } from './inputs.js'
 import * as messages from './messages.js'

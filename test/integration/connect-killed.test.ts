@@ -7,12 +7,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { connect } from '../../runtime/index.js'
-import { ChildProgram } from '../support/child-program.js'
-import { counter } from '../support/control-child.js'
-import { isSoak } from '../support/effort.js'
-import { historyOf } from '../support/engine-fixture.js'
-import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
+import { connect } from '#runtime/index.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { counter } from '#test/support/control-child.js'
+import { isSoak } from '#test/support/effort.js'
+import { historyOf } from '#test/support/engine-fixture.js'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 
 const PROGRAM = new URL('../support/control-child.js', import.meta.url)
 const KILLS = isSoak ? 5 : 2

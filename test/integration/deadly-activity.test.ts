@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import { bundled } from '../support/bundled.js'
-import { BOTH_NAMES } from '../support/names.js'
+import { bundled } from '#test/support/bundled.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 const program = bundled(new URL('../support/deadly-program.js', import.meta.url))
 

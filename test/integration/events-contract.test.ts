@@ -1,6 +1,6 @@
 import { after, before } from 'node:test'
-import { type NatsServer, startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
-import { eventsContract } from '../contracts/events.contract.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { eventsContract } from '#test/contracts/events.contract.js'
 
 let server: NatsServer
 before(async () => {

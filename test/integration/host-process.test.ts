@@ -4,9 +4,9 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { BackupFixture } from '../support/bank.js'
-import { serverFor } from '../support/nats/nats-fixture.js'
-import { testLimits } from '../support/timeouts.js'
+import { BackupFixture } from '#test/support/bank.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { testLimits } from '#test/support/timeouts.js'
 
 const IMPORTS = `
   import { createRuntime } from '${new URL('../../runtime/index.js', import.meta.url)}'

@@ -6,10 +6,10 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { bundled } from '../support/bundled.js'
-import { isSoak } from '../support/effort.js'
-import { openForTest, temporaryDirectory, writers } from '../support/journal-files.js'
-import { refusal } from '../support/journal-refusal.js'
+import { bundled } from '#test/support/bundled.js'
+import { isSoak } from '#test/support/effort.js'
+import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
+import { refusal } from '#test/support/journal-refusal.js'
 
 const childProgram = bundled(new URL('../support/journal-child.js', import.meta.url))
 

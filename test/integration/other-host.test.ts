@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
-import { connect } from '../../runtime/index.js'
-import { perdure } from '../scenarios/cli/terminal.js'
-import { BackupFixture } from '../support/bank.js'
-import { ChildProgram } from '../support/child-program.js'
-import { person } from '../support/note-taker.js'
-import { until } from '../support/until.js'
+import { connect } from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/terminal.js'
+import { BackupFixture } from '#test/support/bank.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { person } from '#test/support/note-taker.js'
+import { until } from '#test/support/until.js'
 
 const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
 const IN_CONTAINER =

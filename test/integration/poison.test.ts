@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits } from '../../actors/limits/limits.js'
-import { openJournal } from '../../journal/index.js'
-import { bundled } from '../support/bundled.js'
+import { limits } from '#actors/limits/limits.js'
+import { openJournal } from '#journal/index.js'
+import { bundled } from '#test/support/bundled.js'
 
 const program = bundled(new URL('../support/poisonous-program.js', import.meta.url))
 

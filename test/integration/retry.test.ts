@@ -2,20 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import {
-  type AnyDefinition,
-  defineMachine,
-  defineWorkflow,
-  starts,
-  step,
-  workflow,
-} from '../../runtime/index.js'
-import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { startRuntime } from '../support/members.js'
-import { getJson, Outside, runtimeFor } from '../support/retry-fixture.js'
-import { memberLimits } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { type AnyDefinition, defineMachine, defineWorkflow, starts, step, workflow } from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { startRuntime } from '#test/support/members.js'
+import { getJson, Outside, runtimeFor } from '#test/support/retry-fixture.js'
+import { memberLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 async function started(t: TestContext, actors: AnyDefinition[], isCluster: boolean) {
   const { path, remove } = temporaryDirectory()

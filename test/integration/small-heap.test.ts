@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ChildProgram } from '../support/child-program.js'
-import { isSoak } from '../support/effort.js'
-import { temporaryDirectory } from '../support/journal-files.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { isSoak } from '#test/support/effort.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 test('workflows that together exceed a heap of 128 MB are started, woken and ended', async t => {
   const { path, remove } = temporaryDirectory()

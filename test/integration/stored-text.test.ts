@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { compareStrings } from '../../actors/model/attributes.js'
-import { createRuntime, defineMachine } from '../../runtime/index.js'
-import { historyOf } from '../support/engine-fixture.js'
-import { temporaryDirectory } from '../support/journal-files.js'
+import { compareStrings } from '#actors/model/attributes.js'
+import { createRuntime, defineMachine } from '#runtime/index.js'
+import { historyOf } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const ODD = [
   '',

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { sourceRoot } from '../support/source-root.js'
+import { sourceRoot } from '#test/support/source-root.js'
 
 interface Result {
   readonly type: string

@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { jsonSchema, tool } from 'ai'
 import { assign, createMachine } from 'xstate'
-import type { WhyView } from '../../actors/contract/waits.js'
-import { callsTools, modelAt, startModelServer } from '../../examples/agents/model-server.js'
-import { chatResponse, defineAgent } from '../../machines/agent/index.js'
+import type { WhyView } from '#actors/contract/waits.js'
+import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.js'
+import { chatResponse, defineAgent } from '#machines/agent/index.js'
 import {
   type AnyDefinition,
   activity,
@@ -22,12 +22,12 @@ import {
   type Runtime,
   type RuntimeOptions,
   starts,
-} from '../../runtime/index.js'
-import { perdure } from '../scenarios/cli/terminal.js'
-import { makeDeadLetter } from '../support/dead-letter.js'
-import { deployments, owningAll } from '../support/deployments.js'
-import { testLimits } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+} from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/terminal.js'
+import { makeDeadLetter } from '#test/support/dead-letter.js'
+import { deployments, owningAll } from '#test/support/deployments.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const DAY_MS = 86_400_000
 const patient = { attemptMs: DAY_MS, overallMs: 9 * DAY_MS, retry: { initialMs: DAY_MS, maxMs: DAY_MS } }

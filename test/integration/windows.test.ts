@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { temporaryDirectory } from '../support/journal-files.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const skip = !['linux', 'win32'].includes(process.platform) && 'the rules are simulated only on Linux'
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { openForTest, temporaryDirectory } from '../support/journal-files.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 
 test('a backup in a process with too many open files says so, and can be repeated', async t => {
   const { path, remove } = temporaryDirectory()

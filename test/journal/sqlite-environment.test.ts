@@ -4,11 +4,11 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it, type TestContext } from 'node:test'
-import { openJournal } from '../../journal/index.js'
-import { CommitMaker, noise } from '../support/journal-commits.js'
-import { openForTest, temporaryDirectory, writers } from '../support/journal-files.js'
-import { refusal } from '../support/journal-refusal.js'
-import { pendingWorkAddresses } from '../support/pending-work-pages.js'
+import { openJournal } from '#journal/index.js'
+import { CommitMaker, noise } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
+import { refusal } from '#test/support/journal-refusal.js'
+import { pendingWorkAddresses } from '#test/support/pending-work-pages.js'
 
 /** Makes a commit about 40 KB large. */
 const filler = { type: 'FILL', text: noise(50_000) }

@@ -1,7 +1,7 @@
 import { test } from 'node:test'
-import { journalContract } from '../contracts/journal.contract.js'
-import { slow } from '../support/effort.js'
-import { openForTest, sharedWriterThread, temporaryDirectory } from '../support/journal-files.js'
+import { journalContract } from '#test/contracts/journal.contract.js'
+import { slow } from '#test/support/effort.js'
+import { openForTest, sharedWriterThread, temporaryDirectory } from '#test/support/journal-files.js'
 
 let remove = () => {}
 const dispose = () => remove()

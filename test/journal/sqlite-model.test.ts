@@ -7,15 +7,20 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import { rootOf } from '../../actors/model/address.js'
-import type { Attributes } from '../../actors/model/attributes.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '../../journal/index.js'
-import { isSoak } from '../support/effort.js'
-import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
-import { assertSameAsModel, assertSameSummaries } from '../support/journal-comparison.js'
-import { copyJournal, openForTest, sharedWriterThread, temporaryDirectory } from '../support/journal-files.js'
-import { MemoryJournal } from '../support/memory-journal.js'
+import { rootOf } from '#actors/model/address.js'
+import type { Attributes } from '#actors/model/attributes.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '#journal/index.js'
+import { isSoak } from '#test/support/effort.js'
+import { type Applied, CommitMaker, prune, remove, T0 } from '#test/support/journal-commits.js'
+import { assertSameAsModel, assertSameSummaries } from '#test/support/journal-comparison.js'
+import {
+  copyJournal,
+  openForTest,
+  sharedWriterThread,
+  temporaryDirectory,
+} from '#test/support/journal-files.js'
+import { MemoryJournal } from '#test/support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a%20b', 'stock/c', 'z/9']
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }

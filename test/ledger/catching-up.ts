@@ -1,6 +1,6 @@
 /** Deadlines pass during a pause, while a source or the outbox has payments. Those in time count, also after a retry. */
-import { inTransaction } from '../support/postgres.js'
-import { until } from '../support/until.js'
+import { inTransaction } from '#test/support/postgres.js'
+import { until } from '#test/support/until.js'
 import { unbookable } from './actors/invoice.js'
 import type { Scene } from './scene.js'
 

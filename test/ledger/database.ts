@@ -1,7 +1,7 @@
 /** The application's database, for runs with an outbox. */
 import { type PostgresOutbox, postgresOutbox } from 'perdure/postgres'
 import type pg from 'pg'
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 
 export interface Database {
   readonly pool: pg.Pool

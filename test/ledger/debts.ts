@@ -3,7 +3,7 @@
  * each refund that will not run and each acknowledged event.
  */
 import type { Debt } from 'perdure'
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 import type { Scene } from './scene.js'
 
 export const DROPPING = ['cancel', 'terminate', 'erase'] as const

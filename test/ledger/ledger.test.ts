@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { isSoak, slowTest } from '../support/effort.js'
+import { isSoak, slowTest } from '#test/support/effort.js'
 import { drawPlan, type Move } from './plan.js'
 import { playSeed } from './seeds.js'
 

@@ -1,5 +1,5 @@
 /** Other actors send or call a tally more often than it has room for. Each note is read once, can be found, or gives its caller an error. */
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 import { RECORD_BYTES_MAX } from './actors/parts.js'
 import { LAST_NOTE } from './actors/tally.js'
 import { deadLettersOf } from './operator.js'

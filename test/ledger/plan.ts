@@ -1,5 +1,5 @@
 /** A plan is all that a seed decides: the setup, the actors, and the rows that happen to them. It is plain data, so it can shrink. */
-import { Random } from '../simulation/random.js'
+import { Random } from '#test/simulation/random.js'
 import { ACCOUNT, RECORD_BYTES_MAX } from './actors/parts.js'
 import { drawProgram, type RootType, stepsOf } from './actors/programs.js'
 import type { HostKind, Setup } from './hosts.js'

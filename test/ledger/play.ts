@@ -1,7 +1,7 @@
 /** Plays a plan. Then it repairs what the plan broke, lets everything finish, and asks the judge. */
 
 import type pg from 'pg'
-import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
+import { stopwatch, TIMEOUT_MS } from '#test/support/timeouts.js'
 import { ACCOUNT } from './actors/parts.js'
 import { emptyDatabase } from './database.js'
 import { dropFullRuns } from './full-records.js'

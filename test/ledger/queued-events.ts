@@ -1,6 +1,6 @@
 /** A stream brings an actor more notes than it has room for. Whatever follows, each is read in order, can be found, or is erased. */
 import type { Debt } from 'perdure'
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 import { RECORD_BYTES_MAX } from './actors/parts.js'
 import { LAST_NOTE, refusedTallies } from './actors/tally.js'
 import { deadLettersOf } from './operator.js'

@@ -1,5 +1,5 @@
 /** A redacted field reaches a worker with its real value, also after a crash, and no viewer. No sender of events can end its actor. */
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 import type { Scene } from './scene.js'
 
 interface Task {

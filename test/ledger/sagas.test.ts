@@ -1,8 +1,8 @@
 /** The ledger with plans in which nested sagas meet the rows that matter to them, which the usual plans rarely bring together. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Random } from '../simulation/random.js'
-import { isSoak } from '../support/effort.js'
+import { Random } from '#test/simulation/random.js'
+import { isSoak } from '#test/support/effort.js'
 import { drawProgram, stepsOf } from './actors/programs.js'
 import { drawPlan, type Move, type Plan } from './plan.js'
 import { play } from './play.js'

@@ -1,7 +1,7 @@
 /** Plans of payrolls alone (settlements.ts, debts.ts), since few of the usual seeds draw one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isFull, isSoak } from '../support/effort.js'
+import { isFull, isSoak } from '#test/support/effort.js'
 import { DROPPING } from './debts.js'
 import type { HostKind } from './hosts.js'
 import { drawPlan, type Move } from './plan.js'

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { PendingWork, Settlement } from 'perdure'
-import { Random } from '../simulation/random.js'
-import { crashFor } from '../support/engine-fixture.js'
-import { stopwatch, TIMEOUT_MS } from '../support/timeouts.js'
+import { Random } from '#test/simulation/random.js'
+import { crashFor } from '#test/support/engine-fixture.js'
+import { stopwatch, TIMEOUT_MS } from '#test/support/timeouts.js'
 import { KEY_LIFE, type Payroll, TRANSFERS } from './actors/payroll.js'
 import type { Bank } from './bank.js'
 import * as operator from './operator.js'

@@ -1,7 +1,7 @@
 /** The application's stream, for runs with a source. Each actor has a subject. */
 import type { JetStreamClient, StreamAPI } from '@nats-io/jetstream'
 import { type StreamSource, streamSource } from 'perdure/nats'
-import { until } from '../support/until.js'
+import { until } from '#test/support/until.js'
 import type { Definitions } from './actors/definitions.js'
 import type { Actor, Scene } from './scene.js'
 

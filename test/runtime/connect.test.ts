@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import type { Limits } from '../../actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.js'
 import {
   type AnyDefinition,
   type Client,
@@ -12,13 +12,13 @@ import {
   defineMachine,
   defineWorkflow,
   PerdureError,
-} from '../../runtime/index.js'
-import { counterMachine } from '../support/engine-counter.js'
-import { historyOf } from '../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../support/names.js'
-import { createRuntime } from '../support/runtime-here.js'
-import { NEVER_MS } from '../support/timeouts.js'
-import { ended } from '../support/until.js'
+} from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { historyOf } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
+import { createRuntime } from '#test/support/runtime-here.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { ended } from '#test/support/until.js'
 
 const counterUnder = perNames(names =>
   names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),

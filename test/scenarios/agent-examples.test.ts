@@ -5,11 +5,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { hangs, startModelServer, status } from '../../examples/agents/model-server.js'
-import { roleOf, scriptedAnswer } from '../../examples/agents/scripted-answers.js'
-import { ChildProgram } from '../support/child-program.js'
-import { GoalService } from '../support/goal-service.js'
-import { until } from '../support/until.js'
+import { hangs, startModelServer, status } from '#examples/agents/model-server.js'
+import { roleOf, scriptedAnswer } from '#examples/agents/scripted-answers.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { GoalService } from '#test/support/goal-service.js'
+import { until } from '#test/support/until.js'
 
 const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
 after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))

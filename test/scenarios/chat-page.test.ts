@@ -7,19 +7,13 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { chromium, type Page } from 'playwright-core'
-import {
-  type Answer,
-  callsTools,
-  says,
-  startModelServer,
-  status,
-} from '../../examples/agents/model-server.js'
-import { haltAfter } from '../support/agent-fixture.js'
-import { ChildProgram } from '../support/child-program.js'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { findChromium } from '../support/programs.js'
-import { TIMEOUT_MS } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { type Answer, callsTools, says, startModelServer, status } from '#examples/agents/model-server.js'
+import { haltAfter } from '#test/support/agent-fixture.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { findChromium } from '#test/support/programs.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const inDist = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url))
 const SERVER = new URL('../../examples/agents/chat/server.js', import.meta.url)

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { serverFor } from '../support/nats/nats-fixture.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
 
 const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
 

@@ -9,11 +9,11 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { parse, parseAllDocuments } from 'yaml'
-import { findNatsServer } from '../../runtime/tools/testing/nats-server/find-server.js'
-import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { findPromtool, lacks } from '../support/programs.js'
-import { until } from '../support/until.js'
+import { findNatsServer } from '#runtime/tools/testing/nats-server/find-server.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { findPromtool, lacks } from '#test/support/programs.js'
+import { until } from '#test/support/until.js'
 
 const FOLDER = fileURLToPath(new URL('../../../examples/deploy/', import.meta.url))
 const MAIN = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))

@@ -12,8 +12,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
-import { blocksOf, readPage, root } from '../support/manual.js'
-import { ended, until } from '../support/until.js'
+import { blocksOf, readPage, root } from '#test/support/manual.js'
+import { ended, until } from '#test/support/until.js'
 
 const run = promisify(execFile)
 const blocks = blocksOf(readPage('docs/guides/frameworks.md'))

@@ -13,8 +13,8 @@ import {
 } from 'node:fs'
 import { join, relative } from 'node:path'
 import { test } from 'node:test'
-import { blocksOf, readPage, root } from '../support/manual.js'
-import { findEslint } from '../support/programs.js'
+import { blocksOf, readPage, root } from '#test/support/manual.js'
+import { findEslint } from '#test/support/programs.js'
 
 interface Result {
   readonly filePath: string

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { order, riskProfile } from '../support/edited-orders.js'
+import { order, riskProfile } from '#test/support/edited-orders.js'
 
 const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
 const editedOrders = fileURLToPath(new URL('../support/edited-orders.js', import.meta.url))

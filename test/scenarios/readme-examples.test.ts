@@ -5,8 +5,8 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { blocksOf, readPage, root } from '../support/manual.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { blocksOf, readPage, root } from '#test/support/manual.js'
 
 suite('the README', () => {
   const blocks = blocksOf(readPage('README.md'))

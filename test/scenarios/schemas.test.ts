@@ -15,10 +15,10 @@ import {
   each,
   ref,
   starts,
-} from '../../runtime/index.js'
-import { createTestRuntime } from '../../runtime/tools/testing/index.js'
-import { engineFixture, sendUnawaited } from '../support/engine-fixture.js'
-import { BOTH_NAMES } from '../support/names.js'
+} from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { engineFixture, sendUnawaited } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 /** Compiles only if the two types are the same. */
 function same<One, Other>(

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { ChildProgram } from '../support/child-program.js'
-import { until } from '../support/until.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { until } from '#test/support/until.js'
 
 const SERVICE = new URL('../support/shared-service.js', import.meta.url)
 const USERS = 8

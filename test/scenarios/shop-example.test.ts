@@ -5,12 +5,12 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Page } from 'playwright-core'
-import { ChildProgram } from '../support/child-program.js'
-import { launchBrowser } from '../support/console/tab.js'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { restartPort } from '../support/restart-port.js'
-import { TIMEOUT_MS } from '../support/timeouts.js'
-import { until } from '../support/until.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { launchBrowser } from '#test/support/console/tab.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { restartPort } from '#test/support/restart-port.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const ROOT = new URL('../../../', import.meta.url)
 const { NODE_TEST_CONTEXT: _, ...env } = process.env

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { ChildProgram } from '../support/child-program.js'
-import { OtlpReceiver, type ReceivedSpan } from '../support/otlp-receiver.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { OtlpReceiver, type ReceivedSpan } from '#test/support/otlp-receiver.js'
 
 const PROGRAM = new URL('../support/traced-program.js', import.meta.url)
 

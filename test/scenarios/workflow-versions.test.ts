@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type AnyDefinition, connect, type Runtime } from '../../runtime/index.js'
-import { startNatsServer } from '../../runtime/tools/testing/nats-server/start-server.js'
-import { temporaryDirectory } from '../support/journal-files.js'
-import { startRuntime } from '../support/members.js'
-import { memberLimits } from '../support/timeouts.js'
-import { charged, firstVersions, plan, startOnFirstVersions, trial } from '../support/versioned-plans.js'
+import { type AnyDefinition, connect, type Runtime } from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { startRuntime } from '#test/support/members.js'
+import { memberLimits } from '#test/support/timeouts.js'
+import { charged, firstVersions, plan, startOnFirstVersions, trial } from '#test/support/versioned-plans.js'
 import { perdure } from './cli/terminal.js'
 
 const module = fileURLToPath(new URL('../support/versioned-plans.js', import.meta.url))

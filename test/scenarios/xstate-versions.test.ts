@@ -8,8 +8,8 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { NEWEST_TESTED } from '../../machines/common/xstate-version.js'
-import { sourceRoot } from '../support/source-root.js'
+import { NEWEST_TESTED } from '#machines/common/xstate-version.js'
+import { sourceRoot } from '#test/support/source-root.js'
 
 const require = createRequire(import.meta.url)
 const folderOf = (name: string) => dirname(require.resolve(`${name}/package.json`))

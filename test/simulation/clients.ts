@@ -3,9 +3,9 @@
  * answered order, or reuse its id for another event. All answers are recorded.
  */
 import type { AnyActorLogic } from 'xstate'
-import { PerdureError } from '../../actors/errors/errors.js'
-import type { Runtime } from '../../runtime/api/client/types.js'
-import type { ActorHandle } from '../../runtime/core/handle/types.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Runtime } from '#runtime/api/client/types.js'
+import type { ActorHandle } from '#runtime/core/handle/types.js'
 import { type ClientCommand, commandsFor } from './client-commands.js'
 import type { Definitions } from './definitions.js'
 import type { Plan } from './plan.js'

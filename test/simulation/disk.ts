@@ -13,11 +13,11 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import { withOverrides } from '../../runtime/tools/testing/with-overrides.js'
-import { copyJournal, openForTest, tearWal, walSize } from '../support/journal-files.js'
-import { MemoryJournal } from '../support/memory-journal.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { withOverrides } from '#runtime/tools/testing/with-overrides.js'
+import { copyJournal, openForTest, tearWal, walSize } from '#test/support/journal-files.js'
+import { MemoryJournal } from '#test/support/memory-journal.js'
 import type { Random } from './random.js'
 
 export interface Disk {

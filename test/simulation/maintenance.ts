@@ -3,10 +3,10 @@
  * under its id until it is answered. checks/maintenance.ts judges the outcome.
  */
 
-import { PerdureError } from '../../actors/errors/errors.js'
-import type { Address } from '../../actors/model/address.js'
-import { BATCH_TYPE } from '../../runtime/features/batches/batch-workflow.js'
-import { SCHEDULE_TYPE } from '../../runtime/features/schedules/schedule-actor.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.js'
 import type { Operated, OperatorDeps } from './operator.js'
 
 interface MaintenanceDeps extends Omit<OperatorDeps, 'process'> {

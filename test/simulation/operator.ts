@@ -3,8 +3,8 @@
  * a letter remains if the request was refused or lost in a crash. The operator also quarantines random actors, and
  * releases them at the latest when the run winds down.
  */
-import { DeadLetterNotFoundError, PerdureError } from '../../actors/errors/errors.js'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
+import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 

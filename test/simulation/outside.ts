@@ -6,11 +6,11 @@
  * Invariant: it knows nothing of the runtime except whether the caller is alive to receive an answer.
  */
 
-import { PerdureError } from '../../actors/errors/errors.js'
-import type { Address } from '../../actors/model/address.js'
-import { readAttemptToken } from '../../actors/model/attempt-token.js'
-import { completed, recordHeartbeat } from '../../runtime/core/handle/completing.js'
-import type { ActorService } from '../../runtime/core/handle/service.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import { readAttemptToken } from '#actors/model/attempt-token.js'
+import { completed, recordHeartbeat } from '#runtime/core/handle/completing.js'
+import type { ActorService } from '#runtime/core/handle/service.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 

@@ -2,8 +2,8 @@
  * The parameters that a seed fixes before a run: the runtime's limits, the kind of disk, and the kinds and rates of
  * crashes.
  */
-import { limits as defaults, type Limits } from '../../actors/limits/limits.js'
-import { type Names, namesOfSeed } from '../support/names.js'
+import { limits as defaults, type Limits } from '#actors/limits/limits.js'
+import { type Names, namesOfSeed } from '#test/support/names.js'
 import type { Random } from './random.js'
 import type { MaterializeFault, WriteFault } from './simulated-journal.js'
 

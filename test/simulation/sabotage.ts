@@ -3,12 +3,12 @@
  * must detect each of them.
  */
 
-import type { Commit, InboxPosition } from '../../actors/model/commit.js'
-import type { ActorRecord } from '../../actors/model/record.js'
-import type { Delivery } from '../../actors/ports/inbox.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import { itemsOf } from '../../actors/util/shared-list.js'
-import { withOverrides } from '../../runtime/tools/testing/with-overrides.js'
+import type { Commit, InboxPosition } from '#actors/model/commit.js'
+import type { ActorRecord } from '#actors/model/record.js'
+import type { Delivery } from '#actors/ports/inbox.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { itemsOf } from '#actors/util/shared-list.js'
+import { withOverrides } from '#runtime/tools/testing/with-overrides.js'
 import type { Kind } from './kinds.js'
 
 export interface Sabotage {

@@ -4,7 +4,7 @@
  *
  * Invariant: tasks run only through `step`, so the order of events depends on the seed and not on the machine.
  */
-import type { Clock } from '../../actors/ports/clock.js'
+import type { Clock } from '#actors/ports/clock.js'
 import type { Random } from './random.js'
 
 /** The owner of a task. Tasks of a dead owner are dropped. */

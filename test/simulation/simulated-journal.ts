@@ -5,10 +5,10 @@
  * Invariant: an append that resolves is on the disk, unless the disk is sabotaged.
  */
 
-import { SetupError } from '../../actors/errors/errors.js'
-import type { Commit } from '../../actors/model/commit.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import { withOverrides } from '../../runtime/tools/testing/with-overrides.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { Commit } from '#actors/model/commit.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { withOverrides } from '#runtime/tools/testing/with-overrides.js'
 import type { Disk } from './disk.js'
 import type { DurableModel } from './durable-model.js'
 import type { Random } from './random.js'

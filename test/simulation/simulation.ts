@@ -5,10 +5,10 @@
  * Invariant: the seed determines everything; two runs of one seed have the same trace.
  */
 
-import { toErrorValue } from '../../actors/codec/codec.js'
-import type { Journal } from '../../actors/ports/journal.js'
-import type { AttemptRequest } from '../../runtime/core/engine/step/attempt-commands.js'
-import { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Journal } from '#actors/ports/journal.js'
+import type { AttemptRequest } from '#runtime/core/engine/step/attempt-commands.js'
+import { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { checkAll } from './checks/all.js'
 import { coveredEvents } from './checks/coverage.js'
 import { checkMaintenance } from './checks/maintenance.js'

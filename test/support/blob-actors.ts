@@ -1,7 +1,7 @@
 /** Actors that pass blobs on, and helpers to make and compare blobs. */
 import { createHash } from 'node:crypto'
 import { assign, setup } from 'xstate'
-import { activity, defineWorkflow, starts } from '../../runtime/index.js'
+import { activity, defineWorkflow, starts } from '#runtime/index.js'
 import { NEW_NAMES } from './names.js'
 import { until } from './until.js'
 

@@ -1,5 +1,5 @@
 /** A member that runs `report` (blob-actors.ts). Argument: its `path` and `cluster` as JSON. */
-import { createRuntime } from '../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { report } from './blob-actors.js'
 import { testLimits } from './timeouts.js'
 

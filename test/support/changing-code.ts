@@ -1,6 +1,6 @@
 /** Definitions that change within their version, for the tests of deploys. */
 import { setup } from 'xstate'
-import { type ActivityOptions, activity } from '../../runtime/index.js'
+import { type ActivityOptions, activity } from '#runtime/index.js'
 import { NEW_NAMES } from './names.js'
 
 /** Each `PAY` calls a gateway that always fails, and records the number of the last attempt. `AUDIT` calls `audit`, if there is one. */

@@ -5,17 +5,17 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Limits, limitsWith } from '../../actors/limits/limits.js'
-import { type ClusterConnection, connectCluster } from '../../cluster/connection/connection.js'
-import type { ClusterOptions } from '../../cluster/connection/connection-settings.js'
-import { namesOf } from '../../cluster/connection/names.js'
-import { Membership } from '../../cluster/members/membership.js'
-import { SystemClock } from '../../runtime/core/util/system-clock.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.js'
+import { type ClusterConnection, connectCluster } from '#cluster/connection/connection.js'
+import type { ClusterOptions } from '#cluster/connection/connection-settings.js'
+import { namesOf } from '#cluster/connection/names.js'
+import { Membership } from '#cluster/members/membership.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '../../runtime/tools/testing/nats-server/start-server.js'
+} from '#runtime/tools/testing/nats-server/start-server.js'
 import { TIMEOUT_MS, testLimits } from './timeouts.js'
 
 export interface OwnerSetting {

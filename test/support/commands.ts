@@ -1,8 +1,8 @@
 /** Any command that may come from outside, for property tests of the wire. */
 import fc from 'fast-check'
-import { encodePayload, normalize } from '../../actors/codec/codec.js'
-import { addressOf, childAddress } from '../../actors/model/address.js'
-import type { Command } from '../../actors/model/command.js'
+import { encodePayload, normalize } from '#actors/codec/codec.js'
+import { addressOf, childAddress } from '#actors/model/address.js'
+import type { Command } from '#actors/model/command.js'
 import { anyCharacter, anyValue } from './any-value.js'
 
 const text = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 12 })

@@ -1,5 +1,5 @@
 /** A consumer of the group `readers` that prints its first event and never acknowledges it. Its argument says where to connect. */
-import { connect } from '../../runtime/index.js'
+import { connect } from '#runtime/index.js'
 import { newsroom } from './newsroom.js'
 import { testLimits } from './timeouts.js'
 

@@ -1,5 +1,5 @@
 /** A program that runs a runtime on the directory it is given, until it is killed. */
-import { createRuntime, defineMachine } from '../../runtime/index.js'
+import { createRuntime, defineMachine } from '#runtime/index.js'
 import { counterMachine } from './engine-counter.js'
 
 export const counter = defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Limits } from '../../actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.js'
 import { ChildMembers } from './child-members.js'
 import { testLimits } from './timeouts.js'
 

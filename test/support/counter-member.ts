@@ -1,5 +1,5 @@
 /** A member that hosts counters until SIGTERM. Argument: the runtime's options as JSON. */
-import { createRuntime, defineMachine } from '../../runtime/index.js'
+import { createRuntime, defineMachine } from '#runtime/index.js'
 import { counterMachine } from './engine-counter.js'
 
 const runtime = await createRuntime({

@@ -3,8 +3,8 @@
  * suspects to stderr and, once all actors have ended or are suspended, prints their outcomes as a line of JSON.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { EmbeddedRuntime } from '../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime } from '../../runtime/index.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime } from '#runtime/index.js'
 import { workerOf } from './engine-worker.js'
 import { BOTH_NAMES } from './names.js'
 import { until } from './until.js'

@@ -9,7 +9,7 @@ import {
   type Step,
   step,
   undo,
-} from '../../runtime/index.js'
+} from '#runtime/index.js'
 import { until } from './until.js'
 
 export const withdrawal = defineWorkflow({

@@ -1,6 +1,6 @@
 /** An owner whose activities never end: `detaching-owner.js PATH`. Prints a line once both run. */
 import { fileURLToPath } from 'node:url'
-import { type ActivityArguments, activity, createRuntime, defineWorkflow } from '../../runtime/index.js'
+import { type ActivityArguments, activity, createRuntime, defineWorkflow } from '#runtime/index.js'
 import { testLimits } from './timeouts.js'
 
 /** Runs one activity, which has `once` if its input is `'once'`, and `onStop: 'wait'` if it is `'awaited'`. */

@@ -4,18 +4,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type AnyStateMachine, createMachine } from 'xstate'
-import { limits } from '../../actors/limits/limits.js'
-import { openJournal } from '../../journal/index.js'
-import { thisProcess } from '../../runtime/compose.js'
-import { Bindings, checkDefinitions, verifyJournal, verifyWaiting } from '../../runtime/core/engine/index.js'
+import { limits } from '#actors/limits/limits.js'
+import { openJournal } from '#journal/index.js'
+import { thisProcess } from '#runtime/compose.js'
+import { Bindings, checkDefinitions, verifyJournal, verifyWaiting } from '#runtime/core/engine/index.js'
 import {
   type ActivityOptions,
   type ActorDefinition,
   type AnyDefinition,
   activity,
   defineMachine,
-} from '../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
+} from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 
 type Order = ActorDefinition<AnyStateMachine>
 

@@ -1,6 +1,6 @@
 /** An actor that runs one activity and stores its result or error. For tests of activities. */
 import { assign, setup } from 'xstate'
-import { type ActivityArguments, type ActivityOptions, activity } from '../../machines/index.js'
+import { type ActivityArguments, type ActivityOptions, activity } from '#machines/index.js'
 
 import { NEW_NAMES } from './names.js'
 

@@ -5,7 +5,7 @@
  */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { createRuntime } from '../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { person } from './note-taker.js'
 
 const [path, name, when] = process.argv.slice(2) as [string, 'renameSync', string]

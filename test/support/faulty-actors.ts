@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity } from '../../runtime/index.js'
+import { activity } from '#runtime/index.js'
 import { workerOf } from './engine-worker.js'
 import { doomed, fickleDice, mortalCounter } from './faulty-machines.js'
 import { DEPRECATED_NAMES, NEW_NAMES } from './names.js'

@@ -1,5 +1,5 @@
 /** A member that hosts the actors of faulty-actors.ts until SIGTERM. Argument: the runtime's options as JSON. */
-import { createRuntime } from '../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { archive, counter, dice, ticker, unborn, worker } from './faulty-actors.js'
 
 const runtime = await createRuntime({

@@ -1,6 +1,6 @@
 /** Machines and stores whose parts a seed draws, and edits that draw one or two of the parts anew. */
 import { type AnyStateMachine, assign, createMachine, forwardTo, fromPromise, raise } from 'xstate'
-import { Random } from '../simulation/random.js'
+import { Random } from '#test/simulation/random.js'
 import { HOUR_MS } from './edited-code.js'
 
 const SHAPES = ['flat', 'nested', 'parallel', 'child', 'store'] as const

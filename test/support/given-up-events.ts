@@ -1,6 +1,6 @@
 /** A consumer group that has copies of an actor's events in every place where it keeps any. All texts of that actor begin with `secret-`. */
 import assert from 'node:assert/strict'
-import type { Client } from '../../runtime/index.js'
+import type { Client } from '#runtime/index.js'
 import { person } from './note-taker.js'
 import { until } from './until.js'
 

@@ -2,7 +2,7 @@
  * A member whose `charge` activities hang. It prints each attempt that begins, and runs until it is killed. Argument:
  * the runtime's options as JSON.
  */
-import { createRuntime } from '../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { ledger, watchedOrder } from './engine-watched.js'
 
 const order = watchedOrder(async attempt => {

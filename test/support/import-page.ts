@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { transformSync } from 'esbuild'
-import type { ActorDefinition, WorkflowLogic } from '../../runtime/index.js'
+import type { ActorDefinition, WorkflowLogic } from '#runtime/index.js'
 import { blocksOf, readPage, root } from './manual.js'
 
 export type PageWorkflow = ActorDefinition<

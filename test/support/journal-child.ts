@@ -4,7 +4,7 @@
  * acknowledged.
  */
 import { writeSync } from 'node:fs'
-import { openJournal } from '../../journal/index.js'
+import { openJournal } from '#journal/index.js'
 import { CommitMaker } from './journal-commits.js'
 
 const [path = '', job = '', writer = ''] = process.argv.slice(2)

@@ -1,13 +1,13 @@
 /** Compares a journal with a model: the same contents must give the same answers. */
 
 import assert from 'node:assert/strict'
-import { joined } from '../../actors/codec/split-bytes.js'
-import type { Address } from '../../actors/model/address.js'
-import { positionOf } from '../../actors/model/list.js'
-import { familyOf, messageGroupOf, readMemberPosition } from '../../actors/model/problem.js'
-import { plainRecord } from '../../actors/model/record.js'
-import type { Journal, ListFilter } from '../../actors/ports/journal.js'
-import { runToCompletion } from '../../journal/index.js'
+import { joined } from '#actors/codec/split-bytes.js'
+import type { Address } from '#actors/model/address.js'
+import { positionOf } from '#actors/model/list.js'
+import { familyOf, messageGroupOf, readMemberPosition } from '#actors/model/problem.js'
+import { plainRecord } from '#actors/model/record.js'
+import type { Journal, ListFilter } from '#actors/ports/journal.js'
+import { runToCompletion } from '#journal/index.js'
 import { T0 } from './journal-commits.js'
 import { pendingWorkPages } from './pending-work-pages.js'
 

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { statSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { WriterOptions } from '../../journal/index.js'
+import type { WriterOptions } from '#journal/index.js'
 import { CommitMaker } from './journal-commits.js'
 import { copyJournal, openForTest, temporaryDirectory } from './journal-files.js'
 

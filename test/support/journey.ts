@@ -1,6 +1,6 @@
 /** Actors with a child, delayed events, asks and activities, defined with a given version of Perdure. */
 import { assign, sendParent, sendTo, setup } from 'xstate'
-import type * as Perdure from '../../runtime/index.js'
+import type * as Perdure from '#runtime/index.js'
 
 export const KEYS = Array.from({ length: 12 }, (_, n) => `j-${n}`)
 

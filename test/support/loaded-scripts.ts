@@ -22,7 +22,7 @@ function say(): void {
   process.stdout.write(`${JSON.stringify({ all: loaded.size, found })}\n`)
 }
 
-const { connect, createRuntime } = await import('../../runtime/index.js')
+const { connect, createRuntime } = await import('#runtime/index.js')
 const { strict } = await import('./http-fixture.js')
 const path = mkdtempSync(join(tmpdir(), 'perdure-embedded-'))
 const runtime = await createRuntime({ actors: [strict], path })

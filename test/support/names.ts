@@ -1,6 +1,6 @@
 /** The functions that define actors, for tests that run under both the new and the deprecated names. */
 import assert from 'node:assert/strict'
-import { defineActor, defineMachine, defineStore, defineWorkflow, workflow } from '../../runtime/index.js'
+import { defineActor, defineMachine, defineStore, defineWorkflow, workflow } from '#runtime/index.js'
 
 export interface Names {
   readonly label: string

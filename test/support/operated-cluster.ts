@@ -3,24 +3,24 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { type Limits, limitsWith } from '../../actors/limits/limits.js'
-import { type ClusterAccess, openCluster } from '../../runtime/api/nats/connect-cluster.js'
-import { mintCommandId } from '../../runtime/core/util/command-id.js'
-import { SystemClock } from '../../runtime/core/util/system-clock.js'
-import type { ClusterSettings } from '../../runtime/hosts/member/compose-cluster.js'
-import { clusterFindings } from '../../runtime/hosts/member/doctor/cluster-findings.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.js'
+import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
+import { mintCommandId } from '#runtime/core/util/command-id.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { ClusterSettings } from '#runtime/hosts/member/compose-cluster.js'
+import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.js'
 import {
   type AnyDefinition,
   type Client,
   connect,
   type Runtime,
   type RuntimeOptions,
-} from '../../runtime/index.js'
+} from '#runtime/index.js'
 import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '../../runtime/tools/testing/nats-server/start-server.js'
+} from '#runtime/tools/testing/nats-server/start-server.js'
 import { between, type Link } from './faults/link.js'
 import { joinMember } from './members.js'
 import { inspectionLimits, memberLimits } from './timeouts.js'

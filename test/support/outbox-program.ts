@@ -3,8 +3,8 @@
  * transactions. A writer logs each event in the same transaction, with the events of its actor that it could see before it was written.
  */
 import pg from 'pg'
-import { postgresOutbox } from '../../runtime/addons/outbox/postgres/index.js'
-import { createRuntime } from '../../runtime/index.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { add, list, OWNER } from './outbox-actors.js'
 
 const KEYS = 20

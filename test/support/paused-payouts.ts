@@ -1,5 +1,5 @@
 /** A workflow whose call is paused after its first attempt, on the real clock too. */
-import { type Client, defineWorkflow, step } from '../../runtime/index.js'
+import { type Client, defineWorkflow, step } from '#runtime/index.js'
 import { until } from './until.js'
 
 export const payout = defineWorkflow({

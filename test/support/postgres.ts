@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import pg from 'pg'
-import { mintLastingId } from '../../runtime/core/util/command-id.js'
+import { mintLastingId } from '#runtime/core/util/command-id.js'
 import { findPostgres } from './programs.js'
 
 /** PostgreSQL does not run as root, so root runs it as `nobody`. */

@@ -1,7 +1,7 @@
 /** A member whose activities run until the test ends them (press.ts). Argument: a `PressProgram` as JSON. */
 import { join } from 'node:path'
-import type { Limits } from '../../actors/limits/limits.js'
-import { createRuntime } from '../../runtime/index.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { createRuntime } from '#runtime/index.js'
 import { pressOf } from './press.js'
 import { testLimits } from './timeouts.js'
 

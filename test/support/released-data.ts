@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { parseTar } from 'nanotar'
-import { engineClock, SystemClock } from '../../runtime/core/util/system-clock.js'
+import { engineClock, SystemClock } from '#runtime/core/util/system-clock.js'
 import { sourceRoot } from './source-root.js'
 
 /** @param archive the name of a file in `test/support/released` */

@@ -3,7 +3,7 @@
  * Arguments: the data directory, and further options as JSON.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { createRuntime } from '../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { isSoak } from './effort.js'
 import { person } from './note-taker.js'
 

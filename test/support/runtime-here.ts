@@ -2,9 +2,9 @@
  * A runtime with a real journal, for tests that are not about how the journal is written. With full effort it uses a writer
  * thread, as in production. With short effort it does not, since starting a thread takes longer than most of these tests.
  */
-import * as compose from '../../runtime/compose.js'
-import type { EventTimeEmbedded } from '../../runtime/hosts/embedded/event-time.js'
-import type { Runtime } from '../../runtime/index.js'
+import * as compose from '#runtime/compose.js'
+import type { EventTimeEmbedded } from '#runtime/hosts/embedded/event-time.js'
+import type { Runtime } from '#runtime/index.js'
 import { isFull } from './effort.js'
 
 const DISK = { ownThread: isFull }

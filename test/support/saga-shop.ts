@@ -8,9 +8,9 @@ import {
   step,
   undo,
   type WorkflowSteps,
-} from '../../runtime/index.js'
-import type { TestRuntimeOptions } from '../../runtime/tools/testing/index.js'
-import { VirtualTimeRuntime } from '../../runtime/tools/testing/test-runtime.js'
+} from '#runtime/index.js'
+import type { TestRuntimeOptions } from '#runtime/tools/testing/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { getJson } from './retry-fixture.js'
 
 type Order = { type: 'ORDER'; item: string }

@@ -13,7 +13,7 @@ import {
   createRuntime,
   defineMachine,
   defineWorkflow,
-} from '../../runtime/index.js'
+} from '#runtime/index.js'
 import { counterMachine } from './engine-counter.js'
 import { testLimits } from './timeouts.js'
 

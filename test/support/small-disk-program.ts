@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { directoryBytes } from '../../journal/files/directory.js'
-import { createRuntime } from '../../runtime/index.js'
+import { directoryBytes } from '#journal/files/directory.js'
+import { createRuntime } from '#runtime/index.js'
 import { noise } from './journal-commits.js'
 import { person } from './note-taker.js'
 import { until } from './until.js'

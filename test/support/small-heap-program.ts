@@ -1,7 +1,7 @@
 /** Starts, wakes and ends workflows with 20 KB of input each: `node --max-old-space-size=128 small-heap-program.js DIRECTORY COUNT`. */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import { createRuntime, defineWorkflow } from '../../runtime/index.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.js'
 
 const AT_ONCE = 50
 const [path, count] = [process.argv[2], Number(process.argv[3])]

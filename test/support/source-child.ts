@@ -4,8 +4,8 @@
  */
 import { existsSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { sourceOptions, streamSource } from '../../runtime/addons/source/definition.js'
-import { createRuntime } from '../../runtime/index.js'
+import { sourceOptions, streamSource } from '#runtime/addons/source/definition.js'
+import { createRuntime } from '#runtime/index.js'
 import { ordersSource, tally } from './source-orders.js'
 
 const options = JSON.parse(process.argv[2]!)

@@ -1,5 +1,5 @@
 /** A member that hosts the actors of http-fixture.ts, until SIGTERM or a kill. Argument: the runtime's options as JSON. */
-import { createRuntime } from '../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { parcel, strict } from './http-fixture.js'
 
 const runtime = await createRuntime({

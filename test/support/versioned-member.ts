@@ -6,7 +6,7 @@
  * Argument: `VersionedMember` as JSON.
  */
 import { createInterface } from 'node:readline'
-import type { RuntimeOptions } from '../../runtime/index.js'
+import type { RuntimeOptions } from '#runtime/index.js'
 import { KEYS, travelWith } from './journey.js'
 import { TIMEOUT_MS } from './timeouts.js'
 
@@ -17,7 +17,7 @@ export interface VersionedMember {
 }
 
 const { version, options } = JSON.parse(process.argv[2] ?? '{}') as VersionedMember
-const library = (await import(new URL(version).href)) as typeof import('../../runtime/index.js')
+const library = (await import(new URL(version).href)) as typeof import('#runtime/index.js')
 const { journey, inn } = travelWith(library)
 const runtime = await library.createRuntime({ control: false, ...options, actors: [journey, inn] })
 const say = (line: string): boolean => process.stdout.write(`${line}\n`)

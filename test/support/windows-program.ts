@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { restoreJournal } from '../../journal/index.js'
-import { connect, createRuntime, defineWorkflow, queryJournal } from '../../runtime/index.js'
+import { restoreJournal } from '#journal/index.js'
+import { connect, createRuntime, defineWorkflow, queryJournal } from '#runtime/index.js'
 import { noise } from './journal-commits.js'
 
 const note = defineWorkflow({

@@ -1,7 +1,7 @@
 /** Finds which actors a commit names blobs for, from its bytes: in entries, records and dead letters. */
-import { blobHashesIn } from '../../../actors/codec/blob.js'
-import { encode } from '../../../actors/codec/codec.js'
-import type { Address } from '../../../actors/model/address.js'
+import { blobHashesIn } from '#actors/codec/blob.js'
+import { encode } from '#actors/codec/codec.js'
+import type { Address } from '#actors/model/address.js'
 import { letterId } from '../../common/query.js'
 import { entryHead, recordHead } from '../../segment/heads.js'
 import {

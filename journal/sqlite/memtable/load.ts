@@ -3,7 +3,7 @@
  * There is no work per actor. The rest of the hash chain is verified when it is read.
  */
 import { crc32 } from 'node:zlib'
-import { SetupError } from '../../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import type { Connection } from '../../files/database.js'
 import type { JournalFiles } from '../../files/directory.js'
 import { type HighWaterMark, readHighWater } from '../../files/high-water.js'

@@ -7,10 +7,10 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { Address } from '../../../actors/model/address.js'
-import type { StoredAuditRecord } from '../../../actors/model/audit.js'
-import type { IndexedId } from '../../../actors/model/command-id.js'
-import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import type { StoredAuditRecord } from '#actors/model/audit.js'
+import type { IndexedId } from '#actors/model/command-id.js'
+import type { DueActor, JournalBacklog, StoredDeadLetter } from '#actors/ports/journal.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
 import type { ActorTable } from '../tables/actor-table.js'

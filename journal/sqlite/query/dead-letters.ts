@@ -3,9 +3,9 @@
  * until it is redriven or dropped.
  */
 
-import { decode, encode, toJson } from '../../../actors/codec/codec.js'
-import type { LetterFilter, StoredDeadLetter } from '../../../actors/ports/journal.js'
-import { required } from '../../../actors/util/invariant.js'
+import { decode, encode, toJson } from '#actors/codec/codec.js'
+import type { LetterFilter, StoredDeadLetter } from '#actors/ports/journal.js'
+import { required } from '#actors/util/invariant.js'
 import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
 import type { Connection } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'

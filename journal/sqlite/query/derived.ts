@@ -3,10 +3,10 @@
  * those do not say, from its stored history. The writer and the readers derive the same.
  */
 
-import type { Address } from '../../../actors/model/address.js'
-import type { JournalEntry } from '../../../actors/model/commit.js'
-import { type CausedOccurrence, isInProblem, type Occurrence } from '../../../actors/model/problem.js'
-import type { ActorTimes } from '../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import type { JournalEntry } from '#actors/model/commit.js'
+import { type CausedOccurrence, isInProblem, type Occurrence } from '#actors/model/problem.js'
+import type { ActorTimes } from '#actors/ports/journal.js'
 import { failedOccurrences, type Past, runningOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import { changesValue, entryTime, incarnationIn, isDismissed, recordWithError } from '../../segment/heads.js'

@@ -1,7 +1,7 @@
 /** Due actors as of the last commit, merged from the memtables and the table. */
 
-import type { Address } from '../../../actors/model/address.js'
-import type { DueActor } from '../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import type { DueActor } from '#actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
 import { type DueKind, isBefore, type MemTables } from '../memtable/memtables.js'
 

@@ -3,10 +3,10 @@
  * are decoded from the segments. Entries from the memtables follow.
  */
 
-import { encodedLength } from '../../../actors/codec/codec.js'
-import type { Address } from '../../../actors/model/address.js'
-import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
-import type { EntryEvents } from '../../../actors/ports/journal.js'
+import { encodedLength } from '#actors/codec/codec.js'
+import type { Address } from '#actors/model/address.js'
+import type { JournalEntry, PublishedEvent } from '#actors/model/commit.js'
+import type { EntryEvents } from '#actors/ports/journal.js'
 import { EntryPage } from '../../common/query.js'
 import type { Connection } from '../../files/database.js'
 import { entryAt, entryBytes, tailOf } from '../../segment/segment.js'

@@ -3,10 +3,10 @@
  * that table, a query scans all actors and dead letters.
  */
 
-import type { Address } from '../../../actors/model/address.js'
-import type { CausedOccurrence } from '../../../actors/model/problem.js'
-import { STORED_NAME } from '../../../actors/model/stored-names.js'
-import type { TimeSliced } from '../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import type { CausedOccurrence } from '#actors/model/problem.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { TimeSliced } from '#actors/ports/journal.js'
 import { letterOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'

@@ -1,7 +1,7 @@
 /** Runs a user's SQL on a journal, where it can harm neither the journal nor this process. */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { SetupError } from '../../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import { journalFiles } from '../../files/directory.js'
 import { inChildProcess } from '../../threads/child-process.js'
 import { queryByThread } from '../../threads/reading-threads.js'

@@ -3,10 +3,10 @@
  * compaction has replaced the file.
  */
 
-import type { Address } from '../../../actors/model/address.js'
-import type { StateAt } from '../../../actors/model/commit.js'
-import type { ActorRecord } from '../../../actors/model/record.js'
-import type { StoredCommit } from '../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import type { StateAt } from '#actors/model/commit.js'
+import type { ActorRecord } from '#actors/model/record.js'
+import type { StoredCommit } from '#actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
 import { recordHead } from '../../segment/heads.js'
 import { applyPatch, baseIn, withoutPatch } from '../../segment/patched-record.js'

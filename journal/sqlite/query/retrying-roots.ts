@@ -1,6 +1,6 @@
 /** The roots in whose trees an activity is retrying, as problems count them. An actor's own row only knows its own waiting attempts. */
 
-import { type Address, rootOf } from '../../../actors/model/address.js'
+import { type Address, rootOf } from '#actors/model/address.js'
 import type { AddressPage, AddressSource } from './address-source.js'
 
 export interface RetryingRoots {

@@ -1,12 +1,7 @@
 /** The audit log in the journal: rows in the order of time, with an index for each filter, behind the records that are still in memtables. */
 
-import { decode, encode } from '../../../actors/codec/codec.js'
-import {
-  type AuditQuery,
-  afterErasure,
-  auditIdAt,
-  type StoredAuditRecord,
-} from '../../../actors/model/audit.js'
+import { decode, encode } from '#actors/codec/codec.js'
+import { type AuditQuery, afterErasure, auditIdAt, type StoredAuditRecord } from '#actors/model/audit.js'
 import type { Connection } from '../../files/database.js'
 
 /** Expired rows that one materialization deletes, besides as many as it writes. */

@@ -3,9 +3,9 @@
  * version of a type was first run.
  */
 
-import type { Address } from '../../../actors/model/address.js'
-import { STORED_NAME } from '../../../actors/model/stored-names.js'
-import type { AttributeIndexProgress } from '../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { AttributeIndexProgress } from '#actors/ports/journal.js'
 import { emptyMetadata, type JournalMetadata } from '../../common/commits.js'
 import type { Connection } from '../../files/database.js'
 

@@ -3,7 +3,7 @@
  * detailed group is outside the ranges that it lists, and the JSON has the id that it would have given.
  */
 
-import { type Cause, isDetailed, messageGroupOf } from '../../../actors/model/problem.js'
+import { type Cause, isDetailed, messageGroupOf } from '#actors/model/problem.js'
 
 export const DETAILED = '+'
 

@@ -7,7 +7,7 @@
  *
  * Invariant: `expires_at` of a blob is NULL only while a row refers to it, or a restored command has yet to name it. Other blobs are candidates for collection (blob-table.ts).
  */
-import { blobHashesIn } from '../../../actors/codec/blob.js'
+import { blobHashesIn } from '#actors/codec/blob.js'
 import type { Connection } from '../../files/database.js'
 import { blobReferencesIn } from '../memtable/blob-references.js'
 import type { MemTable } from '../memtable/memtable.js'

@@ -4,8 +4,8 @@
  *
  * The buffer is bounded in commits, bytes and time. So is the lag of the file; beyond that, `append` waits.
  */
-import { isJournalFull } from '../../../actors/errors/errors.js'
-import { required } from '../../../actors/util/invariant.js'
+import { isJournalFull } from '#actors/errors/errors.js'
+import { required } from '#actors/util/invariant.js'
 import type { JournalMetadata } from '../../common/commits.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import type { CommitMode, JournalLimits, Report, WriterRequest } from './journal-writer.js'

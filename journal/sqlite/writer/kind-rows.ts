@@ -5,8 +5,8 @@
  * Invariants: every cached kind is in the database, so a rollback must clear the cache. There are at most
  * `KINDS_MAX` kinds, plus catch-all kinds that match any state, per type, version and status.
  */
-import type { Address } from '../../../actors/model/address.js'
-import { required } from '../../../actors/util/invariant.js'
+import type { Address } from '#actors/model/address.js'
+import { required } from '#actors/util/invariant.js'
 import type { Connection } from '../../files/database.js'
 
 /** Bounded because every query reads all kinds. */

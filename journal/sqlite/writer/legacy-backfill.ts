@@ -4,10 +4,10 @@
  * Progress is stored with each slice, so it resumes after a crash or restore.
  */
 
-import { type Address, parentOf } from '../../../actors/model/address.js'
-import { isRetrying } from '../../../actors/model/record.js'
-import { STORED_NAME } from '../../../actors/model/stored-names.js'
-import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { type Address, parentOf } from '#actors/model/address.js'
+import { isRetrying } from '#actors/model/record.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { StoredDeadLetter } from '#actors/ports/journal.js'
 import type { Connection } from '../../files/database.js'
 import { unpackRecord } from '../../segment/rows.js'
 import { lettersBetween } from '../query/dead-letters.js'

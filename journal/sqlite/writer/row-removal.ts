@@ -5,7 +5,7 @@
  * Invariant: repeating a memtable from its start, as after a crash, leaves the same rows.
  */
 import { crc32 } from 'node:zlib'
-import type { Address } from '../../../actors/model/address.js'
+import type { Address } from '#actors/model/address.js'
 import type { Connection } from '../../files/database.js'
 import type { KeptRecord, MemTable, MemTableActor } from '../memtable/memtable.js'
 import type { PageEntry, PageRow } from '../query/history.js'

@@ -7,7 +7,7 @@
  *
  * Invariant: a damaged segment gets no new hash; it is reported and left unchanged.
  */
-import { SetupError } from '../../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import type { Connection } from '../../files/database.js'
 import { entryHead } from '../../segment/heads.js'
 import { entryBytesAt, keptIndexes, type SegmentHeader, withEntriesAt } from '../../segment/segment.js'

@@ -5,10 +5,10 @@
  * Invariant: writing an actor or a dead letter again, as after a crash, leaves the same rows.
  */
 
-import type { Address } from '../../../actors/model/address.js'
-import { type CausedOccurrence, familyOf, messageGroupOf } from '../../../actors/model/problem.js'
-import type { ActorTimes, StoredDeadLetter } from '../../../actors/ports/journal.js'
-import { required } from '../../../actors/util/invariant.js'
+import type { Address } from '#actors/model/address.js'
+import { type CausedOccurrence, familyOf, messageGroupOf } from '#actors/model/problem.js'
+import type { ActorTimes, StoredDeadLetter } from '#actors/ports/journal.js'
+import { required } from '#actors/util/invariant.js'
 import { letterOccurrences } from '../../common/occurrences.js'
 import type { Connection } from '../../files/database.js'
 import type { MemTableActor } from '../memtable/memtable.js'

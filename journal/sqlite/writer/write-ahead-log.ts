@@ -5,7 +5,7 @@
  * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits. Under
  * load another thread does most of the copying (wal-copier.ts).
  */
-import type { Limits } from '../../../actors/limits/limits.js'
+import type { Limits } from '#actors/limits/limits.js'
 import {
   type Connection,
   checkpointWal,

@@ -3,7 +3,7 @@
  *
  * Where the writer must not wait, the write is refused as on a full disk: nothing was written, and its callers try again later.
  */
-import { SetupError } from '../../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import { type Connection, isLocked, withBusyTimeout } from '../../files/database.js'
 
 /** The first try lasts as long as the connection's own timeout. Later ones are short, since the main thread may begin to wait. */

@@ -2,8 +2,8 @@
  * A compiled machine: its states, its configurations, and the programs and plans computed so far for each configuration.
  */
 
-import { limits } from '../../../actors/limits/limits.js'
-import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { limits } from '#actors/limits/limits.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
 import { assertLegalConfiguration } from '../interpreter/configuration.js'
 import { microstepsMax } from '../interpreter/inert-machine.js'
 import { type HistoryValue, initialStates, withDescendants } from '../interpreter/state-tree.js'

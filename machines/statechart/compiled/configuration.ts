@@ -5,7 +5,7 @@
  * Within a macrostep, the states are in the order in which they became active, since XState takes simultaneous transitions
  * in that order. Between macrosteps they are in document order; only this normalized form is stored.
  */
-import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
 import type { ActiveStates, HistoryValue } from '../interpreter/state-tree.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { Op } from './running-step.js'

@@ -6,7 +6,7 @@
  * Invariant: `createMachine(configView(machine))` has the same states and transitions as `machine`.
  */
 
-import { defined } from '../../../actors/util/defined.js'
+import { defined } from '#actors/util/defined.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
 import { listOf, type Named, namedAction, namedGuard, plain } from './names.js'
 

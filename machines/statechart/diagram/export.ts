@@ -7,8 +7,8 @@
  */
 
 import type { AnyStateMachine } from 'xstate'
-import { SetupError } from '../../../actors/errors/errors.js'
-import { behavior, type Definition } from '../../../actors/model/definition.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { behavior, type Definition } from '#actors/model/definition.js'
 import { machineOf } from '../machine-of.js'
 import { configView } from './config-view.js'
 import { type GraphState, type GraphTransition, graphView } from './graph-view.js'

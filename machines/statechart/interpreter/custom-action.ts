@@ -4,8 +4,8 @@
  */
 
 import { types } from 'node:util'
-import { encode, ownCopy } from '../../../actors/codec/codec.js'
-import { Reference, type Sender, senders } from '../../../actors/model/address.js'
+import { encode, ownCopy } from '#actors/codec/codec.js'
+import { Reference, type Sender, senders } from '#actors/model/address.js'
 import { withSnapshotMethods } from './child-snapshot.js'
 import { replaceReferences } from './references.js'
 import type { Release } from './spawned-children.js'

@@ -1,8 +1,8 @@
 /** XState replaces what a guard throws with a plain error. The option `onBug` needs to know the original. */
 
 import { type AnyMachineSnapshot, and } from 'xstate'
-import { inPlaceOf } from '../../../actors/errors/bugs.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
+import { inPlaceOf } from '#actors/errors/bugs.js'
+import type { ActorEvent } from '#actors/model/command.js'
 import { matchesEvent } from './state-tree.js'
 import type { AnyStateNode } from './types.js'
 

@@ -3,11 +3,11 @@
  * the engine has applied the effects, and replaces their temporary objects by references at the end of the step.
  */
 
-import type { Address, InstanceId } from '../../../actors/model/address.js'
-import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
-import type { StepContext } from '../../../actors/model/logic.js'
-import { childInstance } from '../../../actors/model/record.js'
-import { setOwn } from '../../../actors/util/objects.js'
+import type { Address, InstanceId } from '#actors/model/address.js'
+import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { StepContext } from '#actors/model/logic.js'
+import { childInstance } from '#actors/model/record.js'
+import { setOwn } from '#actors/util/objects.js'
 import { ChildReference, replaceReferences } from './references.js'
 import type { Recorded, SpawnList } from './system.js'
 import type { OpenSnapshot, SpawnedActor } from './types.js'

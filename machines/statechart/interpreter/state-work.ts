@@ -1,7 +1,7 @@
 /** Names states and their invokes so that they can be recognized after an edit, and finds those that an import leaves waiting. */
 
-import type { Step } from '../../../actors/model/logic.js'
-import type { WorkMark } from '../../../actors/model/work-mark.js'
+import type { Step } from '#actors/model/logic.js'
+import type { WorkMark } from '#actors/model/work-mark.js'
 import type { AnyStateNode, OpenSnapshot } from './types.js'
 
 export type StateWork = Pick<WorkMark, 'id' | 'state' | 'name'>

@@ -3,8 +3,8 @@
  * test/machines/xstate-facts.
  */
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate'
-import type { Reference } from '../../../actors/model/address.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
+import type { Reference } from '#actors/model/address.js'
+import type { ActorEvent } from '#actors/model/command.js'
 
 export type { AnyStateMachine, AnyStateNode }
 

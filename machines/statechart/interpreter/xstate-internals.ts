@@ -17,7 +17,7 @@ import {
   stateIn,
   stopChild,
 } from 'xstate'
-import { SetupError } from '../../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import { isTestedXState, NEWEST_TESTED, xstateVersion } from '../../common/xstate-version.js'
 import { kindOf } from '../../invoke/logic-kind.js'
 import type { AnyStateMachine, ListedAction } from './types.js'

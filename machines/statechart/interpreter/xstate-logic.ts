@@ -8,8 +8,8 @@
  * undefined }` or `{}`) is not handled; an event that a wildcard matches is.
  */
 
-import type { ActorEvent } from '../../../actors/model/command.js'
-import type { Step, StepContext } from '../../../actors/model/logic.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import type { Step, StepContext } from '#actors/model/logic.js'
 import { closeWindow, openWindow } from '../../common/deterministic-window.js'
 import { normalizeConfiguration } from './configuration.js'
 import { Executor } from './executor.js'

@@ -1,6 +1,6 @@
 /** Finds the `after` or `invoke` of a changed machine that takes the place of one in the old machine. */
 
-import type { Timer } from '../../../actors/model/record.js'
+import type { Timer } from '#actors/model/record.js'
 import { pathOf, type StateWork } from '../interpreter/state-work.js'
 import type { AnyStateNode } from '../interpreter/types.js'
 

@@ -1,7 +1,7 @@
 /** Rewrites the references in a machine's stored state, for a copy at another address or with restarted children. */
 
-import { encode } from '../../../actors/codec/codec.js'
-import { type Address, childAddress, type InstanceId, Reference } from '../../../actors/model/address.js'
+import { encode } from '#actors/codec/codec.js'
+import { type Address, childAddress, type InstanceId, Reference } from '#actors/model/address.js'
 import { replaceReferences } from '../interpreter/references.js'
 import { readStored } from '../interpreter/stored-state.js'
 

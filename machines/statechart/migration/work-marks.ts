@@ -5,11 +5,11 @@
  * Invariant: what may have run since its state was entered is never marked as `unbegun`.
  */
 
-import { copyKnown, encode } from '../../../actors/codec/codec.js'
-import { Reference } from '../../../actors/model/address.js'
-import type { ActorLogic, Effect, Step, StepContext } from '../../../actors/model/logic.js'
-import { childInstance, type PlainRecord } from '../../../actors/model/record.js'
-import type { WorkMark } from '../../../actors/model/work-mark.js'
+import { copyKnown, encode } from '#actors/codec/codec.js'
+import { Reference } from '#actors/model/address.js'
+import type { ActorLogic, Effect, Step, StepContext } from '#actors/model/logic.js'
+import { childInstance, type PlainRecord } from '#actors/model/record.js'
+import type { WorkMark } from '#actors/model/work-mark.js'
 import { runDeterministically } from '../../common/deterministic-window.js'
 import { markOf, type StateWork, stateName } from '../interpreter/state-work.js'
 import { readStored, storedNodes } from '../interpreter/stored-state.js'

@@ -3,8 +3,8 @@
  * steps, so it gets one state for all of them; each is also shown as an actor under its name.
  */
 import type { AnyStateMachine } from 'xstate'
-import { configView } from '../../../machines/statechart/diagram/config-view.js'
-import { drawnAs } from '../../../machines/statechart/machine-of.js'
+import { configView } from '#machines/statechart/diagram/config-view.js'
+import { drawnAs } from '#machines/statechart/machine-of.js'
 
 const INLINE = 'step'
 const STOPPED = { stopped: { type: 'final' } }

@@ -7,10 +7,10 @@
  * 3. Everything that is sent has passed the redactor.
  */
 import { WebSocket } from 'ws'
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
-import type { Clock } from '../../../actors/ports/clock.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
+import type { Clock } from '#actors/ports/clock.js'
 import {
   type ActorInstance,
   type Bindings,
@@ -18,9 +18,9 @@ import {
   type FollowedStep,
   instanceAfter,
   instanceAt,
-} from '../../core/engine/index.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
-import type { Inspection, InspectSource } from '../../hosts/inspector-options.js'
+} from '#runtime/core/engine/index.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import type { Inspection, InspectSource } from '#runtime/hosts/inspector-options.js'
 import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf } from './messages.js'
 import { isMessage, type Message } from './protocol.js'
 import { Redactor } from './redactor.js'

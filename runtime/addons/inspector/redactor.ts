@@ -4,12 +4,12 @@
  * Invariant: if a sanitizer fails, less is shown, never more.
  */
 
-import { toErrorValue, toJson } from '../../../actors/codec/codec.js'
-import { type Address, Reference } from '../../../actors/model/address.js'
-import type { ActorEvent } from '../../../actors/model/command.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
-import { redacted } from '../../core/util/redacted-value.js'
-import type { Inspection } from '../../hosts/inspector-options.js'
+import { toErrorValue, toJson } from '#actors/codec/codec.js'
+import { type Address, Reference } from '#actors/model/address.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import { redacted } from '#runtime/core/util/redacted-value.js'
+import type { Inspection } from '#runtime/hosts/inspector-options.js'
 import { MESSAGE_BYTES_MAX, type Message } from './protocol.js'
 
 export class Redactor {

@@ -5,11 +5,11 @@
  *
  * Children are shown with their root and need no slot.
  */
-import { type Address, childAddress, idOf, rootOf } from '../../../actors/model/address.js'
-import { itemsOf } from '../../../actors/util/shared-list.js'
-import { statePaths } from '../../../journal/common/query.js'
-import { type ActorInstance, type FollowedStep, snapshotOf } from '../../core/engine/index.js'
-import type { Inspection, InspectQuery, InspectSource } from '../../hosts/inspector-options.js'
+import { type Address, childAddress, idOf, rootOf } from '#actors/model/address.js'
+import { itemsOf } from '#actors/util/shared-list.js'
+import { statePaths } from '#journal/common/query.js'
+import { type ActorInstance, type FollowedStep, snapshotOf } from '#runtime/core/engine/index.js'
+import type { Inspection, InspectQuery, InspectSource } from '#runtime/hosts/inspector-options.js'
 
 /** The actor before a step; or, for a root that is shown from now on, its whole tree. */
 type Change = { before: ActorInstance | undefined } | { arrived: readonly ActorInstance[] }

@@ -1,14 +1,14 @@
 /** The stored form of a command in an outbox. A row holds the contents of its blobs, since its writer may have no runtime. */
 
 import { hash } from 'node:crypto'
-import { asLoaded, asStored, storedHashOf, withBlobs } from '../../../actors/codec/blob.js'
-import { copyKnown, decodeReceived, encode } from '../../../actors/codec/codec.js'
-import { endRequestIn } from '../../../actors/contract/command-verbs.js'
-import { TooLargeError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Command } from '../../../actors/model/command.js'
-import { required } from '../../../actors/util/invariant.js'
-import { blobsIn, SPLIT_THE_BLOB } from '../../core/util/blobs.js'
+import { asLoaded, asStored, storedHashOf, withBlobs } from '#actors/codec/blob.js'
+import { copyKnown, decodeReceived, encode } from '#actors/codec/codec.js'
+import { endRequestIn } from '#actors/contract/command-verbs.js'
+import { TooLargeError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Command } from '#actors/model/command.js'
+import { required } from '#actors/util/invariant.js'
+import { blobsIn, SPLIT_THE_BLOB } from '#runtime/core/util/blobs.js'
 import type { EncodedCommand, OutboxRow } from './store.js'
 
 const BLOB_BYTES_MAX = 16 * 1024 * 1024

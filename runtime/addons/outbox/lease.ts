@@ -5,7 +5,7 @@
  * owner. A store that starts after the owner's clean stop takes over at once, unless a second store was refused while that owner delivered.
  */
 
-import type { Clock } from '../../../actors/ports/clock.js'
+import type { Clock } from '#actors/ports/clock.js'
 import { type OutboxOwner, type OutboxStore, RELEASED } from './store.js'
 
 const RENEW_MS_MAX = 2_000

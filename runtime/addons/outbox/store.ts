@@ -1,6 +1,6 @@
 /** The interface of an outbox: a table in the application's database, whose rows are commands. */
 
-import type { Address } from '../../../actors/model/address.js'
+import type { Address } from '#actors/model/address.js'
 
 /** Registered, because the command line and a program may each load a copy of Perdure. */
 export const outboxStore: unique symbol = Symbol.for('perdure.outbox')

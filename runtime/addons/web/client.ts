@@ -1,16 +1,16 @@
 /** `perdure/client`: handles over `fetch`. Nothing in this folder imports Node.js, XState or the code of an actor. */
 
-import { SetupError } from '../../../actors/errors/errors.js'
-import { Sequencer } from '../../../actors/util/sequencer.js'
-import type { AnyDefinition } from '../../../machines/index.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { Sequencer } from '#actors/util/sequencer.js'
+import type { AnyDefinition } from '#machines/index.js'
 import { Connection } from './connection.js'
 import { FetchHandle } from './handle.js'
 import { problemOfOptions } from './options.js'
 import type { WebClient, WebClientOptions, WebDefinitions } from './types.js'
 import { Watches } from './watches.js'
 
-export { defineClass } from '../../../actors/codec/classes.js'
-export { PerdureError } from '../../../actors/errors/errors.js'
+export { defineClass } from '#actors/codec/classes.js'
+export { PerdureError } from '#actors/errors/errors.js'
 export type { Live, WebClient, WebClientOptions, WebHandle, WebSnapshot } from './types.js'
 
 /**

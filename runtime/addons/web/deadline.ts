@@ -1,9 +1,9 @@
 /** The time limit of one call of a handle, and the pauses between its attempts. */
 
-import { InvalidEventError, TimeoutError } from '../../../actors/errors/errors.js'
-import { A_DURATION, toMs } from '../../../actors/options/duration.js'
-import { onAbort } from '../../../actors/util/listeners.js'
-import type { Wait } from '../../core/handle/types.js'
+import { InvalidEventError, TimeoutError } from '#actors/errors/errors.js'
+import { A_DURATION, toMs } from '#actors/options/duration.js'
+import { onAbort } from '#actors/util/listeners.js'
+import type { Wait } from '#runtime/core/handle/types.js'
 
 const TIMER_MS_MAX = 2 ** 31 - 1
 const FIRST_PAUSE_MS = 100

@@ -4,7 +4,7 @@
  */
 
 import type { Subscription } from 'xstate'
-import type { ActorView } from '../../../actors/contract/views.js'
+import type { ActorView } from '#actors/contract/views.js'
 import {
   heldIn,
   InvalidEventError,
@@ -15,13 +15,13 @@ import {
   StoppedError,
   stopReasonsOf,
   UnserialisableError,
-} from '../../../actors/errors/errors.js'
-import { addressOf } from '../../../actors/model/address.js'
-import type { Duration } from '../../../actors/options/duration.js'
-import { defined } from '../../../actors/util/defined.js'
-import type { Sequencer } from '../../../actors/util/sequencer.js'
-import { assertSameActor, ifReadable, type SeenState } from '../../core/handle/same-actor.js'
-import type { Wait } from '../../core/handle/types.js'
+} from '#actors/errors/errors.js'
+import { addressOf } from '#actors/model/address.js'
+import type { Duration } from '#actors/options/duration.js'
+import { defined } from '#actors/util/defined.js'
+import type { Sequencer } from '#actors/util/sequencer.js'
+import { assertSameActor, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
+import type { Wait } from '#runtime/core/handle/types.js'
 import { type Connection, hexOf, isRetryable, repeated, type WebRequest } from './connection.js'
 import { type Deadline, pause, within } from './deadline.js'
 import { problemOfOptions } from './options.js'

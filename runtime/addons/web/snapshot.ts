@@ -1,7 +1,7 @@
 /** Snapshots, and the conditions of waits, without the code of the actor. */
 
-import type { ActorView } from '../../../actors/contract/views.js'
-import { InvalidEventError, NeverReachedError, StepFailedError } from '../../../actors/errors/errors.js'
+import type { ActorView } from '#actors/contract/views.js'
+import { InvalidEventError, NeverReachedError, StepFailedError } from '#actors/errors/errors.js'
 import { causeOf } from './values.js'
 
 export class Snapshot {

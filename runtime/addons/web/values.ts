@@ -1,10 +1,10 @@
 /** Writes and reads the tagged JSON of actors/codec/ without `Buffer` and MessagePack. A property test holds the two together. */
 
-import { decodeInstance, encodeInstance, opaqueEntries } from '../../../actors/codec/classes.js'
-import { withDefinedClass } from '../../../actors/codec/error-class.js'
-import { UnserialisableError } from '../../../actors/errors/errors.js'
-import { Reference } from '../../../actors/model/address.js'
-import { isError, prototypeHere, setOwn } from '../../../actors/util/objects.js'
+import { decodeInstance, encodeInstance, opaqueEntries } from '#actors/codec/classes.js'
+import { withDefinedClass } from '#actors/codec/error-class.js'
+import { UnserialisableError } from '#actors/errors/errors.js'
+import { Reference } from '#actors/model/address.js'
+import { isError, prototypeHere, setOwn } from '#actors/util/objects.js'
 
 export type Fields = Readonly<Record<string, unknown>>
 type Entries = [string, unknown][]

@@ -3,9 +3,9 @@
  * begins with the current values, so there is no position to keep, and it may reach another server each time.
  */
 
-import type { ActorView } from '../../../actors/contract/views.js'
-import { OverloadedError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import { WATCH_PATH, WATCHES_MAX } from '../../api/http/paths.js'
+import type { ActorView } from '#actors/contract/views.js'
+import { OverloadedError, PerdureError, UnavailableError } from '#actors/errors/errors.js'
+import { WATCH_PATH, WATCHES_MAX } from '#runtime/api/http/paths.js'
 import { type Connection, errorIn, type WebRequest } from './connection.js'
 import { pause } from './deadline.js'
 import { Snapshot } from './snapshot.js'

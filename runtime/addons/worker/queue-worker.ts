@@ -5,14 +5,14 @@
  * Invariant: a poll is not abandoned while the runtime responds, since the response may hold leases. Polls are short instead.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Api } from '../../../actors/contract/contract.js'
-import type { LeasedTask } from '../../../actors/contract/queues.js'
-import type { ActivitySource } from '../../../actors/model/logic.js'
-import { within } from '../../../actors/ports/timers.js'
-import { ListenerList } from '../../../actors/util/listeners.js'
-import { KEPT_PLACE_MS } from '../../core/engine/index.js'
-import { reconnectDelayMs } from '../../core/util/backoff.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { LeasedTask } from '#actors/contract/queues.js'
+import type { ActivitySource } from '#actors/model/logic.js'
+import { within } from '#actors/ports/timers.js'
+import { ListenerList } from '#actors/util/listeners.js'
+import { KEPT_PLACE_MS } from '#runtime/core/engine/index.js'
+import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
 import { type LeaseDeps, LeasedAttempt } from './leased-attempt.js'
 import { Reporter } from './reporter.js'
 

@@ -4,10 +4,10 @@
  */
 
 import type { Socket } from 'node:net'
-import { decodeReceived, encode } from '../../../actors/codec/codec.js'
-import type { Api } from '../../../actors/contract/contract.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
+import { decodeReceived, encode } from '#actors/codec/codec.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
 import { ConnectionLostError, type ControlConnection, SilentError } from './connection.js'
 import { BYTES_MAX_HEADER, CHANNEL_TARGET, type ChannelVerb, readFrames, writeFrame } from './frames.js'
 import { errorIn } from './wire-reply.js'

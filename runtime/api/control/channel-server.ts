@@ -2,12 +2,12 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
-import type { Api } from '../../../actors/contract/contract.js'
-import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import { asPublicError, errorBody, internalError } from '../../../actors/errors/wire-error.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
+import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
+import type { Api } from '#actors/contract/contract.js'
+import { PerdureError, UnavailableError } from '#actors/errors/errors.js'
+import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import {
   BYTES_MAX_HEADER,
   CHANNEL_TARGET,

@@ -6,11 +6,11 @@
  */
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { OverloadedError, TooLargeError, UnavailableError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { onAbort } from '../../../actors/util/listeners.js'
-import { http } from '../../core/util/node-http.js'
+import { OverloadedError, TooLargeError, UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { onAbort } from '#actors/util/listeners.js'
+import { http } from '#runtime/core/util/node-http.js'
 import { findControl, otherHost, runningHolder } from './socket-path.js'
 
 export interface WireRequest {

@@ -1,9 +1,9 @@
 /** What a client does for a runtime of an earlier release behind a control socket. */
 
-import type { Api } from '../../../actors/contract/contract.js'
-import { newerFilterIn } from '../../../actors/contract/legacy.js'
-import { type PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import { BATCH_TYPE } from '../../features/batches/batch-workflow.js'
+import type { Api } from '#actors/contract/contract.js'
+import { newerFilterIn } from '#actors/contract/legacy.js'
+import { type PerdureError, UnavailableError } from '#actors/errors/errors.js'
+import { BATCH_TYPE } from '#runtime/features/batches/batch-workflow.js'
 
 /** Such a runtime would ignore a filter that it does not know. It is recognized by its lack of the verb `suggest`. */
 export function refusingIgnoredFilters(api: Api, path: string): Pick<Api, 'list' | 'count'> {

@@ -7,10 +7,10 @@
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import { type Address, rootOf } from '../../../actors/model/address.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { mintCommandId } from '../../core/util/command-id.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { type Address, rootOf } from '#actors/model/address.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { mintCommandId } from '#runtime/core/util/command-id.js'
 import { isAway } from '../remote/reconnecting.js'
 import type { ControlConnection, WireReply, WireRequest } from './connection.js'
 

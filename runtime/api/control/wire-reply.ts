@@ -1,7 +1,7 @@
 /** Decodes a response, and throws the error it holds as the other side has thrown it. */
-import { decodeReceived } from '../../../actors/codec/codec.js'
-import { type PerdureError, type SetupError, UnavailableError } from '../../../actors/errors/errors.js'
-import { fromWireError } from '../../../actors/errors/wire-error.js'
+import { decodeReceived } from '#actors/codec/codec.js'
+import { type PerdureError, type SetupError, UnavailableError } from '#actors/errors/errors.js'
+import { fromWireError } from '#actors/errors/wire-error.js'
 import { MSGPACK } from '../http/paths.js'
 import type { WireReply } from './connection.js'
 

@@ -1,6 +1,6 @@
 /** Refuses cross-site request forgery, unless the server around the handler has allowed the origin. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { forgeryProblem } from '../../../actors/util/forged-requests.js'
+import { forgeryProblem } from '#actors/util/forged-requests.js'
 import type { HttpRequest, HttpResponse } from './exchange.js'
 import { isReadable, mediaType } from './read-input.js'
 import { HttpRefusal } from './replies.js'

@@ -1,7 +1,7 @@
 /** Serves web `Request`s with the HTTP handler: finds the mount path, and adapts bodies, backpressure and disconnects. */
 import type { OutgoingHttpHeaders } from 'node:http'
 import { Readable, Writable } from 'node:stream'
-import { onAbort } from '../../../actors/util/listeners.js'
+import { onAbort } from '#actors/util/listeners.js'
 import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
 import { isRoute } from './handler.js'
 

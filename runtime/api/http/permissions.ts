@@ -4,17 +4,17 @@
  * Invariant: a permission has a type or key only if the request cannot reach beyond it.
  */
 
-import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import { COMPUTED_QUEUE } from '../../../actors/contract/queues.js'
-import type { Role } from '../../../actors/contract/schema.js'
-import type { TypeView } from '../../../actors/contract/views.js'
-import { checkedAddresses } from '../../../actors/contract/waits.js'
-import { type Address, addressOf, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
-import { readAttemptToken } from '../../../actors/model/attempt-token.js'
-import { startSnapshotIn } from '../../../actors/model/start-snapshot.js'
-import { defined } from '../../../actors/util/defined.js'
-import type { IndirectEffect } from '../../core/handle/built-in-type.js'
-import { BUILT_IN_TYPES } from '../../features/requests.js'
+import { type Api, type VerbName, verbOf } from '#actors/contract/contract.js'
+import { COMPUTED_QUEUE } from '#actors/contract/queues.js'
+import type { Role } from '#actors/contract/schema.js'
+import type { TypeView } from '#actors/contract/views.js'
+import { checkedAddresses } from '#actors/contract/waits.js'
+import { type Address, addressOf, idOf, parentOf, rootOf } from '#actors/model/address.js'
+import { readAttemptToken } from '#actors/model/attempt-token.js'
+import { startSnapshotIn } from '#actors/model/start-snapshot.js'
+import { defined } from '#actors/util/defined.js'
+import type { IndirectEffect } from '#runtime/core/handle/built-in-type.js'
+import { BUILT_IN_TYPES } from '#runtime/features/requests.js'
 
 /** What `authorize` is asked for. */
 export interface Permission {

@@ -1,12 +1,12 @@
 /** Writes responses as JSON or MessagePack, and maps errors to HTTP statuses. Responses must not be cached. */
 
-import { encode, toJson, toReplyJson } from '../../../actors/codec/codec.js'
+import { encode, toJson, toReplyJson } from '#actors/codec/codec.js'
 import {
   PerdureError,
   type RequestErrorCode,
   SetupError,
   type SetupErrorCode,
-} from '../../../actors/errors/errors.js'
+} from '#actors/errors/errors.js'
 import {
   AccessError,
   accessStatuses,
@@ -14,7 +14,7 @@ import {
   errorBody,
   internalError,
   type PublicError,
-} from '../../../actors/errors/wire-error.js'
+} from '#actors/errors/wire-error.js'
 import { type HttpRequest, type HttpResponse, isCutOff } from './exchange.js'
 import { MSGPACK, TAGGED_JSON } from './paths.js'
 

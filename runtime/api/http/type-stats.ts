@@ -1,8 +1,8 @@
 /** The response to `stats`, without the counts of types that the caller may not count. */
 
-import type { Api } from '../../../actors/contract/contract.js'
-import type { Stats } from '../../../actors/contract/views.js'
-import { defined } from '../../../actors/util/defined.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { Stats } from '#actors/contract/views.js'
+import { defined } from '#actors/util/defined.js'
 import type { Guard } from './access.js'
 import type { HttpRequest } from './exchange.js'
 

@@ -7,20 +7,15 @@
  */
 
 import { createHash } from 'node:crypto'
-import type { Api } from '../../../actors/contract/contract.js'
-import { NoStateError, type PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import {
-  asPublicError,
-  internalError,
-  toWireError,
-  type WireError,
-} from '../../../actors/errors/wire-error.js'
-import { type Address, addressOf } from '../../../actors/model/address.js'
-import { defined } from '../../../actors/util/defined.js'
-import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
-import type { StateSource } from '../../core/handle/service.js'
-import { Queue } from '../../core/util/queue.js'
-import { callByName } from '../../core/views/forwarding-api.js'
+import type { Api } from '#actors/contract/contract.js'
+import { NoStateError, type PerdureError, UnavailableError } from '#actors/errors/errors.js'
+import { asPublicError, internalError, toWireError, type WireError } from '#actors/errors/wire-error.js'
+import { type Address, addressOf } from '#actors/model/address.js'
+import { defined } from '#actors/util/defined.js'
+import { onAbort, Wakeup } from '#actors/util/listeners.js'
+import type { StateSource } from '#runtime/core/handle/service.js'
+import { Queue } from '#runtime/core/util/queue.js'
+import { callByName } from '#runtime/core/views/forwarding-api.js'
 import type { Guard } from './access.js'
 import type { HttpRequest, HttpResponse } from './exchange.js'
 import { callGranted, type Grant, shownError } from './grants.js'

@@ -1,20 +1,20 @@
 /** Queues in a cluster: polls go to the coordinator, reports to the owners of their actors, and shards reach each other. */
 
-import { decodeReceived, encode } from '../../../actors/codec/codec.js'
-import type { Api } from '../../../actors/contract/contract.js'
-import type { LeasedTask, ReportResult } from '../../../actors/contract/queues.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { sleep } from '../../../actors/ports/timers.js'
-import type { ClusterClient } from '../../../cluster/index.js'
+import { decodeReceived, encode } from '#actors/codec/codec.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { LeasedTask, ReportResult } from '#actors/contract/queues.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { sleep } from '#actors/ports/timers.js'
+import type { ClusterClient } from '#cluster/index.js'
 import {
   COORDINATOR_SHARD,
   type PollRequest,
   type QueueNetwork,
   type SyncReply,
-} from '../../core/engine/index.js'
-import { reconnectDelayMs } from '../../core/util/backoff.js'
+} from '#runtime/core/engine/index.js'
+import { reconnectDelayMs } from '#runtime/core/util/backoff.js'
 import {
   admitPoll,
   admitReports,
@@ -22,7 +22,7 @@ import {
   refusedReport,
   releaseAll,
   releaseOf,
-} from '../../features/queues/worker-verbs.js'
+} from '#runtime/features/queues/worker-verbs.js'
 import { errorIn } from '../control/wire-reply.js'
 import { isAway } from '../remote/reconnecting.js'
 import type { ShardRequests } from './shard-requests.js'

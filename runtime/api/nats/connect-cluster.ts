@@ -3,11 +3,11 @@
  * Imported lazily, because it loads the NATS client.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Description } from '../../../actors/contract/views.js'
-import { PerdureError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Description } from '#actors/contract/views.js'
+import { PerdureError, SetupError, UnavailableError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
 import {
   ClusterClient,
   type ClusterConnection,
@@ -20,7 +20,7 @@ import {
   prepareStreams,
   ShardCount,
   startWithPermissions,
-} from '../../../cluster/index.js'
+} from '#cluster/index.js'
 import { Reconnecting } from '../remote/reconnecting.js'
 import type { RemoteDeps } from '../remote/remote-service.js'
 import { type ClusterApi, clusterApi } from './cluster-api.js'

@@ -6,11 +6,11 @@
  * of one that it repeats.
  */
 
-import { OverloadedError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
-import { recordIdsMax } from '../../../actors/model/command-id.js'
-import { Wakeup } from '../../../actors/util/listeners.js'
+import { OverloadedError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
+import { recordIdsMax } from '#actors/model/command-id.js'
+import { Wakeup } from '#actors/util/listeners.js'
 
 interface ActorQueue {
   readonly address: Address

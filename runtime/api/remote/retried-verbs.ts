@@ -4,12 +4,12 @@
  * Invariant: nothing is applied twice. A command is repeated under its id, and any other change only if it certainly did not arrive.
  */
 
-import { type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
-import { assertMayResend } from '../../../actors/model/command-id.js'
-import type { WarningLogger } from '../../../actors/options/option-names.js'
-import { assertSameActor, ifReadable, type SeenState } from '../../core/handle/same-actor.js'
-import { callByName } from '../../core/views/forwarding-api.js'
+import { type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
+import { PerdureError, UnavailableError } from '#actors/errors/errors.js'
+import { assertMayResend } from '#actors/model/command-id.js'
+import type { WarningLogger } from '#actors/options/option-names.js'
+import { assertSameActor, ifReadable, type SeenState } from '#runtime/core/handle/same-actor.js'
+import { callByName } from '#runtime/core/views/forwarding-api.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
 import type { Transport } from './transport.js'
 

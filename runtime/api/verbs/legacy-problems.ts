@@ -1,9 +1,9 @@
 /** Problems while a cluster has members that know neither the detail of a group nor lists by problem. */
 
-import type { Api } from '../../../actors/contract/contract.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { joinedProblems, messageGroupOf } from '../../../actors/model/problem.js'
+import type { Api } from '#actors/contract/contract.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { joinedProblems, messageGroupOf } from '#actors/model/problem.js'
 
 type Verbs = Pick<Api, 'problems' | 'list'>
 

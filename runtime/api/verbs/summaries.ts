@@ -1,26 +1,16 @@
 /** The verbs that summarize many actors of one journal: `problems`, `problemMembers`, `states` and `suggest`. */
 
-import type { Input } from '../../../actors/contract/contract.js'
-import type {
-  ProblemMember,
-  ProblemsReply,
-  StateCount,
-  Suggestions,
-} from '../../../actors/contract/problems.js'
-import { SetupError, type TracedErrorValue } from '../../../actors/errors/errors.js'
-import { typeOf } from '../../../actors/model/address.js'
-import {
-  isInProblem,
-  kindOfProblem,
-  type Occurrence,
-  readMemberPosition,
-} from '../../../actors/model/problem.js'
-import { callNameOf } from '../../../actors/model/record.js'
-import type { CallName } from '../../../actors/model/settlement.js'
-import { SUGGESTIONS_DEFAULT } from '../../../actors/model/summaries.js'
-import type { Journal, TimeSliced } from '../../../actors/ports/journal.js'
-import { defined } from '../../../actors/util/defined.js'
-import { errorOfEntry, retriedTasks } from '../../../journal/index.js'
+import type { Input } from '#actors/contract/contract.js'
+import type { ProblemMember, ProblemsReply, StateCount, Suggestions } from '#actors/contract/problems.js'
+import { SetupError, type TracedErrorValue } from '#actors/errors/errors.js'
+import { typeOf } from '#actors/model/address.js'
+import { isInProblem, kindOfProblem, type Occurrence, readMemberPosition } from '#actors/model/problem.js'
+import { callNameOf } from '#actors/model/record.js'
+import type { CallName } from '#actors/model/settlement.js'
+import { SUGGESTIONS_DEFAULT } from '#actors/model/summaries.js'
+import type { Journal, TimeSliced } from '#actors/ports/journal.js'
+import { defined } from '#actors/util/defined.js'
+import { errorOfEntry, retriedTasks } from '#journal/index.js'
 import { assertKnownType, type ListingDeps } from './listing.js'
 import { stuckGroups } from './system/shard-system.js'
 

@@ -3,17 +3,11 @@
  * waiting agents, for each page.
  */
 
-import { joined } from '../../../actors/codec/split-bytes.js'
-import { type Address, idOf, rootOf } from '../../../actors/model/address.js'
-import { orderOf } from '../../../actors/model/list.js'
-import type {
-  Journal,
-  ListedActor,
-  ListFilter,
-  ListQuery,
-  TimeSliced,
-} from '../../../actors/ports/journal.js'
-import { readerOf } from '../../../machines/index.js'
+import { joined } from '#actors/codec/split-bytes.js'
+import { type Address, idOf, rootOf } from '#actors/model/address.js'
+import { orderOf } from '#actors/model/list.js'
+import type { Journal, ListedActor, ListFilter, ListQuery, TimeSliced } from '#actors/ports/journal.js'
+import { readerOf } from '#machines/index.js'
 
 const WAITING = 'waiting'
 /** A waiting agent has this tag too, unlike a machine that its author has tagged `waiting`. */

@@ -1,8 +1,8 @@
 /** What a feature tells the HTTP handler about its built-in type of actors, whose commands act on actors of other types. */
 
-import type { Api } from '../../../actors/contract/contract.js'
-import type { Role } from '../../../actors/contract/schema.js'
-import type { Address } from '../../../actors/model/address.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { Role } from '#actors/contract/schema.js'
+import type { Address } from '#actors/model/address.js'
 
 /** Comes from a request, so it may have any shape. */
 type Fields = Readonly<Record<string, unknown>>

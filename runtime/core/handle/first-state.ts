@@ -5,19 +5,19 @@
  * Invariant: watching begins before the stored states are read, so no state falls between the two.
  */
 
-import type { Api } from '../../../actors/contract/contract.js'
+import type { Api } from '#actors/contract/contract.js'
 import {
   CallRejectedError,
   RemovedError,
   type StopReasons,
   stopReasonsOf,
   TimeoutError,
-} from '../../../actors/errors/errors.js'
-import { stepFailed } from '../../../actors/errors/wire-error.js'
-import { type Address, rootOf } from '../../../actors/model/address.js'
-import { ERASED } from '../../../actors/model/audit.js'
-import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { readableState, readerOf } from '../../../machines/index.js'
+} from '#actors/errors/errors.js'
+import { stepFailed } from '#actors/errors/wire-error.js'
+import { type Address, rootOf } from '#actors/model/address.js'
+import { ERASED } from '#actors/model/audit.js'
+import type { AppliedCommand } from '#actors/ports/inbox.js'
+import { readableState, readerOf } from '#machines/index.js'
 import {
   type CallOutcome,
   matchesUntil,

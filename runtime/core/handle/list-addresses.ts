@@ -3,10 +3,10 @@
  * arrives. So this asks for a longer period, and leaves out what is beyond the bounds.
  */
 
-import type { ListedView } from '../../../actors/contract/views.js'
-import type { Address } from '../../../actors/model/address.js'
-import type { ListFilter } from '../../../actors/ports/journal.js'
-import { defined } from '../../../actors/util/defined.js'
+import type { ListedView } from '#actors/contract/views.js'
+import type { Address } from '#actors/model/address.js'
+import type { ListFilter } from '#actors/ports/journal.js'
+import { defined } from '#actors/util/defined.js'
 import type { ActorService } from './service.js'
 
 /** How long a request is expected to take. A slower one is repeated for a longer period. */

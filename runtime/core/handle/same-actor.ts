@@ -3,8 +3,8 @@
  * reader checks, before it resumes, that a state that it has seen is still in the history.
  */
 
-import { PerdureError } from '../../../actors/errors/errors.js'
-import { processWarnings, type WarningLogger } from '../../../actors/options/option-names.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { processWarnings, type WarningLogger } from '#actors/options/option-names.js'
 
 export interface SeenState {
   readonly seq: number

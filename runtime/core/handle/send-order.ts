@@ -4,14 +4,14 @@
  * times out or is aborted meanwhile is never sent.
  */
 
-import { blobHashesIn, blobUse } from '../../../actors/codec/blob.js'
-import { OverloadedError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import { type Address, rootOf } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
-import type { BlobStore } from '../../../actors/ports/blobs.js'
-import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { Sequencer } from '../../../actors/util/sequencer.js'
+import { blobHashesIn, blobUse } from '#actors/codec/blob.js'
+import { OverloadedError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { type Address, rootOf } from '#actors/model/address.js'
+import type { Command } from '#actors/model/command.js'
+import type { BlobStore } from '#actors/ports/blobs.js'
+import type { AppliedCommand } from '#actors/ports/inbox.js'
+import { Sequencer } from '#actors/util/sequencer.js'
 import { BlobUpload, blobsIn } from '../util/blobs.js'
 import { Deadline, nothing, type Reached, type Waiter } from './wait.js'
 

@@ -1,11 +1,11 @@
 /** Checks and copies a request to settle a call, at its client and again at its runtime. */
 
 import { inspect } from 'node:util'
-import { InvalidEventError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
-import { type CallName, SETTLED_AS, type Settlement } from '../../../actors/model/settlement.js'
-import { defined } from '../../../actors/util/defined.js'
+import { InvalidEventError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
+import { type CallName, SETTLED_AS, type Settlement } from '#actors/model/settlement.js'
+import { defined } from '#actors/util/defined.js'
 import { admitPayload, admitReason } from './admission.js'
 
 /** @throws InvalidEventError, TooLargeError */

@@ -6,10 +6,10 @@
  * continues from the history, so at most one state is buffered for it.
  */
 
-import { LaterEntryError } from '../../../actors/errors/errors.js'
-import type { Address } from '../../../actors/model/address.js'
-import { onAbort, Wakeup } from '../../../actors/util/listeners.js'
-import { arrayOf, shortLived } from '../../../actors/util/short-lived.js'
+import { LaterEntryError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import { onAbort, Wakeup } from '#actors/util/listeners.js'
+import { arrayOf, shortLived } from '#actors/util/short-lived.js'
 import { assertSameActor, type SeenState } from './same-actor.js'
 import type { ActorService, CommittedState, StateSource } from './service.js'
 

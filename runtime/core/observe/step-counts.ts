@@ -1,6 +1,6 @@
 /** Counts the outcomes of a commit's commands while they are stepped, and how late its timers were. */
-import { typeOf } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
+import { typeOf } from '#actors/model/address.js'
+import type { Command } from '#actors/model/command.js'
 import type { ActorInstance, StepResult } from '../engine/index.js'
 import { ActorDurations } from './actor-durations.js'
 

@@ -3,9 +3,9 @@
  * other calls, one of them would get the result or the idempotency key of a recorded call, and the recorded call would be made again.
  */
 
-import { PerdureError } from '../../../actors/errors/errors.js'
-import type { Invocation } from '../../../actors/model/record.js'
-import { itemsOf } from '../../../actors/util/shared-list.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Invocation } from '#actors/model/record.js'
+import { itemsOf } from '#actors/util/shared-list.js'
 import { type ActorInstance, keyHashesOf } from '../engine/index.js'
 import {
   firstToReplay,

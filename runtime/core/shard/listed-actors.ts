@@ -1,7 +1,7 @@
 /** What operations look up about one actor and its children in the journal's lists. */
 
-import { type Address, idOf } from '../../../actors/model/address.js'
-import type { Journal, ListedActor, ListFilter, TimeSliced } from '../../../actors/ports/journal.js'
+import { type Address, idOf } from '#actors/model/address.js'
+import type { Journal, ListedActor, ListFilter, TimeSliced } from '#actors/ports/journal.js'
 
 interface Scanner {
   readonly journal: Journal

@@ -2,9 +2,9 @@
 
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Pause } from '../../../actors/contract/views.js'
-import { SetupError } from '../../../actors/errors/errors.js'
-import { syncDirectory } from '../../../journal/index.js'
+import type { Pause } from '#actors/contract/views.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { syncDirectory } from '#journal/index.js'
 
 const FILE = 'paused.json'
 

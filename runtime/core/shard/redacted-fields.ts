@@ -4,8 +4,8 @@
  */
 
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import type { Journal } from '../../../actors/ports/journal.js'
-import { journalFiles } from '../../../journal/index.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { journalFiles } from '#journal/index.js'
 
 const TYPE = '$redact'
 

@@ -1,7 +1,7 @@
 /** Counts the suspended actors of a shard, for metrics. */
 
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import type { ProblemGroup } from '../../../actors/model/problem.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { ProblemGroup } from '#actors/model/problem.js'
 import type { ShardService } from './shard-service.js'
 
 /** A type may occur several times. A shard that ends meanwhile has none: its next owner counts them. */

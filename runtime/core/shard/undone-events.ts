@@ -1,9 +1,9 @@
 /** Finds the events that a reset undoes, so that they can be sent again under their ids, and those that it brings back from an earlier reset. */
 
-import type { Address } from '../../../actors/model/address.js'
-import { originOf } from '../../../actors/model/command-id.js'
-import type { RecentCommand } from '../../../actors/model/record.js'
-import type { RestorePoint } from '../../../actors/model/revision.js'
+import type { Address } from '#actors/model/address.js'
+import { originOf } from '#actors/model/command-id.js'
+import type { RecentCommand } from '#actors/model/record.js'
+import type { RestorePoint } from '#actors/model/revision.js'
 import { commandHash } from '../engine/index.js'
 import type { History } from './replayed-steps.js'
 

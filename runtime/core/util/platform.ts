@@ -1,5 +1,5 @@
 /** Refuses a process in which a runtime could not keep its promises. */
-import { SetupError } from '../../../actors/errors/errors.js'
+import { SetupError } from '#actors/errors/errors.js'
 import type { HostLogger } from './default-logger.js'
 
 const frozenAmong = (objects: Readonly<Record<string, object>>): string =>

@@ -1,5 +1,5 @@
 /** Logs background work that is retried without a limit: once for each reason, and only if it fails several times in a row. */
-import { toErrorValue } from '../../../actors/codec/codec.js'
+import { toErrorValue } from '#actors/codec/codec.js'
 import type { HostLogger } from './default-logger.js'
 
 /** Fewer are usual while a shard moves or a server restarts. */

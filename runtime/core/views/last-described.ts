@@ -1,6 +1,6 @@
 /** Lets `system` and `doctor` say what is wrong with a cluster while no member can respond to `describe`. */
-import type { VerbName } from '../../../actors/contract/contract.js'
-import type { Clock } from '../../../actors/ports/clock.js'
+import type { VerbName } from '#actors/contract/contract.js'
+import type { Clock } from '#actors/ports/clock.js'
 
 const WAIT_MS_MAX = 1_000
 

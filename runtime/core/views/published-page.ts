@@ -5,12 +5,12 @@
  * in between.
  */
 
-import { encodedLength } from '../../../actors/codec/codec.js'
-import type { Input } from '../../../actors/contract/contract.js'
-import type { PublishedPage, PublishedView } from '../../../actors/contract/views.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import type { Journal } from '../../../actors/ports/journal.js'
+import { encodedLength } from '#actors/codec/codec.js'
+import type { Input } from '#actors/contract/contract.js'
+import type { PublishedPage, PublishedView } from '#actors/contract/views.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { Journal } from '#actors/ports/journal.js'
 import { assertHistoryAfter } from './views.js'
 
 export interface PublishedDeps {

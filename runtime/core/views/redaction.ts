@@ -5,17 +5,17 @@
  * Invariant: what cannot be searched, such as an encoded state, is left out.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import { AuditView } from '../../../actors/contract/audit.js'
-import { type Api, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import { ProblemView } from '../../../actors/contract/problems.js'
-import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '../../../actors/contract/schema.js'
-import { QueueView } from '../../../actors/contract/system.js'
-import { STATE_FIELD } from '../../../actors/contract/views.js'
-import { type ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
-import { AccessError, errorOf } from '../../../actors/errors/wire-error.js'
-import { isBuiltIn } from '../../../actors/model/address.js'
-import { causeOf } from '../../../actors/model/problem.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { AuditView } from '#actors/contract/audit.js'
+import { type Api, type VerbName, verbOf } from '#actors/contract/contract.js'
+import { ProblemView } from '#actors/contract/problems.js'
+import { FROM_USER_DATA, NO_USER_DATA, type Schema } from '#actors/contract/schema.js'
+import { QueueView } from '#actors/contract/system.js'
+import { STATE_FIELD } from '#actors/contract/views.js'
+import { type ErrorValue, PerdureError } from '#actors/errors/errors.js'
+import { AccessError, errorOf } from '#actors/errors/wire-error.js'
+import { isBuiltIn } from '#actors/model/address.js'
+import { causeOf } from '#actors/model/problem.js'
 import {
   type Fields,
   inStack,

@@ -1,6 +1,6 @@
 /** Describes a source, for `doctor`, the command line and the console. */
 
-import type { SourceView } from '../../../actors/contract/system.js'
+import type { SourceView } from '#actors/contract/system.js'
 import { plural } from '../util/plural.js'
 
 export function sourceText({ name, stream, state, sequence, lag, problem }: SourceView): string {

@@ -1,6 +1,6 @@
 /** How requests to a batch are read and authorized. */
 
-import type { BuiltInType } from '../../core/handle/built-in-type.js'
+import type { BuiltInType } from '#runtime/core/handle/built-in-type.js'
 import { useStoredNames } from './batch-workflow.js'
 
 export const batchRequests: BuiltInType = {

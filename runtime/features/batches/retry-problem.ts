@@ -3,15 +3,15 @@
  * member any more, or has the batch's command id.
  */
 
-import type { BatchOutcome } from '../../../actors/contract/views.js'
-import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
-import type { Address } from '../../../actors/model/address.js'
-import type { Caller } from '../../../actors/model/caller.js'
-import { kindOfProblem, type Occurrence } from '../../../actors/model/problem.js'
-import { rememberedCommand } from '../../core/engine/index.js'
-import type { Recipient } from '../../core/handle/service.js'
-import type { Retries } from '../../core/shard/retry/retries.js'
-import type { ShardService } from '../../core/shard/shard-service.js'
+import type { BatchOutcome } from '#actors/contract/views.js'
+import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { Caller } from '#actors/model/caller.js'
+import { kindOfProblem, type Occurrence } from '#actors/model/problem.js'
+import { rememberedCommand } from '#runtime/core/engine/index.js'
+import type { Recipient } from '#runtime/core/handle/service.js'
+import type { Retries } from '#runtime/core/shard/retry/retries.js'
+import type { ShardService } from '#runtime/core/shard/shard-service.js'
 import { completeReleasedRetry } from './legacy.js'
 
 const PAGE_LETTERS = 100

@@ -5,15 +5,9 @@
  * Then a consumer stores a cut: an offset in each journal, after all that the group has read. The group drains the stream of the events
  * before the cut, and continues in the journals.
  */
-import { PerdureError } from '../../../actors/errors/errors.js'
-import type { Address } from '../../../actors/model/address.js'
-import {
-  isAfter,
-  isOfStream,
-  type LoggedEvent,
-  shardIn,
-  startOfLog,
-} from '../../../actors/ports/event-log.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import { isAfter, isOfStream, type LoggedEvent, shardIn, startOfLog } from '#actors/ports/event-log.js'
 import type { GroupState, Sync } from './group-state.js'
 
 /** For how long after its last `SYNC` an older consumer counts as being at work. */

@@ -5,9 +5,9 @@
  * What a group has read of several logs is no prefix of a new one. So its new offset is before the first event that it has not read, and
  * later ones that it has read are marked (`PublishedEvent.groups`).
  */
-import { type Address, idOf, typeOf } from '../../../actors/model/address.js'
-import type { Command } from '../../../actors/model/command.js'
-import type { PublishedEvent } from '../../../actors/model/commit.js'
+import { type Address, idOf, typeOf } from '#actors/model/address.js'
+import type { Command } from '#actors/model/command.js'
+import type { PublishedEvent } from '#actors/model/commit.js'
 import {
   eventIdOf,
   inShard,
@@ -16,7 +16,7 @@ import {
   parseOffset,
   START_OFFSET,
   shardIn,
-} from '../../../actors/ports/event-log.js'
+} from '#actors/ports/event-log.js'
 import { actorHashOf, GROUP_TYPE, type GroupEvent, isWanted, restoredKeyOf } from './group-actor.js'
 import { acknowledgedOffsets } from './group-offsets.js'
 import type { GroupSource, GroupState } from './group-state.js'

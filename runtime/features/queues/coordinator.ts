@@ -9,10 +9,10 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { LeasedTask } from '../../../actors/contract/queues.js'
-import type { QueueState } from '../../../actors/contract/waits.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
+import type { LeasedTask } from '#actors/contract/queues.js'
+import type { QueueState } from '#actors/contract/waits.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
 import type {
   Backlog,
   Grant,
@@ -20,9 +20,9 @@ import type {
   QueuedActivity,
   SyncReply,
   SyncRequest,
-} from '../../core/engine/index.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
-import { RepeatedFailures } from '../../core/util/repeated-failures.js'
+} from '#runtime/core/engine/index.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import { RepeatedFailures } from '#runtime/core/util/repeated-failures.js'
 import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
 import { RateLimiter } from './rate-limiter.js'
 import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'

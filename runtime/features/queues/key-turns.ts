@@ -7,7 +7,7 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import type { KeyBacklog, QueuedActivity, SyncReply } from '../../core/engine/index.js'
+import type { KeyBacklog, QueuedActivity, SyncReply } from '#runtime/core/engine/index.js'
 import { RateLimiter } from './rate-limiter.js'
 
 /** Decides which attempt begins first. Times are those of `clock.elapsed()`. */

@@ -7,8 +7,8 @@
  */
 
 import TinyQueue from 'tinyqueue'
-import { OfferOverflow, type Place, type StoredPlace } from '../../../journal/sqlite/offer-overflow.js'
-import type { KeyBacklog } from '../../core/engine/index.js'
+import { OfferOverflow, type Place, type StoredPlace } from '#journal/sqlite/offer-overflow.js'
+import type { KeyBacklog } from '#runtime/core/engine/index.js'
 
 /** How many priorities of a key are reported. If more are granted in one sync, they count with the last one. */
 const PRIORITIES_MAX = 32

@@ -4,9 +4,9 @@
  *
  * Invariant: a scope depends only on the definitions, so all members with the same ones agree on it.
  */
-import type { Behavior } from '../../../actors/model/definition.js'
-import type { ActivityPolicy, ActorLogic } from '../../../actors/model/logic.js'
-import { taskSource } from '../../core/engine/index.js'
+import type { Behavior } from '#actors/model/definition.js'
+import type { ActivityPolicy, ActorLogic } from '#actors/model/logic.js'
+import { taskSource } from '#runtime/core/engine/index.js'
 
 /** The scope of each activity with such a function. An activity has one policy, wherever it is used. */
 export function limitScopes(versions: readonly Behavior[]): ReadonlyMap<ActivityPolicy, string> {

@@ -1,6 +1,6 @@
 /** Counts the attempts that wait ahead of given ones, in one pass over a backlog however many are asked about. */
 
-import type { QueuePlace } from '../../../actors/contract/waits.js'
+import type { QueuePlace } from '#actors/contract/waits.js'
 import type { Offer } from './keyed-offers.js'
 
 export function rankOfOffer({ priority, since, offeredIn, token }: Offer): QueuePlace['rank'] {

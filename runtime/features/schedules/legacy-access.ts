@@ -1,9 +1,9 @@
 /** The activities through which a schedule of format 4 (legacy-machine.ts) starts actors and waits for them. */
 import type { AnyActorLogic, Snapshot } from 'xstate'
-import { PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
-import type { Address } from '../../../actors/model/address.js'
-import type { ActorService } from '../../core/handle/service.js'
-import type { ActorHandle } from '../../core/handle/types.js'
+import { PerdureError, TimeoutError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { ActorService } from '#runtime/core/handle/service.js'
+import type { ActorHandle } from '#runtime/core/handle/types.js'
 import { SCHEDULE_TYPE } from './schedule-actor.js'
 import type { ScheduleAccess } from './types.js'
 

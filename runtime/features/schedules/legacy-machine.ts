@@ -4,8 +4,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { assign, not, setup, stateIn } from 'xstate'
-import { defined } from '../../../actors/util/defined.js'
-import { activity } from '../../../machines/invoke/activity.js'
+import { defined } from '#actors/util/defined.js'
+import { activity } from '#machines/invoke/activity.js'
 import { ATTEMPTS, tickOf } from './activities.js'
 import { backfillTicks, nextTickOf, type Pattern, type PlanRequest, plan, ticksOf } from './ticks.js'
 import type {

@@ -1,5 +1,5 @@
 /** Converts the state of a schedule from format 4, in its first step in a later format. */
-import type { ActorSnapshot, StepContext, Stimulus } from '../../../actors/model/logic.js'
+import type { ActorSnapshot, StepContext, Stimulus } from '#actors/model/logic.js'
 import { ScheduleStep, type ScheduleValue } from './schedule-step.js'
 import type { Run, RunsContext, ScheduleContext, SchedulePlan, Tick } from './types.js'
 

@@ -6,8 +6,8 @@
  * Invariant: state values and the fields of `ScheduleContext` are those of format 4, which clients of every release read.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { ErrorValue } from '../../../actors/errors/errors.js'
-import type { Effect, Stimulus } from '../../../actors/model/logic.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import type { Effect, Stimulus } from '#actors/model/logic.js'
 import {
   type Counted,
   type CountRequest,

@@ -1,8 +1,8 @@
 /** Reports a schedule that keeps skipping its ticks: in the log, and as a problem until it starts an actor again or is paused. */
 
-import { FORMAT_OF, mayUse } from '../../../actors/model/formats.js'
-import type { Step, StepContext, Stimulus } from '../../../actors/model/logic.js'
-import { TICKS_SKIPPED } from '../../../actors/model/problem.js'
+import { FORMAT_OF, mayUse } from '#actors/model/formats.js'
+import type { Step, StepContext, Stimulus } from '#actors/model/logic.js'
+import { TICKS_SKIPPED } from '#actors/model/problem.js'
 import type { Started } from './activities.js'
 import type { ScheduleStep } from './schedule-step.js'
 

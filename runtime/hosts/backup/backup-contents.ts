@@ -2,18 +2,12 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BlobSource } from '../../../actors/codec/blob.js'
-import { SetupError } from '../../../actors/errors/errors.js'
-import type { Journal } from '../../../actors/ports/journal.js'
-import type { NoticeInLog } from '../../../cluster/index.js'
-import {
-  type Holder,
-  JournalSource,
-  journalFiles,
-  readManifest,
-  restoreJournal,
-} from '../../../journal/index.js'
-import { losesNoAttempt } from '../../core/engine/index.js'
+import type { BlobSource } from '#actors/codec/blob.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { Journal } from '#actors/ports/journal.js'
+import type { NoticeInLog } from '#cluster/index.js'
+import { type Holder, JournalSource, journalFiles, readManifest, restoreJournal } from '#journal/index.js'
+import { losesNoAttempt } from '#runtime/core/engine/index.js'
 import { shardDirectory } from '../member/shards/shard-directory.js'
 import { type BackupEvent, clusterEvents, embeddedEvents } from './backup-events.js'
 import {

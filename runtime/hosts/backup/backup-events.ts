@@ -2,13 +2,13 @@
  * The events of a backup in one order. Those of a cluster are in its journals, in its stream `EVENTS`, or in both: the stream expires, and
  * journals lose the events of removed actors. They keep the order of the stream and that of each journal.
  */
-import { toReplyJson } from '../../../actors/codec/codec.js'
-import type { PublishedEvent } from '../../../actors/model/commit.js'
-import { inShard } from '../../../actors/ports/event-log.js'
-import { required } from '../../../actors/util/invariant.js'
-import { type EventInLog, type NoticeInLog, shardOf } from '../../../cluster/index.js'
-import type { JournalSource } from '../../../journal/index.js'
-import type { OldEvent } from '../../features/consumer-groups/offset-translation.js'
+import { toReplyJson } from '#actors/codec/codec.js'
+import type { PublishedEvent } from '#actors/model/commit.js'
+import { inShard } from '#actors/ports/event-log.js'
+import { required } from '#actors/util/invariant.js'
+import { type EventInLog, type NoticeInLog, shardOf } from '#cluster/index.js'
+import type { JournalSource } from '#journal/index.js'
+import type { OldEvent } from '#runtime/features/consumer-groups/offset-translation.js'
 
 /** Its position is the location of its entry in the journal of its shard. */
 export type BackupEvent = OldEvent & Pick<EventInLog, 'json'>

@@ -1,14 +1,14 @@
 /** `backup` of a cluster's clients and members. It has a connection of its own, so that it delays no command. */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { type ClusterOptions, readTables } from '../../../cluster/index.js'
-import type { Holder } from '../../../journal/index.js'
-import type { Backup } from '../../api/client/operations.js'
-import { openCluster } from '../../api/nats/connect-cluster.js'
-import { mintCommandId } from '../../core/util/command-id.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { type ClusterOptions, readTables } from '#cluster/index.js'
+import type { Holder } from '#journal/index.js'
+import type { Backup } from '#runtime/api/client/operations.js'
+import { openCluster } from '#runtime/api/nats/connect-cluster.js'
+import { mintCommandId } from '#runtime/core/util/command-id.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { copiesOf } from '../member/api/member-replies.js'
 import { backupCluster } from './cluster-backup.js'
 

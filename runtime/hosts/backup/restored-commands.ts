@@ -4,10 +4,10 @@
  * stores how far it has come, so every command is applied once.
  */
 import { existsSync, rmSync } from 'node:fs'
-import { encodedLength } from '../../../actors/codec/codec.js'
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import type { InboxPosition } from '../../../actors/model/commit.js'
-import { journalFiles } from '../../../journal/index.js'
+import { encodedLength } from '#actors/codec/codec.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { InboxPosition } from '#actors/model/commit.js'
+import { journalFiles } from '#journal/index.js'
 import type { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
 import { checkCommand } from '../member/shards/inbox.js'
 import type { SavedCommand } from './backup-format.js'

@@ -8,16 +8,16 @@
  * Invariant: the old process releases the lock only when the owner has stored all that it had to send, or when it gives up.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Command, MemberSession } from '../../../actors/model/command.js'
-import type { BlobStore } from '../../../actors/ports/blobs.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { sleep, within } from '../../../actors/ports/timers.js'
-import { lockedSessions, lockSession } from '../../../journal/index.js'
-import type { ControlApi } from '../../api/control/control-api.js'
-import type { ActivityRunner, Grace, Successor } from '../../core/engine/index.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Command, MemberSession } from '#actors/model/command.js'
+import type { BlobStore } from '#actors/ports/blobs.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { sleep, within } from '#actors/ports/timers.js'
+import { lockedSessions, lockSession } from '#journal/index.js'
+import type { ControlApi } from '#runtime/api/control/control-api.js'
+import type { ActivityRunner, Grace, Successor } from '#runtime/core/engine/index.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 
 const RESEND_MS = 50
 const POLL_MS = 200

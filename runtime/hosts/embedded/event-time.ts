@@ -8,19 +8,19 @@
  */
 
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
-import { InvalidEventError, type PerdureError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import { type Address, addressOf, childAddress, rootOf } from '../../../actors/model/address.js'
-import type { Command, InvocationToken, ResultCommand } from '../../../actors/model/command.js'
-import { behavior } from '../../../actors/model/definition.js'
-import { hasTask, type Invocation, type Task, taskAt } from '../../../actors/model/record.js'
-import { OptionNames } from '../../../actors/options/option-names.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import type { AppliedCommand } from '../../../actors/ports/inbox.js'
-import { invariant, required } from '../../../actors/util/invariant.js'
-import { itemsOf } from '../../../actors/util/shared-list.js'
-import type { ActorDefinition, AnyDefinition } from '../../../machines/index.js'
-import type { EventTimeRuntime } from '../../api/client/types.js'
+import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { type Address, addressOf, childAddress, rootOf } from '#actors/model/address.js'
+import type { Command, InvocationToken, ResultCommand } from '#actors/model/command.js'
+import { behavior } from '#actors/model/definition.js'
+import { hasTask, type Invocation, type Task, taskAt } from '#actors/model/record.js'
+import { OptionNames } from '#actors/options/option-names.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { AppliedCommand } from '#actors/ports/inbox.js'
+import { invariant, required } from '#actors/util/invariant.js'
+import { itemsOf } from '#actors/util/shared-list.js'
+import type { ActorDefinition, AnyDefinition } from '#machines/index.js'
+import type { EventTimeRuntime } from '#runtime/api/client/types.js'
 import {
   type ActorInstance,
   dueRetries,
@@ -29,12 +29,12 @@ import {
   linkedAddress,
   overdue,
   type StopOptions,
-} from '../../core/engine/index.js'
-import { receipt } from '../../core/handle/actor-handle.js'
-import { messageCommand } from '../../core/handle/admission.js'
-import { inOrder } from '../../core/handle/send-order.js'
-import type { Receipt } from '../../core/handle/types.js'
-import { Queue } from '../../core/util/queue.js'
+} from '#runtime/core/engine/index.js'
+import { receipt } from '#runtime/core/handle/actor-handle.js'
+import { messageCommand } from '#runtime/core/handle/admission.js'
+import { inOrder } from '#runtime/core/handle/send-order.js'
+import type { Receipt } from '#runtime/core/handle/types.js'
+import { Queue } from '#runtime/core/util/queue.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded-runtime.js'
 
 const REPLAY_OPTIONS = new OptionNames<Parameters<EventTimeRuntime['replay']>[3]>('replay', {

@@ -7,17 +7,17 @@
  * directory again. Both are locks of the operating system, which end with their process.
  */
 
-import { toErrorValue } from '../../../actors/codec/codec.js'
-import { SetupError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { Clock } from '../../../actors/ports/clock.js'
-import { Wakeup } from '../../../actors/util/listeners.js'
-import { lockedError, tryLockElection } from '../../../journal/index.js'
-import type { Runtime } from '../../api/client/types.js'
-import type { ControlApi } from '../../api/control/control-api.js'
-import { isAway } from '../../api/remote/reconnecting.js'
-import type { Grace, RunOwner } from '../../core/engine/index.js'
-import type { HostLogger } from '../../core/util/default-logger.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { Wakeup } from '#actors/util/listeners.js'
+import { lockedError, tryLockElection } from '#journal/index.js'
+import type { Runtime } from '#runtime/api/client/types.js'
+import type { ControlApi } from '#runtime/api/control/control-api.js'
+import { isAway } from '#runtime/api/remote/reconnecting.js'
+import type { Grace, RunOwner } from '#runtime/core/engine/index.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { DetachedDeps, DetachedSession } from './detached-attempts.js'
 
 /** How often a starting runtime, and one that stands by, try the locks. */

@@ -3,7 +3,7 @@
  * reload of other modules, has unchanged code for certain.
  */
 
-import type { Definition } from '../../../actors/model/definition.js'
+import type { Definition } from '#actors/model/definition.js'
 import type { Endpoint } from './embedded-runtime.js'
 
 /** By the absolute path of the directory. */

@@ -1,9 +1,9 @@
 /**
  * A member's health, for `/healthz` and `/readyz`, and its counters of shard moves and reconnects.
  */
-import type { ClusterConnection, Membership } from '../../../cluster/index.js'
-import type { Health } from '../../api/http/handler.js'
-import type { StorageHealth } from '../../core/util/storage-health.js'
+import type { ClusterConnection, Membership } from '#cluster/index.js'
+import type { Health } from '#runtime/api/http/handler.js'
+import type { StorageHealth } from '#runtime/core/util/storage-health.js'
 import type { MemberShard } from './shards/member-shard.js'
 
 export interface WatchedMember {

@@ -1,10 +1,10 @@
 /** The owners of a cluster's shards, for a member that has not joined yet. */
 
-import type { Limits } from '../../../actors/limits/limits.js'
-import type { ClusterClient, ClusterLayout } from '../../../cluster/index.js'
-import { ShardRequests } from '../../api/nats/shard-requests.js'
-import type { RunOwner } from '../../core/engine/index.js'
-import { forwardingApi } from '../../core/views/forwarding-api.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { ClusterClient, ClusterLayout } from '#cluster/index.js'
+import { ShardRequests } from '#runtime/api/nats/shard-requests.js'
+import type { RunOwner } from '#runtime/core/engine/index.js'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
 
 interface OwnersDeps {
   readonly client: ClusterClient

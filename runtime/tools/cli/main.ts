@@ -4,8 +4,8 @@
  * exit code.
  */
 import { CommanderError } from 'commander'
-import { toErrorValue, toReplyJson } from '../../../actors/codec/codec.js'
-import { asPublicError, errorBody } from '../../../actors/errors/wire-error.js'
+import { toErrorValue, toReplyJson } from '#actors/codec/codec.js'
+import { asPublicError, errorBody } from '#actors/errors/wire-error.js'
 import { exitCodeOf, exitCodes } from './output/exit-codes.js'
 import { InterruptedError } from './output/interruption.js'
 import { printError, printErrorJson } from './output/output.js'

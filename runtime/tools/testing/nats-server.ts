@@ -1,6 +1,6 @@
 /** A local nats-server for cluster tests and experiments. */
 
-import { OptionNames } from '../../../actors/options/option-names.js'
+import { OptionNames } from '#actors/options/option-names.js'
 
 export interface NatsServerOptions {
   /** Client port on 127.0.0.1. Default: a free port. */

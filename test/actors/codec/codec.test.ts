@@ -2,20 +2,13 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
-import {
-  decode,
-  encode,
-  encodePayload,
-  normalize,
-  toErrorValue,
-  toJson,
-} from '../../../actors/codec/codec.js'
-import { BIGINT_DIGITS_MAX } from '../../../actors/codec/special.js'
-import { UnserialisableError } from '../../../actors/errors/errors.js'
-import { limits } from '../../../actors/limits/limits.js'
-import { Reference } from '../../../actors/model/address.js'
-import { anyValue } from '../../support/any-value.js'
-import { runs } from '../../support/effort.js'
+import { decode, encode, encodePayload, normalize, toErrorValue, toJson } from '#actors/codec/codec.js'
+import { BIGINT_DIGITS_MAX } from '#actors/codec/special.js'
+import { UnserialisableError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import { Reference } from '#actors/model/address.js'
+import { anyValue } from '#test/support/any-value.js'
+import { runs } from '#test/support/effort.js'
 
 const effort = { numRuns: runs(100) }
 

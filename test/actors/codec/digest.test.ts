@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import { normalize } from '../../../actors/codec/codec.js'
-import { digest } from '../../../actors/codec/digest.js'
-import { anyValue } from '../../support/any-value.js'
-import { runs } from '../../support/effort.js'
+import { normalize } from '#actors/codec/codec.js'
+import { digest } from '#actors/codec/digest.js'
+import { anyValue } from '#test/support/any-value.js'
+import { runs } from '#test/support/effort.js'
 
 describe('a digest', () => {
   it('is the same for a value and its stored form, whatever the order of keys', () => {

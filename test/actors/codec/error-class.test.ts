@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { decode, encode, toErrorValue, toJson } from '../../../actors/codec/codec.js'
-import type { ErrorValue } from '../../../actors/errors/errors.js'
-import { errorOf } from '../../../actors/errors/wire-error.js'
-import { redacted } from '../../../runtime/core/util/redacted-value.js'
-import { activity, defineClass, defineWorkflow, each } from '../../../runtime/index.js'
-import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
-import { BOTH_NAMES } from '../../support/names.js'
+import { decode, encode, toErrorValue, toJson } from '#actors/codec/codec.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import { errorOf } from '#actors/errors/wire-error.js'
+import { redacted } from '#runtime/core/util/redacted-value.js'
+import { activity, defineClass, defineWorkflow, each } from '#runtime/index.js'
+import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 class Declined extends Error {
   readonly code = 402

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
-import { decode, encode, toJson } from '../../../actors/codec/codec.js'
-import { type Encoding, encodeAfter } from '../../../actors/codec/incremental.js'
-import { decodeLazily } from '../../../actors/codec/lazy-context.js'
-import { Reference } from '../../../actors/model/address.js'
-import { setOwn } from '../../../actors/util/objects.js'
-import { fewRuns, isSoak } from '../../support/effort.js'
+import { decode, encode, toJson } from '#actors/codec/codec.js'
+import { type Encoding, encodeAfter } from '#actors/codec/incremental.js'
+import { decodeLazily } from '#actors/codec/lazy-context.js'
+import { Reference } from '#actors/model/address.js'
+import { setOwn } from '#actors/util/objects.js'
+import { fewRuns, isSoak } from '#test/support/effort.js'
 
 type Fields = Record<string, unknown>
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { encode } from '../../../actors/codec/codec.js'
-import { keptUpTo, keptWith } from '../../../actors/codec/kept-list.js'
-import { runs } from '../../support/effort.js'
+import { encode } from '#actors/codec/codec.js'
+import { keptUpTo, keptWith } from '#actors/codec/kept-list.js'
+import { runs } from '#test/support/effort.js'
 
 test('a kept list has the bytes of its copy, whichever lists were encoded before it', () => {
   const item = fc.oneof({ arbitrary: fc.jsonValue({ maxDepth: 1 }), weight: 40 }, fc.constant(new Date(0)))

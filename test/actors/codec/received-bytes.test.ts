@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr'
-import { decode, decodeReceived, encode, encodePayload } from '../../../actors/codec/codec.js'
-import { limits } from '../../../actors/limits/limits.js'
-import { anyValue } from '../../support/any-value.js'
-import { runs } from '../../support/effort.js'
+import { decode, decodeReceived, encode, encodePayload } from '#actors/codec/codec.js'
+import { limits } from '#actors/limits/limits.js'
+import { anyValue } from '#test/support/any-value.js'
+import { runs } from '#test/support/effort.js'
 
 const cloning = new Packr({ structuredClone: true })
 

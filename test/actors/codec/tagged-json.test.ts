@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { decode, encode, toJson } from '../../../actors/codec/codec.js'
-import { fromTaggedJson } from '../../../actors/codec/tagged-json.js'
-import { anyValue } from '../../support/any-value.js'
-import { runs } from '../../support/effort.js'
+import { decode, encode, toJson } from '#actors/codec/codec.js'
+import { fromTaggedJson } from '#actors/codec/tagged-json.js'
+import { anyValue } from '#test/support/any-value.js'
+import { runs } from '#test/support/effort.js'
 
 test('every storable value is read back from its JSON', () => {
   fc.assert(

@@ -3,20 +3,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { assign, createMachine, setup } from 'xstate'
-import { decode, decodeReceived, encode, toErrorValue } from '../../../actors/codec/codec.js'
-import {
-  errorOf,
-  fromWireError,
-  stepFailed,
-  storedError,
-  toWireError,
-} from '../../../actors/errors/wire-error.js'
-import { activity, calls, each, starts } from '../../../runtime/index.js'
-import { fewRuns } from '../../support/effort.js'
-import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
-import { fieldsIn, type Generated, generatedError } from '../../support/generated-errors.js'
-import { BOTH_NAMES, type Names } from '../../support/names.js'
-import { until } from '../../support/until.js'
+import { decode, decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
+import { errorOf, fromWireError, stepFailed, storedError, toWireError } from '#actors/errors/wire-error.js'
+import { activity, calls, each, starts } from '#runtime/index.js'
+import { fewRuns } from '#test/support/effort.js'
+import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { fieldsIn, type Generated, generatedError } from '#test/support/generated-errors.js'
+import { BOTH_NAMES, type Names } from '#test/support/names.js'
+import { until } from '#test/support/until.js'
 
 test('an error is the same after it was stored, sent, kept as a value, and thrown again', () => {
   const property = fc.property(generatedError, ({ thrown, kept }) => {

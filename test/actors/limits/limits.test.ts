@@ -5,9 +5,9 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { NEW_NAMES } from '../../../actors/limits/legacy-names.js'
-import { limits, limitsWith } from '../../../actors/limits/limits.js'
-import { createRuntime } from '../../../runtime/index.js'
+import { NEW_NAMES } from '#actors/limits/legacy-names.js'
+import { limits, limitsWith } from '#actors/limits/limits.js'
+import { createRuntime } from '#runtime/index.js'
 
 test('given limits override their defaults and leave the others unchanged', () => {
   assert.deepEqual(limitsWith(), limits)

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { InvalidKeyError } from '../../../actors/errors/errors.js'
-import { addressOf } from '../../../actors/model/address.js'
-import { attemptToken, readAttemptToken } from '../../../actors/model/attempt-token.js'
+import { InvalidKeyError } from '#actors/errors/errors.js'
+import { addressOf } from '#actors/model/address.js'
+import { attemptToken, readAttemptToken } from '#actors/model/attempt-token.js'
 
 test('an attempt token is a single NATS subject token and round-trips', () => {
   fc.assert(

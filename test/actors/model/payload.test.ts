@@ -4,8 +4,8 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { encodedLength } from '../../../actors/codec/codec.js'
-import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
+import { encodedLength } from '#actors/codec/codec.js'
+import { commandAsEvent } from '#actors/contract/command-as-event.js'
 import {
   activity,
   defineActor,
@@ -13,9 +13,9 @@ import {
   defineWorkflow,
   queryJournal,
   workflow,
-} from '../../../runtime/index.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { createRuntime } from '../../support/runtime-here.js'
+} from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { createRuntime } from '#test/support/runtime-here.js'
 
 const rowsOf = (length: number) =>
   Array.from({ length }, (_, id) => ({ id, product: `product ${id % 40}`, tags: ['new', 'in stock'] }))

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '../../../actors/limits/limits.js'
-import { behavior } from '../../../actors/model/definition.js'
-import { parseDuration } from '../../../actors/options/duration.js'
-import { activity, asks, type Duration, defineStore, defineWorkflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
-import { BOTH_NAMES } from '../../support/names.js'
+import { limitsWith } from '#actors/limits/limits.js'
+import { behavior } from '#actors/model/definition.js'
+import { parseDuration } from '#actors/options/duration.js'
+import { activity, asks, type Duration, defineStore, defineWorkflow } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 const START = Date.parse('2026-01-01T00:00:00Z')
 

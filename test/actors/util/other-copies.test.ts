@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyActorRef, assign, createMachine, sendTo } from 'xstate'
-import { UnavailableError } from '../../../actors/errors/errors.js'
-import * as own from '../../../runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, engineFixture } from '../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import * as own from '#runtime/index.js'
+import { assertNoFailedSteps, assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const other: typeof own = await import(new URL('../../../bundle/index.js', import.meta.url).href)
 

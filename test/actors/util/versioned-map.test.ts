@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { VersionedMap } from '../../../actors/util/versioned-map.js'
-import { runs } from '../../support/effort.js'
+import { VersionedMap } from '#actors/util/versioned-map.js'
+import { runs } from '#test/support/effort.js'
 
 test('every version keeps its entries and their order, whichever version is changed afterwards', () => {
   const change = fc.record({

@@ -1,5 +1,5 @@
 /** The client of the cluster bench, in a process of its own. Argument: a `ClientSetting` as JSON. */
-import { connect } from '../../../runtime/index.js'
+import { connect } from '#runtime/index.js'
 import { Clients } from '../clients.js'
 import { order, orderOf } from '../order-machine.js'
 import { Latencies } from '../statistics.js'

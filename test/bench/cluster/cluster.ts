@@ -18,7 +18,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { halfOfTheCores, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
+import { halfOfTheCores, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import type { Bench, BenchOptions, Line } from '../bench.js'
 import { median, round } from '../statistics.js'
 import type { ClientSample } from './client.js'

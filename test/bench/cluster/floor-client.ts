@@ -1,11 +1,7 @@
 /** The client of the `--floor` baseline, in a separate process: a bare NATS connection. Argument: a `ClientSetting` as JSON. */
 import { connect, headers } from '@nats-io/transport-node'
-import { shardOf } from '../../../cluster/connection/names.js'
-import {
-  commandGroupAddress,
-  type GroupedCommand,
-  packCommands,
-} from '../../../cluster/wire/command-message.js'
+import { shardOf } from '#cluster/connection/names.js'
+import { commandGroupAddress, type GroupedCommand, packCommands } from '#cluster/wire/command-message.js'
 import { Latencies } from '../statistics.js'
 import type { ClientSample, ClientSetting } from './client.js'
 import { ANSWERS, floorCommand, ordersAnswered } from './floor-traffic.js'

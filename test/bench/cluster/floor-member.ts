@@ -3,12 +3,12 @@
  * realistic size, one at a time for each shard, and answers. Argument: a `MemberSetting` as JSON.
  */
 import { headers } from '@nats-io/transport-node'
-import { limits } from '../../../actors/limits/limits.js'
-import { connectCluster } from '../../../cluster/connection/connection.js'
-import { prepareStreams } from '../../../cluster/streams/setup.js'
-import { StreamSession } from '../../../cluster/streams/stream-session.js'
-import { unpackCommands } from '../../../cluster/wire/command-message.js'
-import { SystemClock } from '../../../runtime/core/util/system-clock.js'
+import { limits } from '#actors/limits/limits.js'
+import { connectCluster } from '#cluster/connection/connection.js'
+import { prepareStreams } from '#cluster/streams/setup.js'
+import { StreamSession } from '#cluster/streams/stream-session.js'
+import { unpackCommands } from '#cluster/wire/command-message.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import {
   ANSWERS,
   COMMANDS_PER_MESSAGE,

@@ -1,7 +1,7 @@
 /** The member of the cluster bench, in a process of its own. Argument: a `MemberSetting` as JSON. */
 
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { createRuntime } from '../../../runtime/index.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { createRuntime } from '#runtime/index.js'
 import { order } from '../order-machine.js'
 import { answering } from './peer.js'
 

@@ -2,10 +2,10 @@
  * The round-trips bench: a member and a client reach NATS through a link with a long delay, so that the time of a request counts its
  * round trips. The server has no replicas.
  */
-import { connect, createRuntime, defineStore, defineWorkflow, step } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { Link } from '../../support/faults/link.js'
-import { memberLimits as limits } from '../../support/timeouts.js'
+import { connect, createRuntime, defineStore, defineWorkflow, step } from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { Link } from '#test/support/faults/link.js'
+import { memberLimits as limits } from '#test/support/timeouts.js'
 import type { Bench } from '../bench.js'
 
 const ROUND_TRIP_MS = 200

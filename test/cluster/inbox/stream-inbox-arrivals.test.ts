@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { InvalidEventError, type PerdureError } from '../../../actors/errors/errors.js'
-import type { Delivery } from '../../../actors/ports/inbox.js'
-import { Arrivals } from '../../../cluster/inbox/stream-inbox.js'
-import { runs } from '../../support/effort.js'
+import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
+import type { Delivery } from '#actors/ports/inbox.js'
+import { Arrivals } from '#cluster/inbox/stream-inbox.js'
+import { runs } from '#test/support/effort.js'
 
 function delivery(number: number): Delivery {
   return {

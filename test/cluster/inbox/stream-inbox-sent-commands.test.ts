@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { encode } from '../../../actors/codec/codec.js'
-import type { Command } from '../../../actors/model/command.js'
-import { readSentCommands } from '../../../cluster/inbox/stream-inbox.js'
-import { anyPublicCommand } from '../../support/commands.js'
-import { runs } from '../../support/effort.js'
+import { encode } from '#actors/codec/codec.js'
+import type { Command } from '#actors/model/command.js'
+import { readSentCommands } from '#cluster/inbox/stream-inbox.js'
+import { anyPublicCommand } from '#test/support/commands.js'
+import { runs } from '#test/support/effort.js'
 
 const result: Command = {
   kind: 'result',

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { type Instant, instant, LeaseCell } from '../../../cluster/members/lease-cell.js'
+import { type Instant, instant, LeaseCell } from '#cluster/members/lease-cell.js'
 
 const TERM_MS = 3_000
 const at = (steadyMs: number, wallMs = steadyMs): Instant => ({

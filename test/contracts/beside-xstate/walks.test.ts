@@ -12,11 +12,11 @@ import {
   createActor,
   type Snapshot,
 } from 'xstate'
-import { defineMachine } from '../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
-import { Random } from '../../simulation/random.js'
-import { isSoak } from '../../support/effort.js'
-import { assertRefolds } from '../../support/engine-fixture.js'
+import { defineMachine } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { Random } from '#test/simulation/random.js'
+import { isSoak } from '#test/support/effort.js'
+import { assertRefolds } from '#test/support/engine-fixture.js'
 import { SteadyClock } from '../families/walks.js'
 import { EVENTS, machineOf, Outside } from './machines.js'
 

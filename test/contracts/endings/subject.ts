@@ -8,8 +8,8 @@ import {
   defineWorkflow,
   type RuntimeOptions,
   type Step,
-} from '../../../runtime/index.js'
-import { NEW_NAMES } from '../../support/names.js'
+} from '#runtime/index.js'
+import { NEW_NAMES } from '#test/support/names.js'
 
 /** Where the attempt runs, and what the code does when it gets `GO`. */
 export type Shape =

@@ -2,8 +2,8 @@
  * Runs actors without an engine: effects are carried out at once, and time passes only in `advance`. Each actor runs under
  * both executors side by side.
  */
-import { childAddress, parentOf } from '../../../actors/model/address.js'
-import type { Effect, Stimulus } from '../../../actors/model/logic.js'
+import { childAddress, parentOf } from '#actors/model/address.js'
+import type { Effect, Stimulus } from '#actors/model/logic.js'
 import { type Executors, SideBySide } from './side-by-side.js'
 
 interface Actor {

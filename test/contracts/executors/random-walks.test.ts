@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { runs } from '../../support/effort.js'
+import { runs } from '#test/support/effort.js'
 import { statecharts } from './drawings.js'
 import { newTally, walk } from './random-walks.js'
 

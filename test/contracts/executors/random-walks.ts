@@ -2,8 +2,8 @@
  * Random walks over random statecharts, both executors side by side.
  */
 import fc from 'fast-check'
-import type { Effect, Stimulus } from '../../../actors/model/logic.js'
-import { chosenLogic } from '../../../machines/statechart/machine-logic.js'
+import type { Effect, Stimulus } from '#actors/model/logic.js'
+import { chosenLogic } from '#machines/statechart/machine-logic.js'
 import type { Statechart } from './drawings.js'
 import { executorsOf, SideBySide } from './side-by-side.js'
 import { events, machineOf } from './statecharts.js'

@@ -1,8 +1,8 @@
 /** Runs an SCXML fixture: converts it, runs it under both executors, and compares its states with the expected ones. */
-import { machineFromScxml } from '../../support/scxml/convert.js'
-import type { Fixture } from '../../support/scxml/fixtures.js'
-import { stateId } from '../../support/scxml/names.js'
-import { NotConvertible } from '../../support/scxml/not-convertible.js'
+import { machineFromScxml } from '#test/support/scxml/convert.js'
+import type { Fixture } from '#test/support/scxml/fixtures.js'
+import { stateId } from '#test/support/scxml/names.js'
+import { NotConvertible } from '#test/support/scxml/not-convertible.js'
 import { ActorSystem } from './actor-system.js'
 import { executorsOf } from './side-by-side.js'
 

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { differences } from '../../support/scxml/differences.js'
-import { enabledInXState } from '../../support/scxml/enabled-in-xstate.js'
-import { fixtures } from '../../support/scxml/fixtures.js'
+import { differences } from '#test/support/scxml/differences.js'
+import { enabledInXState } from '#test/support/scxml/enabled-in-xstate.js'
+import { fixtures } from '#test/support/scxml/fixtures.js'
 import { type Outcome, runFixture } from './scxml-run.js'
 
 const outcomes = new Map<string, Outcome>()

@@ -22,7 +22,7 @@ import {
   stateIn,
   stopChild,
 } from 'xstate'
-import { ref } from '../../../machines/index.js'
+import { ref } from '#machines/index.js'
 import type { ActionDrawing, GuardDrawing, Statechart, StateDrawing, TransitionDrawing } from './drawings.js'
 import { heard } from './side-by-side.js'
 

@@ -4,12 +4,12 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
-import { childAddress } from '../../../actors/model/address.js'
-import { snapshotOf } from '../../../runtime/core/engine/step/actor-instance.js'
+import { childAddress } from '#actors/model/address.js'
+import { snapshotOf } from '#runtime/core/engine/step/actor-instance.js'
 
-import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
-import { Random } from '../../simulation/random.js'
-import { namesOfSeed } from '../../support/names.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { Random } from '#test/simulation/random.js'
+import { namesOfSeed } from '#test/support/names.js'
 import { familyOf, outside } from './machines.js'
 
 const STEPS = 14

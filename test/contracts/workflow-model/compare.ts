@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { Random } from '../../simulation/random.js'
+import { Random } from '#test/simulation/random.js'
 import { bindingsOf, EngineSystem } from './engine-system.js'
 import { type ActorView, MISTAKES, met, ReferenceSystem, type System } from './interpreter.js'
 import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'

@@ -1,26 +1,22 @@
 /** Runs a generated program as real workflows, through the engine's step function. */
 
 import assert from 'node:assert/strict'
-import { decode, encode } from '../../../actors/codec/codec.js'
-import { joined } from '../../../actors/codec/split-bytes.js'
-import type { TracedErrorValue } from '../../../actors/errors/errors.js'
-import { limits } from '../../../actors/limits/limits.js'
-import type { Command, InvocationToken } from '../../../actors/model/command.js'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import { isOfCompensation } from '../../../actors/model/problem.js'
-import { type ActorRecord, endOf, type Invocation, taskAt } from '../../../actors/model/record.js'
-import { itemsOf } from '../../../actors/util/shared-list.js'
-import { readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
-import type { WorkflowData } from '../../../machines/workflow/workflow-data.js'
-import {
-  type ActorInstance,
-  recordBytesOf,
-  revive,
-} from '../../../runtime/core/engine/step/actor-instance.js'
-import { applyCommand } from '../../../runtime/core/engine/step/apply-command.js'
-import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
-import { holdInstead } from '../../../runtime/core/engine/step/held-commands.js'
-import { timerCommand } from '../../../runtime/core/engine/step/timer-command.js'
+import { decode, encode } from '#actors/codec/codec.js'
+import { joined } from '#actors/codec/split-bytes.js'
+import type { TracedErrorValue } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Command, InvocationToken } from '#actors/model/command.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
+import { isOfCompensation } from '#actors/model/problem.js'
+import { type ActorRecord, endOf, type Invocation, taskAt } from '#actors/model/record.js'
+import { itemsOf } from '#actors/util/shared-list.js'
+import { readWorkflowState } from '#machines/workflow/stored-workflow.js'
+import type { WorkflowData } from '#machines/workflow/workflow-data.js'
+import { type ActorInstance, recordBytesOf, revive } from '#runtime/core/engine/step/actor-instance.js'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { holdInstead } from '#runtime/core/engine/step/held-commands.js'
+import { timerCommand } from '#runtime/core/engine/step/timer-command.js'
 import {
   type AnyDefinition,
   activity,
@@ -31,8 +27,8 @@ import {
   step,
   undo,
   workflow,
-} from '../../../runtime/index.js'
-import type { Random } from '../../simulation/random.js'
+} from '#runtime/index.js'
+import type { Random } from '#test/simulation/random.js'
 import { type ActorView, type Event, isCall, MISTAKES, type System } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 

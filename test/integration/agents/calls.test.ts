@@ -11,18 +11,18 @@ import {
   tool,
 } from 'ai'
 import { z } from 'zod'
-import { callsTools, modelAt, says, startModelServer, status } from '../../../examples/agents/model-server.js'
+import { callsTools, modelAt, says, startModelServer, status } from '#examples/agents/model-server.js'
 import {
   type ChatResponseOptions,
   chatMessages,
   chatResponse,
   chatStream,
   defineAgent,
-} from '../../../machines/agent/index.js'
-import { defineWorkflow } from '../../../runtime/index.js'
-import { agentFixture, StreamReader, type TestSettings } from '../../support/agent-fixture.js'
-import { ChatPage } from '../../support/chat-page.js'
-import { until } from '../../support/until.js'
+} from '#machines/agent/index.js'
+import { defineWorkflow } from '#runtime/index.js'
+import { agentFixture, StreamReader, type TestSettings } from '#test/support/agent-fixture.js'
+import { ChatPage } from '#test/support/chat-page.js'
+import { until } from '#test/support/until.js'
 
 class Money {
   readonly #amount: number

@@ -11,24 +11,12 @@ import {
   type UIMessage,
 } from 'ai'
 import { z } from 'zod'
-import {
-  type Answer,
-  callsTools,
-  hangs,
-  type Script,
-  says,
-  status,
-} from '../../../examples/agents/model-server.js'
-import {
-  type ChatResponseOptions,
-  chatMessages,
-  chatResponse,
-  toolScope,
-} from '../../../machines/agent/index.js'
-import { asJson } from '../../../machines/agent/messages.js'
-import { agentFixture, haltAfter, type TestSettings } from '../../support/agent-fixture.js'
-import { ChatPage, textOfMessages } from '../../support/chat-page.js'
-import { until } from '../../support/until.js'
+import { type Answer, callsTools, hangs, type Script, says, status } from '#examples/agents/model-server.js'
+import { type ChatResponseOptions, chatMessages, chatResponse, toolScope } from '#machines/agent/index.js'
+import { asJson } from '#machines/agent/messages.js'
+import { agentFixture, haltAfter, type TestSettings } from '#test/support/agent-fixture.js'
+import { ChatPage, textOfMessages } from '#test/support/chat-page.js'
+import { until } from '#test/support/until.js'
 
 const URL = 'http://127.0.0.1/api/chat'
 const sendAutomaticallyWhen = (state: { messages: UIMessage[] }) =>

@@ -1,14 +1,14 @@
 /** Streams and limits of agents, through every kind of client. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { chatMessages, chatResponse, chatStream, defineAgent } from '../../../machines/agent/index.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { localFixture, remoteFixture } from '../../contracts/client-fixtures.js'
-import { haltAfter, StreamReader } from '../../support/agent-fixture.js'
-import { ChatPage } from '../../support/chat-page.js'
-import { clusterFixture } from '../../support/cluster-fixture.js'
-import { until } from '../../support/until.js'
+import { modelAt, says, startModelServer } from '#examples/agents/model-server.js'
+import { chatMessages, chatResponse, chatStream, defineAgent } from '#machines/agent/index.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { localFixture, remoteFixture } from '#test/contracts/client-fixtures.js'
+import { haltAfter, StreamReader } from '#test/support/agent-fixture.js'
+import { ChatPage } from '#test/support/chat-page.js'
+import { clusterFixture } from '#test/support/cluster-fixture.js'
+import { until } from '#test/support/until.js'
 
 let nats: NatsServer
 before(async () => {

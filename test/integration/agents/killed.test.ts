@@ -9,15 +9,15 @@ import {
   says,
   startModelServer,
   status,
-} from '../../../examples/agents/model-server.js'
-import { chatMessages, chatStream } from '../../../machines/agent/index.js'
-import { connect } from '../../../runtime/index.js'
-import { haltAfter, StreamReader } from '../../support/agent-fixture.js'
-import { agentsAt } from '../../support/agent-program.js'
-import { ChildProgram } from '../../support/child-program.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+} from '#examples/agents/model-server.js'
+import { chatMessages, chatStream } from '#machines/agent/index.js'
+import { connect } from '#runtime/index.js'
+import { haltAfter, StreamReader } from '#test/support/agent-fixture.js'
+import { agentsAt } from '#test/support/agent-program.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const succeeds: Answer = response => response.end('ok')
 const script: Record<string, Answer[]> = {

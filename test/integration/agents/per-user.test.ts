@@ -3,17 +3,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Output, type OutputInterface, type ToolSet, tool } from 'ai'
 import { z } from 'zod'
-import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
+import { callsTools, modelAt, says, startModelServer } from '#examples/agents/model-server.js'
 import {
   type AgentSettings,
   chatMessages,
   chatResponse,
   defineAgent,
   toolScope,
-} from '../../../machines/agent/index.js'
-import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
-import { ChatPage } from '../../support/chat-page.js'
-import { ownServices } from '../../support/own-services.js'
+} from '#machines/agent/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { ChatPage } from '#test/support/chat-page.js'
+import { ownServices } from '#test/support/own-services.js'
 
 test('prepareCall chooses model, instructions and tools once for each answer', async () => {
   await using server = await startModelServer([callsTools(['who', {}]), says('Ann'), says('Hi')])

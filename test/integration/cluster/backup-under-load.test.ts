@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Runtime } from '../../../runtime/index.js'
-import { account, all, BackupFixture, OPENING, report, textsIn, transfer, vault } from '../../support/bank.js'
-import { isSoak } from '../../support/effort.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { NEVER_MS } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import type { Runtime } from '#runtime/index.js'
+import { account, all, BackupFixture, OPENING, report, textsIn, transfer, vault } from '#test/support/bank.js'
+import { isSoak } from '#test/support/effort.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const ACCOUNTS = isSoak ? 1_000 : 200
 const OWNERS = Array.from({ length: ACCOUNTS }, (_, number) => `a${number}`)

@@ -1,9 +1,9 @@
 /** A member that stops leaves no timer of a bucket's watch behind, which would keep its process alive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BucketView } from '../../../cluster/members/bucket-view.js'
-import { SystemClock } from '../../../runtime/core/util/system-clock.js'
-import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
+import { BucketView } from '#cluster/members/bucket-view.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
 
 test('a view that is closed while its watch opens leaves no interval running', async t => {
   const nc = await connectionTo(t, (await serverFor(t)).url)

@@ -1,14 +1,14 @@
 /** Members whose definitions have changed within their version. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { namesOf } from '../../../cluster/connection/names.js'
-import { OperatorSettings, WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
-import { holdFormat } from '../../../cluster/members/written-format.js'
-import { attempts, doorEndingIn, paymentWith } from '../../support/changing-code.js'
-import { connectionFor } from '../../support/cluster-log.js'
-import { deployments, keyOn, owningAll } from '../../support/deployments.js'
-import { orderWith } from '../../support/edited-code.js'
-import { DEPRECATED_NAMES } from '../../support/names.js'
+import { namesOf } from '#cluster/connection/names.js'
+import { OperatorSettings, WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
+import { holdFormat } from '#cluster/members/written-format.js'
+import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
+import { orderWith } from '#test/support/edited-code.js'
+import { DEPRECATED_NAMES } from '#test/support/names.js'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { assign } from '../../../cluster/members/assignment.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { assertGolden } from '../../scenarios/cli/golden.js'
-import { until } from '../../support/until.js'
+import { assign } from '#cluster/members/assignment.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { assertGolden } from '#test/scenarios/cli/golden.js'
+import { until } from '#test/support/until.js'
 
 const cli = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const definitions = new URL('../../support/http-fixture.js', import.meta.url).href

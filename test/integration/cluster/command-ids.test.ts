@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { type Client, connect, defineStore } from '../../../runtime/index.js'
-import { BackupFixture, report } from '../../support/bank.js'
-import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { RepairFixture } from '../../support/repair-fixture.js'
-import { inspectionLimits, testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { type Client, connect, defineStore } from '#runtime/index.js'
+import { BackupFixture, report } from '#test/support/bank.js'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { RepairFixture } from '#test/support/repair-fixture.js'
+import { inspectionLimits, testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 let centsMax = 100
 const purse = defineStore({

@@ -10,20 +10,20 @@ import {
   LogMismatchError,
   SetupError,
   UnavailableError,
-} from '../../../actors/errors/errors.js'
-import type { Command } from '../../../actors/model/command.js'
-import { shardOf } from '../../../cluster/connection/names.js'
-import { ClusterCommitLog, type ShardLog } from '../../../cluster/log/commit-log.js'
-import { COMPRESSED_MARK, compressed } from '../../../journal/segment/compression.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
-import { Link } from '../../support/faults/link.js'
-import { CommitMaker } from '../../support/journal-commits.js'
-import { commitBatch, openBatch } from '../../support/nats/atomic-batch.js'
-import { connectionTo, serverFor } from '../../support/nats/nats-fixture.js'
-import { filesWith } from '../../support/stored-text.js'
-import { TIMEOUT_MS } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+} from '#actors/errors/errors.js'
+import type { Command } from '#actors/model/command.js'
+import { shardOf } from '#cluster/connection/names.js'
+import { ClusterCommitLog, type ShardLog } from '#cluster/log/commit-log.js'
+import { COMPRESSED_MARK, compressed } from '#journal/segment/compression.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { commitsOf, type LogMember, memberFor } from '#test/support/cluster-log.js'
+import { Link } from '#test/support/faults/link.js'
+import { CommitMaker } from '#test/support/journal-commits.js'
+import { commitBatch, openBatch } from '#test/support/nats/atomic-batch.js'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
+import { filesWith } from '#test/support/stored-text.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 let server: NatsServer
 before(async () => {

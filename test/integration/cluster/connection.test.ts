@@ -5,21 +5,17 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
-import { limits } from '../../../actors/limits/limits.js'
-import {
-  type ClusterConnection,
-  clusterOptionsOf,
-  connectCluster,
-} from '../../../cluster/connection/connection.js'
-import type { ClusterOptions } from '../../../cluster/connection/connection-settings.js'
-import { freePort } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { Link } from '../../support/faults/link.js'
-import { certificatesIn } from '../../support/nats/certificates.js'
-import { nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { startNatsCluster } from '../../support/nats/start-cluster.js'
-import { until } from '../../support/until.js'
+import { PerdureError, SetupError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import { type ClusterConnection, clusterOptionsOf, connectCluster } from '#cluster/connection/connection.js'
+import type { ClusterOptions } from '#cluster/connection/connection-settings.js'
+import { freePort } from '#runtime/tools/testing/nats-server/start-server.js'
+import { Link } from '#test/support/faults/link.js'
+import { certificatesIn } from '#test/support/nats/certificates.js'
+import { nkeyUser, operatorUser, token, userAndPassword } from '#test/support/nats/credentials.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { startNatsCluster } from '#test/support/nats/start-cluster.js'
+import { until } from '#test/support/until.js'
 
 async function fileFor(t: TestContext, text: string): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'perdure-connection-'))

@@ -1,13 +1,13 @@
 /** The corrections of steps that members before format 8 would replay in another way. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { namesOf } from '../../../cluster/connection/names.js'
-import { OperatorSettings, WRITTEN_FORMAT } from '../../../cluster/members/operator-settings.js'
-import { holdFormat } from '../../../cluster/members/written-format.js'
-import { activity, createWorker, defineWorkflow, NonRetryableError, step } from '../../../runtime/index.js'
-import { connectionFor } from '../../support/cluster-log.js'
-import { deployments, owningAll } from '../../support/deployments.js'
-import { until } from '../../support/until.js'
+import { namesOf } from '#cluster/connection/names.js'
+import { OperatorSettings, WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
+import { holdFormat } from '#cluster/members/written-format.js'
+import { activity, createWorker, defineWorkflow, NonRetryableError, step } from '#runtime/index.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { deployments, owningAll } from '#test/support/deployments.js'
+import { until } from '#test/support/until.js'
 
 class Declined extends NonRetryableError {}
 const decline = (): Promise<void> => Promise.reject(new Declined('no funds'))

@@ -1,11 +1,11 @@
 import { test } from 'node:test'
-import { connect } from '../../../runtime/index.js'
-import { DEBTORS, debtsContract } from '../../contracts/debts.contract.js'
-import { keptLines } from '../../support/debtors.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { startRuntime } from '../../support/members.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { memberLimits, testLimits } from '../../support/timeouts.js'
+import { connect } from '#runtime/index.js'
+import { DEBTORS, debtsContract } from '#test/contracts/debts.contract.js'
+import { keptLines } from '#test/support/debtors.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { startRuntime } from '#test/support/members.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { memberLimits, testLimits } from '#test/support/timeouts.js'
 
 test('the debts of a cluster', async t => {
   const { path, remove } = temporaryDirectory()

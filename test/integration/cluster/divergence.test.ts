@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import type { VerifyReport } from '../../../runtime/core/engine/verify/verify.js'
-import { counter, dice } from '../../support/faulty-actors.js'
-import { FaultyMembers } from '../../support/faulty-members.js'
-import { BOTH_NAMES } from '../../support/names.js'
-import { until } from '../../support/until.js'
+import type { VerifyReport } from '#runtime/core/engine/verify/verify.js'
+import { counter, dice } from '#test/support/faulty-actors.js'
+import { FaultyMembers } from '#test/support/faulty-members.js'
+import { BOTH_NAMES } from '#test/support/names.js'
+import { until } from '#test/support/until.js'
 
 const CLI = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const ACTORS = fileURLToPath(new URL('../../support/faulty-actors.js', import.meta.url))

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { NATS_PING_MS } from '../../../cluster/connection/connection-settings.js'
-import { between } from '../../support/faults/link.js'
-import { TillFixture } from '../../support/faults/till-fixture.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { stopwatch } from '../../support/timeouts.js'
+import { NATS_PING_MS } from '#cluster/connection/connection-settings.js'
+import { between } from '#test/support/faults/link.js'
+import { TillFixture } from '#test/support/faults/till-fixture.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { stopwatch } from '#test/support/timeouts.js'
 
 const SHORT_MS = 1_000
 

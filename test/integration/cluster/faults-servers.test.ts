@@ -2,11 +2,11 @@
 
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits/limits.js'
-import { between } from '../../support/faults/link.js'
-import { startPartitionableCluster } from '../../support/faults/partitionable-cluster.js'
-import { kill } from '../../support/faults/processes.js'
-import { TillFixture } from '../../support/faults/till-fixture.js'
+import { limits } from '#actors/limits/limits.js'
+import { between } from '#test/support/faults/link.js'
+import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.js'
+import { kill } from '#test/support/faults/processes.js'
+import { TillFixture } from '#test/support/faults/till-fixture.js'
 
 test('servers isolated, killed and restarted: nothing acknowledged is lost; service recovers', async t => {
   const partitionable = await startPartitionableCluster({ servers: 3 })

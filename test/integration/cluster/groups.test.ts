@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { copyFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { limitsWith } from '../../../actors/limits/limits.js'
-import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
-import { namesOf } from '../../../cluster/connection/names.js'
-import { openDatabase } from '../../../journal/files/database.js'
-import { hasEarlierSchema } from '../../../journal/index.js'
-import { SystemClock } from '../../../runtime/core/util/system-clock.js'
-import type { EmbeddedRuntime } from '../../../runtime/hosts/embedded/embedded-runtime.js'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { GroupHolds } from '../../../runtime/hosts/member/shards/group-holds.js'
+import { limitsWith } from '#actors/limits/limits.js'
+import { LogFloors } from '#cluster/checkpoints/log-floor.js'
+import { namesOf } from '#cluster/connection/names.js'
+import { openDatabase } from '#journal/files/database.js'
+import { hasEarlierSchema } from '#journal/index.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { GroupHolds } from '#runtime/hosts/member/shards/group-holds.js'
 import {
   activity,
   type Client,
@@ -19,16 +19,16 @@ import {
   connect,
   defineWorkflow,
   type Runtime,
-} from '../../../runtime/index.js'
-import { perdure } from '../../scenarios/cli/terminal.js'
-import { all, BackupFixture, report } from '../../support/bank.js'
-import { connectionFor } from '../../support/cluster-log.js'
-import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { type News, newsroom, publish } from '../../support/newsroom.js'
-import { OperatedCluster } from '../../support/operated-cluster.js'
-import { filesWith } from '../../support/stored-text.js'
-import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
-import { until, untilCostly } from '../../support/until.js'
+} from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/terminal.js'
+import { all, BackupFixture, report } from '#test/support/bank.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { type News, newsroom, publish } from '#test/support/newsroom.js'
+import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { filesWith } from '#test/support/stored-text.js'
+import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { until, untilCostly } from '#test/support/until.js'
 
 const billing = (type: string) =>
   defineWorkflow({

@@ -1,12 +1,12 @@
 /** The identity in idempotency keys is that of the whole cluster, and moves with its backups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import type { Runtime } from '../../../runtime/index.js'
-import { BackupFixture, report } from '../../support/bank.js'
-import { owningAll } from '../../support/deployments.js'
-import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { keysOf, wallet } from '../../support/wallet.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import type { Runtime } from '#runtime/index.js'
+import { BackupFixture, report } from '#test/support/bank.js'
+import { owningAll } from '#test/support/deployments.js'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { keysOf, wallet } from '#test/support/wallet.js'
 
 const WALLETS = ['a', 'b', 'c', 'd', 'e', 'f']
 

@@ -1,15 +1,15 @@
 /** What work costs a member with the default number of shards, in messages to its server. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '../../../actors/limits/limits.js'
-import { connectCluster } from '../../../cluster/connection/connection.js'
-import { prepareStreams } from '../../../cluster/index.js'
-import { activity, defineWorkflow } from '../../../runtime/index.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { startRuntime } from '../../support/members.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { NEVER_MS, testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { limitsWith } from '#actors/limits/limits.js'
+import { connectCluster } from '#cluster/connection/connection.js'
+import { prepareStreams } from '#cluster/index.js'
+import { activity, defineWorkflow } from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { startRuntime } from '#test/support/members.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { NEVER_MS, testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const IN_FLIGHT = 128
 const WORKFLOWS = 8 * IN_FLIGHT

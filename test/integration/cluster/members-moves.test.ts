@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Kvm } from '@nats-io/kv'
-import { assign } from '../../../cluster/members/assignment.js'
-import { gapsMs, OwnersFixture, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
-import { connectionTo, jetstreamOf } from '../../support/nats/nats-fixture.js'
-import { NEVER_MS, stopwatch } from '../../support/timeouts.js'
-import { ended } from '../../support/until.js'
+import { assign } from '#cluster/members/assignment.js'
+import { gapsMs, OwnersFixture, type ShardOwner, tenuresOf, until } from '#test/support/cluster-member.js'
+import { connectionTo, jetstreamOf } from '#test/support/nats/nats-fixture.js'
+import { NEVER_MS, stopwatch } from '#test/support/timeouts.js'
+import { ended } from '#test/support/until.js'
 
 const SHARDS = 64
 

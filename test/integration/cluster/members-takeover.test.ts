@@ -6,18 +6,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits/limits.js'
-import { FORMAT_OF } from '../../../actors/model/formats.js'
-import { ChildProgram } from '../../support/child-program.js'
+import { limits } from '#actors/limits/limits.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { ChildProgram } from '#test/support/child-program.js'
 import {
   OwnersFixture,
   type OwnSample,
   type ShardOwner,
   tenuresOf,
   until,
-} from '../../support/cluster-member.js'
-import { isSoak } from '../../support/effort.js'
-import { memberLimits, stopwatch } from '../../support/timeouts.js'
+} from '#test/support/cluster-member.js'
+import { isSoak } from '#test/support/effort.js'
+import { memberLimits, stopwatch } from '#test/support/timeouts.js'
 
 const PROGRAM = new URL('../../support/member-child.js', import.meta.url)
 const SHARDS = 16

@@ -1,15 +1,15 @@
 /** All members stop in order and start again with empty directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
-import { namesOf, shardOf } from '../../../cluster/connection/names.js'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { connectionFor } from '../../support/cluster-log.js'
-import { UNTIL_DRAINED } from '../../support/members.js'
-import { newsroom, publish } from '../../support/newsroom.js'
-import { RepairFixture } from '../../support/repair-fixture.js'
-import { TIMEOUT_MS } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { LogFloors } from '#cluster/checkpoints/log-floor.js'
+import { namesOf, shardOf } from '#cluster/connection/names.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { UNTIL_DRAINED } from '#test/support/members.js'
+import { newsroom, publish } from '#test/support/newsroom.js'
+import { RepairFixture } from '#test/support/repair-fixture.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const SHARDS = 2
 const KEYS = [0, 1].map(shard => [...'abcdefgh'].find(key => shardOf(`newsroom/${key}`, SHARDS) === shard)!)

@@ -5,15 +5,15 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PerdureError } from '../../../actors/errors/errors.js'
-import { limits } from '../../../actors/limits/limits.js'
-import type { Command } from '../../../actors/model/command.js'
-import { SUSPENDING_CRASHES } from '../../../runtime/core/engine/step/lost-attempts.js'
-import { isSoak } from '../../support/effort.js'
-import { counter, unborn, worker } from '../../support/faulty-actors.js'
-import { FaultyMembers } from '../../support/faulty-members.js'
-import { DEPRECATED_NAMES } from '../../support/names.js'
-import { until } from '../../support/until.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Command } from '#actors/model/command.js'
+import { SUSPENDING_CRASHES } from '#runtime/core/engine/step/lost-attempts.js'
+import { isSoak } from '#test/support/effort.js'
+import { counter, unborn, worker } from '#test/support/faulty-actors.js'
+import { FaultyMembers } from '#test/support/faulty-members.js'
+import { DEPRECATED_NAMES } from '#test/support/names.js'
+import { until } from '#test/support/until.js'
 
 const MEMBERS = ['m0', 'm1', 'm2']
 const SHARDS = 4

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import { defineMachine } from '../../../runtime/index.js'
-import { deployments, owningAll } from '../../support/deployments.js'
-import { until } from '../../support/until.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
+import { defineMachine } from '#runtime/index.js'
+import { deployments, owningAll } from '#test/support/deployments.js'
+import { until } from '#test/support/until.js'
 
 test('an attribute is unknown only if no shard has it', async t => {
   const gate = defineMachine({

@@ -1,12 +1,12 @@
 /** A retry reaches started actors in other shards, and a failed actor keeps what a client of the cluster has sent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, each, starts } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { assertTooLate, BOTH_NAMES } from '../../support/names.js'
-import { Outside, retryAll } from '../../support/retry-fixture.js'
-import { runningMember } from '../../support/running-member.js'
-import { testLimits } from '../../support/timeouts.js'
+import { connect, each, starts } from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { assertTooLate, BOTH_NAMES } from '#test/support/names.js'
+import { Outside, retryAll } from '#test/support/retry-fixture.js'
+import { runningMember } from '#test/support/running-member.js'
+import { testLimits } from '#test/support/timeouts.js'
 
 for (const names of BOTH_NAMES)
   test(`a failed actor is resumed with the actors that it has started, and gets the events that were sent to it: ${names.label}`, async t => {

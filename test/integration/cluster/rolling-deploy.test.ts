@@ -5,25 +5,18 @@ import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { z } from 'zod'
-import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
-import { namesOf } from '../../../cluster/connection/names.js'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import {
-  type AnyDefinition,
-  activity,
-  connect,
-  defineStore,
-  defineWorkflow,
-  starts,
-} from '../../../runtime/index.js'
-import { attempts, paymentWith } from '../../support/changing-code.js'
-import { connectionFor } from '../../support/cluster-log.js'
-import { deployments, keyOn, owningAll } from '../../support/deployments.js'
-import { isSoak } from '../../support/effort.js'
-import { UNTIL_DRAINED } from '../../support/members.js'
-import { BOTH_NAMES } from '../../support/names.js'
-import { testLimits } from '../../support/timeouts.js'
-import { until, untilCostly } from '../../support/until.js'
+import { LogFloors } from '#cluster/checkpoints/log-floor.js'
+import { namesOf } from '#cluster/connection/names.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { type AnyDefinition, activity, connect, defineStore, defineWorkflow, starts } from '#runtime/index.js'
+import { attempts, paymentWith } from '#test/support/changing-code.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
+import { isSoak } from '#test/support/effort.js'
+import { UNTIL_DRAINED } from '#test/support/members.js'
+import { BOTH_NAMES } from '#test/support/names.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until, untilCostly } from '#test/support/until.js'
 
 const pack = activity(async () => 'packed')
 const types = { events: {} as { type: 'CONFIRM' } }

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits/limits.js'
-import { isSoak } from '../../support/effort.js'
-import { freeze, type Running, thaw } from '../../support/faults/processes.js'
-import { steadyMs } from '../../support/faults/slow-jobs.js'
-import { type Harm, TroubledCluster } from '../../support/faults/troubled-cluster.js'
-import { connectionTo, managerOf } from '../../support/nats/nats-fixture.js'
-import { stopwatch } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { limits } from '#actors/limits/limits.js'
+import { isSoak } from '#test/support/effort.js'
+import { freeze, type Running, thaw } from '#test/support/faults/processes.js'
+import { steadyMs } from '#test/support/faults/slow-jobs.js'
+import { type Harm, TroubledCluster } from '#test/support/faults/troubled-cluster.js'
+import { connectionTo, managerOf } from '#test/support/nats/nats-fixture.js'
+import { stopwatch } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 interface Trouble {
   readonly name: string

@@ -15,13 +15,13 @@ import {
   defineClass,
   defineWorkflow,
   type Runtime,
-} from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/tools/testing/index.js'
-import { listeningLogger } from '../../support/engine-fixture.js'
-import { joinMember, startRuntime } from '../../support/members.js'
-import { RawNats } from '../../support/raw-nats.js'
-import { assertSendOrder, basket } from '../../support/send-order.js'
-import { memberLimits } from '../../support/timeouts.js'
+} from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/index.js'
+import { listeningLogger } from '#test/support/engine-fixture.js'
+import { joinMember, startRuntime } from '#test/support/members.js'
+import { RawNats } from '#test/support/raw-nats.js'
+import { assertSendOrder, basket } from '#test/support/send-order.js'
+import { memberLimits } from '#test/support/timeouts.js'
 
 const server = await startNatsServer()
 const root = mkdtempSync(join(tmpdir(), 'perdure-schemas-'))

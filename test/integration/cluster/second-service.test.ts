@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { perdure } from '../../scenarios/cli/terminal.js'
-import { parcel, strict } from '../../support/http-fixture.js'
-import { newsroom } from '../../support/newsroom.js'
-import { RepairFixture } from '../../support/repair-fixture.js'
-import { runningMember } from '../../support/running-member.js'
+import { perdure } from '#test/scenarios/cli/terminal.js'
+import { parcel, strict } from '#test/support/http-fixture.js'
+import { newsroom } from '#test/support/newsroom.js'
+import { RepairFixture } from '#test/support/repair-fixture.js'
+import { runningMember } from '#test/support/running-member.js'
 
 test('a new member with no type in common is refused, unless it names the cluster', async t => {
   const fixture = await RepairFixture.open(t, [strict])

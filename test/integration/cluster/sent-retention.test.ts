@@ -1,10 +1,10 @@
 /** Messages and events that were written to the log with commits are purged after their delivery, and not before. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SentRetention } from '../../../cluster/checkpoints/sent-retention.js'
-import { connectionFor, memberFor } from '../../support/cluster-log.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { until } from '../../support/until.js'
+import { SentRetention } from '#cluster/checkpoints/sent-retention.js'
+import { connectionFor, memberFor } from '#test/support/cluster-log.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { until } from '#test/support/until.js'
 
 const place = (sequence: number) => ({ inbox: 'sends', sequence, hash: 'h' }) as const
 

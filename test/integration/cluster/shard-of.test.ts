@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DeliverPolicy } from '@nats-io/jetstream'
 import fc from 'fast-check'
-import { rootOf } from '../../../actors/model/address.js'
-import { shardOf } from '../../../cluster/connection/names.js'
-import { prepareStreams } from '../../../cluster/streams/setup.js'
-import { connectionFor } from '../../support/cluster-log.js'
-import { anyAddress } from '../../support/commands.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
+import { rootOf } from '#actors/model/address.js'
+import { shardOf } from '#cluster/connection/names.js'
+import { prepareStreams } from '#cluster/streams/setup.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { anyAddress } from '#test/support/commands.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
 
 const ADDRESSES = 6_000
 const AT_ONCE = 500

@@ -4,20 +4,20 @@ import { cp, rename, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { suite, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { encode } from '../../../actors/codec/codec.js'
-import { InvalidEventError, type PerdureError } from '../../../actors/errors/errors.js'
-import type { Command } from '../../../actors/model/command.js'
-import { readReply } from '../../../cluster/wire/reply.js'
+import { encode } from '#actors/codec/codec.js'
+import { InvalidEventError, type PerdureError } from '#actors/errors/errors.js'
+import type { Command } from '#actors/model/command.js'
+import { readReply } from '#cluster/wire/reply.js'
 import {
   eventsFor,
   type InboxFixture,
   inboxFixture,
   keysIn,
   numbers,
-} from '../../support/nats/inbox-fixture.js'
-import { startNatsCluster } from '../../support/nats/start-cluster.js'
-import { NEVER_MS } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+} from '#test/support/nats/inbox-fixture.js'
+import { startNatsCluster } from '#test/support/nats/start-cluster.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const SENT = 'perdure.j.1.3.send.0'
 

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { StreamConfig } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
-import { SetupError } from '../../../actors/errors/errors.js'
-import type { ClusterConnection } from '../../../cluster/connection/connection.js'
-import { type ClusterShape, prepareStreams } from '../../../cluster/streams/setup.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { connectionFor } from '../../support/cluster-log.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { ClusterConnection } from '#cluster/connection/connection.js'
+import { type ClusterShape, prepareStreams } from '#cluster/streams/setup.js'
+import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { connectionFor } from '#test/support/cluster-log.js'
 
 let server: NatsServer
 before(async () => {

@@ -1,15 +1,15 @@
 /** Types with `exportEvents: false`: their events are read from the journals, and readers of the stream get an error. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { decode, encode } from '../../../actors/codec/codec.js'
-import { type Client, connect, defineMachine, defineWorkflow, type Runtime } from '../../../runtime/index.js'
-import { BackupFixture, report } from '../../support/bank.js'
-import { Link } from '../../support/faults/link.js'
-import { connectionTo, managerOf, serverFor } from '../../support/nats/nats-fixture.js'
-import { type News, newsroom, publish } from '../../support/newsroom.js'
-import { OperatedCluster } from '../../support/operated-cluster.js'
-import { NEVER_MS, TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { decode, encode } from '#actors/codec/codec.js'
+import { type Client, connect, defineMachine, defineWorkflow, type Runtime } from '#runtime/index.js'
+import { BackupFixture, report } from '#test/support/bank.js'
+import { Link } from '#test/support/faults/link.js'
+import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
+import { type News, newsroom, publish } from '#test/support/newsroom.js'
+import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { NEVER_MS, TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const OLDER_SYNC = { type: 'SYNC', consumer: 'old', generation: 1, concurrency: 1, leaseMs: 1, results: [] }
 const LACKS = /lacks events of 'newsroom', which has or had 'exportEvents: false'/

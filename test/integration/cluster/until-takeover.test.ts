@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { connect } from '../../../runtime/index.js'
-import { ChildMembers } from '../../support/child-members.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { pressOf, runsIn } from '../../support/press.js'
-import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { connect } from '#runtime/index.js'
+import { ChildMembers } from '#test/support/child-members.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { pressOf, runsIn } from '#test/support/press.js'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
 const KEYS = Array.from({ length: 8 }, (_, n) => `p-${n}`)

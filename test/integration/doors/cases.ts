@@ -1,8 +1,8 @@
 /** Generates valid and invalid requests from the contract. A field that is not named here gets values by its schema. */
-import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import type { Schema } from '../../../actors/contract/schema.js'
-import { attemptToken } from '../../../actors/model/attempt-token.js'
-import { NEVER_MS } from '../../support/timeouts.js'
+import { type VerbName, verbOf } from '#actors/contract/contract.js'
+import type { Schema } from '#actors/contract/schema.js'
+import { attemptToken } from '#actors/model/attempt-token.js'
+import { NEVER_MS } from '#test/support/timeouts.js'
 import { ADD, SUBJECTS, type Subject } from './subjects.js'
 
 export type Fields = Readonly<Record<string, unknown>>

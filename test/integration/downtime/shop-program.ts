@@ -1,7 +1,7 @@
 /** The shop in a process that can be killed. */
 
 import pg from 'pg'
-import { postgresOutbox } from '../../../runtime/addons/outbox/postgres/index.js'
+import { postgresOutbox } from '#runtime/addons/outbox/postgres/index.js'
 import { openShop } from './shop.js'
 
 await openShop(JSON.parse(process.argv[2]!), await postgresOutbox(new pg.Pool()))

@@ -6,11 +6,11 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { nuid } from '@nats-io/transport-node'
-import type { NatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { type BatchReply, commitBatch } from '../../support/nats/atomic-batch.js'
-import { connectionTo, managerOf, streamFor } from '../../support/nats/nats-fixture.js'
-import { type NatsCluster, startNatsCluster } from '../../support/nats/start-cluster.js'
-import { until } from '../../support/until.js'
+import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { type BatchReply, commitBatch } from '#test/support/nats/atomic-batch.js'
+import { connectionTo, managerOf, streamFor } from '#test/support/nats/nats-fixture.js'
+import { type NatsCluster, startNatsCluster } from '#test/support/nats/start-cluster.js'
+import { until } from '#test/support/until.js'
 
 const BATCH = 20
 const KILLS = 3

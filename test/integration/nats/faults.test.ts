@@ -6,10 +6,10 @@ import { suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { connect } from '@nats-io/transport-node'
-import { between } from '../../support/faults/link.js'
-import { startPartitionableCluster } from '../../support/faults/partitionable-cluster.js'
-import { freeze, kill, thaw } from '../../support/faults/processes.js'
-import { skewClock, skewedFromStart } from '../../support/faults/skewed-clock.js'
+import { between } from '#test/support/faults/link.js'
+import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.js'
+import { freeze, kill, thaw } from '#test/support/faults/processes.js'
+import { skewClock, skewedFromStart } from '#test/support/faults/skewed-clock.js'
 import {
   connectionTo,
   jetstreamOf,
@@ -17,9 +17,9 @@ import {
   reconnected,
   serverFor,
   streamFor,
-} from '../../support/nats/nats-fixture.js'
-import { REQUEST_TIMEOUT_MS } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+} from '#test/support/nats/nats-fixture.js'
+import { REQUEST_TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const SKEWED = fileURLToPath(new URL('../../support/faults/skewed-program.js', import.meta.url))
 

@@ -17,10 +17,10 @@ import {
   type NodeConnectionOptions,
   nkeyAuthenticator,
 } from '@nats-io/transport-node'
-import * as testing from '../../../runtime/tools/testing/index.js'
-import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { certificatesIn } from '../../support/nats/certificates.js'
-import { accounts, nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'
+import * as testing from '#runtime/tools/testing/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { certificatesIn } from '#test/support/nats/certificates.js'
+import { accounts, nkeyUser, operatorUser, token, userAndPassword } from '#test/support/nats/credentials.js'
 import {
   connectionTo,
   jetstreamOf,
@@ -28,9 +28,9 @@ import {
   reconnected,
   serverFor,
   streamFor,
-} from '../../support/nats/nats-fixture.js'
-import { startNatsCluster } from '../../support/nats/start-cluster.js'
-import { until } from '../../support/until.js'
+} from '#test/support/nats/nats-fixture.js'
+import { startNatsCluster } from '#test/support/nats/start-cluster.js'
+import { until } from '#test/support/until.js'
 
 const OWNER = fileURLToPath(new URL('../../support/nats/server-owner.js', import.meta.url))
 

@@ -1,11 +1,11 @@
 /** The ledger (test/ledger), with clients that also write to an outbox. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { drawPlan, type Move } from '../../ledger/plan.js'
-import { play } from '../../ledger/play.js'
-import { report } from '../../ledger/shrink.js'
-import { isSoak } from '../../support/effort.js'
-import { type PostgresServer, startPostgres } from '../../support/postgres.js'
+import { drawPlan, type Move } from '#test/ledger/plan.js'
+import { play } from '#test/ledger/play.js'
+import { report } from '#test/ledger/shrink.js'
+import { isSoak } from '#test/support/effort.js'
+import { type PostgresServer, startPostgres } from '#test/support/postgres.js'
 
 let postgres: PostgresServer
 

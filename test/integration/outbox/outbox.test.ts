@@ -8,24 +8,24 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { z } from 'zod'
-import { OutboxLease } from '../../../runtime/addons/outbox/lease.js'
+import { OutboxLease } from '#runtime/addons/outbox/lease.js'
 import {
   outboxSchema,
   type PostgresOutbox,
   type PostgresOutboxOptions,
   postgresOutbox,
-} from '../../../runtime/addons/outbox/postgres/index.js'
-import { outboxStore } from '../../../runtime/addons/outbox/store.js'
-import { SystemClock } from '../../../runtime/core/util/system-clock.js'
-import { activity, defineWorkflow, type RuntimeOptions } from '../../../runtime/index.js'
-import { ChildProgram } from '../../support/child-program.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { blocksOf, readPage } from '../../support/manual.js'
-import { startRuntime } from '../../support/members.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { add, itemsOf, lettersOf, list, OWNER } from '../../support/outbox-actors.js'
-import { inTransaction, type PostgresServer, startPostgres } from '../../support/postgres.js'
-import { until } from '../../support/until.js'
+} from '#runtime/addons/outbox/postgres/index.js'
+import { outboxStore } from '#runtime/addons/outbox/store.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { activity, defineWorkflow, type RuntimeOptions } from '#runtime/index.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { blocksOf, readPage } from '#test/support/manual.js'
+import { startRuntime } from '#test/support/members.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { add, itemsOf, lettersOf, list, OWNER } from '#test/support/outbox-actors.js'
+import { inTransaction, type PostgresServer, startPostgres } from '#test/support/postgres.js'
+import { until } from '#test/support/until.js'
 
 const COMMAND_LINE = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const START = { start: OWNER }

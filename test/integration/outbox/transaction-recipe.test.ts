@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type pg from 'pg'
-import { importPage } from '../../support/import-page.js'
-import { blocksOf, readPage } from '../../support/manual.js'
-import { startPostgres } from '../../support/postgres.js'
-import { until } from '../../support/until.js'
+import { importPage } from '#test/support/import-page.js'
+import { blocksOf, readPage } from '#test/support/manual.js'
+import { startPostgres } from '#test/support/postgres.js'
+import { until } from '#test/support/until.js'
 
 const PAGE = 'docs/guides/recipes.md'
 type Work = (tx: pg.PoolClient) => Promise<number>

@@ -1,13 +1,13 @@
 /** The ledger (test/ledger), with clients that also publish to the stream of a source. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { drawPlan, type Move } from '../../ledger/plan.js'
-import { play } from '../../ledger/play.js'
-import { QUEUE_FATES } from '../../ledger/queued-events.js'
-import { report } from '../../ledger/shrink.js'
-import { isSoak } from '../../support/effort.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { rawStream } from '../../support/source-fixture.js'
+import { drawPlan, type Move } from '#test/ledger/plan.js'
+import { play } from '#test/ledger/play.js'
+import { QUEUE_FATES } from '#test/ledger/queued-events.js'
+import { report } from '#test/ledger/shrink.js'
+import { isSoak } from '#test/support/effort.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { rawStream } from '#test/support/source-fixture.js'
 
 for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
   test(`the six promises hold with a source for the seed ${seed}`, async t => {

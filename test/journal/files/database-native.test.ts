@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { assertCompatible, openDatabase } from '../../../journal/files/database.js'
+import { assertCompatible, openDatabase } from '#journal/files/database.js'
 
 suite('the SQLite binding', () => {
   test('that would crash on this Node is refused before it is loaded, with what to install', () => {

@@ -4,11 +4,11 @@ import fs, { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileS
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import { HighWaterFile } from '../../../journal/files/high-water.js'
-import { lockedError, queryJournal } from '../../../journal/index.js'
-import { CommitMaker } from '../../support/journal-commits.js'
-import { openForTest, temporaryDirectory, writers } from '../../support/journal-files.js'
-import { elsewhere, opened, QUERY } from '../../support/journal-visitors.js'
+import { HighWaterFile } from '#journal/files/high-water.js'
+import { lockedError, queryJournal } from '#journal/index.js'
+import { CommitMaker } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory, writers } from '#test/support/journal-files.js'
+import { elsewhere, opened, QUERY } from '#test/support/journal-visitors.js'
 
 const onPosix = { skip: process.platform === 'win32' && 'locks belong to the process only on POSIX' }
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
-import { LogMismatchError } from '../../../actors/errors/errors.js'
-import type { Commit } from '../../../actors/model/commit.js'
+import { LogMismatchError } from '#actors/errors/errors.js'
+import type { Commit } from '#actors/model/commit.js'
 import {
   type ActorRecord,
   type Invocation,
@@ -13,14 +13,14 @@ import {
   type RecordLists,
   type Task,
   withTask,
-} from '../../../actors/model/record.js'
-import { itemsOf, withItem, withoutItem } from '../../../actors/util/shared-list.js'
-import { commitForm, openJournal } from '../../../journal/index.js'
-import { runs } from '../../support/effort.js'
-import { CommitMaker } from '../../support/journal-commits.js'
-import { plainRead } from '../../support/journal-comparison.js'
-import { copyJournal, flipEvery, openForTest, temporaryDirectory } from '../../support/journal-files.js'
-import { MemoryJournal } from '../../support/memory-journal.js'
+} from '#actors/model/record.js'
+import { itemsOf, withItem, withoutItem } from '#actors/util/shared-list.js'
+import { commitForm, openJournal } from '#journal/index.js'
+import { runs } from '#test/support/effort.js'
+import { CommitMaker } from '#test/support/journal-commits.js'
+import { plainRead } from '#test/support/journal-comparison.js'
+import { copyJournal, flipEvery, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { MemoryJournal } from '#test/support/memory-journal.js'
 
 const ADDRESS = 'job/1'
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 0 }

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { prepareTermination, terminationLock } from '../../../journal/threads/termination.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { elsewhere } from '../../support/journal-visitors.js'
+import { prepareTermination, terminationLock } from '#journal/threads/termination.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { elsewhere } from '#test/support/journal-visitors.js'
 
 const urlOf = (path: string) => JSON.stringify(new URL(`../../../journal/${path}`, import.meta.url).href)
 

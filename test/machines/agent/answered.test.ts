@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
 import { z } from 'zod'
-import { behavior } from '../../../actors/model/definition.js'
-import { type Answered, defineAgent } from '../../../machines/agent/index.js'
-import { generated } from '../../ledger/actors/agent.js'
-import { Deploys } from '../../support/edited-code.js'
-import { assertRefolds, engineFixture } from '../../support/engine-fixture.js'
+import { behavior } from '#actors/model/definition.js'
+import { type Answered, defineAgent } from '#machines/agent/index.js'
+import { generated } from '#test/ledger/actors/agent.js'
+import { Deploys } from '#test/support/edited-code.js'
+import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
 
 /** Calls the tool that a message names, and repeats any other message. Each call takes two tokens. */
 const model = new MockLanguageModelV4({

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
-import { behavior } from '../../../actors/model/definition.js'
-import type { Effect, Stimulus } from '../../../actors/model/logic.js'
-import { defineAgent } from '../../../machines/agent/index.js'
-import { type AgentData, type ModelResult, noUsage, type OpenCall } from '../../../machines/agent/state.js'
-import { describeLogic } from '../../../machines/index.js'
-import { Random } from '../../simulation/random.js'
+import { behavior } from '#actors/model/definition.js'
+import type { Effect, Stimulus } from '#actors/model/logic.js'
+import { defineAgent } from '#machines/agent/index.js'
+import { type AgentData, type ModelResult, noUsage, type OpenCall } from '#machines/agent/state.js'
+import { describeLogic } from '#machines/index.js'
+import { Random } from '#test/simulation/random.js'
 
 const definition = defineAgent({
   type: 'clerk',

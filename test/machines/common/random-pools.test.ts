@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { runInThisContext } from 'node:vm'
 import { assign, createMachine } from 'xstate'
-import { runDeterministically } from '../../../machines/index.js'
-import { defineMachine, defineWorkflow, workflow } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
+import { runDeterministically } from '#machines/index.js'
+import { defineMachine, defineWorkflow, workflow } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const FILLS: Record<string, (size: number) => Buffer> = {
   getRandomValues: size => crypto.getRandomValues(Buffer.alloc(size)),

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { fromTransition, sendTo } from 'xstate'
-import { Deploys, orderWith } from '../../support/edited-code.js'
+import { Deploys, orderWith } from '#test/support/edited-code.js'
 
 /** Each deploy has a reducer with these fields, and adds 1 to each of them. */
 async function counted(t: TestContext, ...builds: readonly string[][]): Promise<Deploys> {

@@ -1,9 +1,9 @@
 /** Which finished activities an upgrade by `migrate` would run again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow } from '../../../runtime/index.js'
-import { engineFixture, gate } from '../../support/engine-fixture.js'
-import { HOUR, startOld } from '../../support/versioned-orders.js'
+import { activity, defineWorkflow } from '#runtime/index.js'
+import { engineFixture, gate } from '#test/support/engine-fixture.js'
+import { HOUR, startOld } from '#test/support/versioned-orders.js'
 
 const step = activity(async () => true)
 const shared = {

@@ -20,7 +20,7 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate'
-import { standIn } from '../../../machines/statechart/interpreter/inert-machine.js'
+import { standIn } from '#machines/statechart/interpreter/inert-machine.js'
 import { unlawful } from '../xstate-fixtures.js'
 
 function installedVersion(name: string): string {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { and, assign, createMachine, setup } from 'xstate'
-import { behavior } from '../../../actors/model/definition.js'
-import { defineMachine, defineStore, machineLogic, referenceLogic } from '../../../machines/index.js'
-import { contextAt } from '../../contracts/logic.contract.js'
+import { behavior } from '#actors/model/definition.js'
+import { defineMachine, defineStore, machineLogic, referenceLogic } from '#machines/index.js'
+import { contextAt } from '#test/contracts/logic.contract.js'
 
 /** Simulate a future XState: a built-in guard and a built-in action that the compiler does not know. */
 const strangeGuard = Object.assign(() => true, { check: () => true })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import { DROPPED } from '../../../actors/model/debt.js'
+import { DROPPED } from '#actors/model/debt.js'
 import {
   type ActivityOptions,
   type AnyDefinition,
@@ -12,9 +12,9 @@ import {
   each,
   starts,
   type Task,
-} from '../../../runtime/index.js'
-import { assertRefolds, engineFixture, gate, historyOf } from '../../support/engine-fixture.js'
-import { until } from '../../support/until.js'
+} from '#runtime/index.js'
+import { assertRefolds, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
+import { until } from '#test/support/until.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
 

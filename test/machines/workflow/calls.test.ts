@@ -5,16 +5,9 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { createMachine } from 'xstate'
-import {
-  type AnyDefinition,
-  activity,
-  asks,
-  defineMachine,
-  defineWorkflow,
-  ref,
-} from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../../support/engine-fixture.js'
-import { ask } from '../../support/http-fixture.js'
+import { type AnyDefinition, activity, asks, defineMachine, defineWorkflow, ref } from '#runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { ask } from '#test/support/http-fixture.js'
 
 type Event =
   | { type: 'ECHO'; value: unknown }

@@ -1,10 +1,10 @@
 /** `receive` with `where` and `until`. The workflow model has them in joins, tasks and stops. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, type Step, type WorkflowSteps } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
-import { retryAll } from '../../support/retry-fixture.js'
+import { activity, type Step, type WorkflowSteps } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { retryAll } from '#test/support/retry-fixture.js'
 
 type Scan = { type: 'SCAN'; place: string }
 type Steps = WorkflowSteps<{ work: typeof work }, undefined, Scan, undefined, Scan>

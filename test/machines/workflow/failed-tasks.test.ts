@@ -1,11 +1,11 @@
 /** What operators see of a failed task, and what they can do about it. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type AnyDefinition, activity, defineWorkflow } from '../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, retryFailed } from '../../support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
-import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, retryFailed } from '#test/support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 type Add = { type: 'ADD'; sku: string }
 

@@ -11,10 +11,10 @@ import {
   sleep,
   step,
   workflow,
-} from '../../../runtime/index.js'
-import { createTestRuntime, explore } from '../../../runtime/tools/testing/index.js'
-import { VirtualTimeRuntime } from '../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '../../support/engine-fixture.js'
+} from '#runtime/index.js'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds } from '#test/support/engine-fixture.js'
 
 const logger = { warn() {}, error() {} }
 const named = { type: 'order', version: '1' } as const

@@ -4,16 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type AnyDefinition,
-  defineWorkflow,
-  NonRetryableError,
-  type Step,
-  step,
-} from '../../../runtime/index.js'
-import { Random } from '../../simulation/random.js'
-import { Deploys } from '../../support/edited-code.js'
-import { fewRuns } from '../../support/effort.js'
+import { type AnyDefinition, defineWorkflow, NonRetryableError, type Step, step } from '#runtime/index.js'
+import { Random } from '#test/simulation/random.js'
+import { Deploys } from '#test/support/edited-code.js'
+import { fewRuns } from '#test/support/effort.js'
 
 interface Line {
   readonly kind: 'step' | 'all' | 'receive' | 'sleep'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { LongList } from '../../../machines/workflow/long-list.js'
-import { runs } from '../../support/effort.js'
+import { LongList } from '#machines/workflow/long-list.js'
+import { runs } from '#test/support/effort.js'
 
 test('a list of few entries behaves as a map', () => {
   const changes = fc.array(fc.tuple(fc.constantFrom('set', 'delete'), fc.nat(2), fc.nat()))

@@ -1,15 +1,8 @@
 /** The code after a `shield` that a stop has waited for. The workflow model judges the general case. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  activity,
-  defineWorkflow,
-  ref,
-  type Step,
-  type WorkflowSteps,
-  workflow,
-} from '../../../runtime/index.js'
-import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+import { activity, defineWorkflow, ref, type Step, type WorkflowSteps, workflow } from '#runtime/index.js'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 const actors = { rent: activity(async () => 'server'), release: activity(async (_: { input: string }) => {}) }
 const types = { emitted: {} as { type: 'RENTED' | 'RELEASED' } }

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { inspect } from 'node:util'
-import { type AnyDefinition, activity, defineClass, defineWorkflow } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '../../support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
-import { createRuntime } from '../../support/runtime-here.js'
-import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+import { type AnyDefinition, activity, defineClass, defineWorkflow } from '#runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { createRuntime } from '#test/support/runtime-here.js'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 const echo = activity(async ({ input }: { input: unknown }) => input)
 const types = { events: {} as { type: 'NEXT' } | { type: 'OTHER' } }

@@ -1,9 +1,9 @@
 /** A branch ends once, however it is stopped. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, type WorkflowSteps } from '../../../runtime/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../support/names.js'
-import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 const restartingUnder = perNames(names =>
   names.defineWorkflow({

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AnyEventObject } from 'xstate'
-import { verifyWaiting } from '../../../runtime/core/engine/verify/verify.js'
-import { defineWorkflow, ref } from '../../../runtime/index.js'
-import { withWallets } from '../../support/wallets.js'
+import { verifyWaiting } from '#runtime/core/engine/verify/verify.js'
+import { defineWorkflow, ref } from '#runtime/index.js'
+import { withWallets } from '#test/support/wallets.js'
 
 test('verify and the log name the runs that have passed a moved sendTo or emit, and those go on', async t => {
   let isEdited = false

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { itemsOf } from '../../../actors/util/shared-list.js'
-import { activity, defineWorkflow, each } from '../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture } from '../../support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../support/names.js'
+import { itemsOf } from '#actors/util/shared-list.js'
+import { activity, defineWorkflow, each } from '#runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const LIMITS = {

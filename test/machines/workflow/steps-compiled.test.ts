@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { transformSync } from '@swc/core'
-import { activity, defineWorkflow, type Step } from '../../../runtime/index.js'
-import { createTestRuntime } from '../../../runtime/tools/testing/index.js'
-import { BOTH_NAMES } from '../../support/names.js'
+import { activity, defineWorkflow, type Step } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 const TARGET = /set the compiler's target to ES2015 or later/
 

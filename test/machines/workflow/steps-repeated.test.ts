@@ -1,10 +1,10 @@
 /** A step runs once. To yield it again is a mistake, except in a run that has done so before format 6. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, type Step, type WorkflowSteps } from '../../../runtime/index.js'
-import { deadLetters, engineFixture, lastStack } from '../../support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../support/names.js'
-import { SteppedWorkflow } from '../../support/stepped-workflow.js'
+import { activity, defineWorkflow, type Step, type WorkflowSteps } from '#runtime/index.js'
+import { deadLetters, engineFixture, lastStack } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
+import { SteppedWorkflow } from '#test/support/stepped-workflow.js'
 
 const charge = activity(
   async (): Promise<string> => {

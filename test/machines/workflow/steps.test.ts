@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type AnyDefinition, activity, defineWorkflow } from '../../../runtime/index.js'
-import { engineFixture, lastStack, listeningLogger } from '../../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES } from '../../support/names.js'
-import { createRuntime } from '../../support/runtime-here.js'
+import { type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
+import { engineFixture, lastStack, listeningLogger } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { createRuntime } from '#test/support/runtime-here.js'
 
 const echo = activity(async ({ input }: { input: string }) => input)
 const types = { events: {} as { type: 'GO' } | { type: 'NEXT' } }

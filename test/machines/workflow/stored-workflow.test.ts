@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { ActorEvent } from '../../../actors/model/command.js'
-import { patchOf } from '../../../journal/segment/patch.js'
-import type { StoredCall } from '../../../machines/workflow/calls.js'
-import { Mailbox } from '../../../machines/workflow/mailbox.js'
-import { PendingWaits, type Wait } from '../../../machines/workflow/pending-waits.js'
-import { RecordedSteps } from '../../../machines/workflow/recorded-steps.js'
-import { callsIn, WorkflowSnapshot, writeWorkflowState } from '../../../machines/workflow/stored-workflow.js'
-import { LongData, type WorkflowData } from '../../../machines/workflow/workflow-data.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import { patchOf } from '#journal/segment/patch.js'
+import type { StoredCall } from '#machines/workflow/calls.js'
+import { Mailbox } from '#machines/workflow/mailbox.js'
+import { PendingWaits, type Wait } from '#machines/workflow/pending-waits.js'
+import { RecordedSteps } from '#machines/workflow/recorded-steps.js'
+import { callsIn, WorkflowSnapshot, writeWorkflowState } from '#machines/workflow/stored-workflow.js'
+import { LongData, type WorkflowData } from '#machines/workflow/workflow-data.js'
 
 const EMPTY: WorkflowData = { status: 'active', waits: [], receives: [], context: {}, events: [] }
 const RECORDED = RecordedSteps.none().head

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { ActorLogic, Effect, Step, Stimulus } from '../../../actors/model/logic.js'
-import type { StepRequest } from '../../../machines/workflow/types.js'
-import type { WorkflowState } from '../../../machines/workflow/workflow-data.js'
-import { WorkflowActorLogic } from '../../../machines/workflow/workflow-logic.js'
-import { runs } from '../../support/effort.js'
+import type { ActorLogic, Effect, Step, Stimulus } from '#actors/model/logic.js'
+import type { StepRequest } from '#machines/workflow/types.js'
+import type { WorkflowState } from '#machines/workflow/workflow-data.js'
+import { WorkflowActorLogic } from '#machines/workflow/workflow-logic.js'
+import { runs } from '#test/support/effort.js'
 
 /** A workflow body as data: steps that run in sequence or concurrently. */
 type Part =

@@ -1,12 +1,12 @@
 /** Which activities are counted together for a key that a function computes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Backlog } from '../../../runtime/core/engine/ports/queues.js'
-import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
-import { KeyTurns } from '../../../runtime/features/queues/key-turns.js'
-import { limitScopes } from '../../../runtime/features/queues/limit-scopes.js'
-import { type AnyDefinition, activity, defineWorkflow, each } from '../../../runtime/index.js'
-import { engineFixture } from '../../support/engine-fixture.js'
+import type { Backlog } from '#runtime/core/engine/ports/queues.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { KeyTurns } from '#runtime/features/queues/key-turns.js'
+import { limitScopes } from '#runtime/features/queues/limit-scopes.js'
+import { type AnyDefinition, activity, defineWorkflow, each } from '#runtime/index.js'
+import { engineFixture } from '#test/support/engine-fixture.js'
 
 /** Activities that never end, with one slot for each tenant. */
 function tenants() {

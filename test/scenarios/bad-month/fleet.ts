@@ -1,9 +1,9 @@
 /** The processes of the shop: one embedded runtime, or the members of a cluster. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { ChildProgram } from '../../support/child-program.js'
-import { memberLimits } from '../../support/timeouts.js'
-import { until } from '../../support/until.js'
+import { ChildProgram } from '#test/support/child-program.js'
+import { memberLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 import type { Build, Call } from './checkout.js'
 import type { Response, Setting, ToChild } from './shop-child.js'
 

@@ -6,7 +6,7 @@
  */
 import { createInterface } from 'node:readline'
 import { createRuntime, type RuntimeOptions } from 'perdure'
-import { engineClock, SystemClock } from '../../../runtime/core/util/system-clock.js'
+import { engineClock, SystemClock } from '#runtime/core/util/system-clock.js'
 import { type Build, checkoutOf, type Provider, sagaCheckoutOf, visitor } from './checkout.js'
 
 export interface Setting {

@@ -1,6 +1,6 @@
 /** Everything around the checkout: customers, the carrier's webhooks, the stock and the gateway. There is no operator. */
 import { type Client, PerdureError } from 'perdure'
-import { until } from '../../support/until.js'
+import { until } from '#test/support/until.js'
 import { type Call, checkoutOf, visitor } from './checkout.js'
 import { type Caller, Fleet } from './fleet.js'
 import type { Order } from './orders.js'

@@ -1,6 +1,6 @@
 /** Judges the bank by what its clients can read: each payment is in exactly one place, and in its account unless there was a reason. */
 import assert from 'node:assert/strict'
-import { until } from '../../support/until.js'
+import { until } from '#test/support/until.js'
 import { type Credit, type Payment, REFUNDS, RELIABLE } from './actors.js'
 import type { Host } from './hosts.js'
 

@@ -1,7 +1,7 @@
 /** Stores, machines and workflows move money by every kind of message, under generated troubles. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSoak } from '../../support/effort.js'
+import { isSoak } from '#test/support/effort.js'
 import { audit } from './audit.js'
 import { Business } from './business.js'
 import { clusterHost, embeddedHost } from './hosts.js'

@@ -1,5 +1,5 @@
 /** Generates the bank's payments and its troubles from a seed. */
-import { Random } from '../../simulation/random.js'
+import { Random } from '#test/simulation/random.js'
 import { type Credit, type Payment, RELIABLE, type Receiver } from './actors.js'
 import type { Host } from './hosts.js'
 

@@ -1,7 +1,7 @@
 /** Takes the bank from a built checkout of a release to this one, with payments under way: part of `npm run test:upgrade -- DIR`. */
-import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import { withCluster } from '../../../runtime/tools/cli/sources/source.js'
-import { until } from '../../support/until.js'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
+import { withCluster } from '#runtime/tools/cli/sources/source.js'
+import { until } from '#test/support/until.js'
 import { audit } from './audit.js'
 import { Business } from './business.js'
 import { clusterHost } from './hosts.js'

@@ -3,9 +3,9 @@ import { writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { listeningOf } from '../../../runtime/tools/cli/input/tokens.js'
-import { ask } from '../../support/http-fixture.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
+import { listeningOf } from '#runtime/tools/cli/input/tokens.js'
+import { ask } from '#test/support/http-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 import { perdure, Running, shop } from './terminal.js'
 
 const secretOf = (name: string) => `${name}-0123456789abcdef`

@@ -7,7 +7,7 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { until } from '../../support/until.js'
+import { until } from '#test/support/until.js'
 import { assertGolden } from './golden.js'
 import { perdure, Running, type Seen, shop, transcript } from './terminal.js'
 

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { temporaryDirectory } from '../../support/journal-files.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 import { perdure, Running, shop } from './terminal.js'
 
 test('the console follows a directory whose runtime stops and starts', async t => {

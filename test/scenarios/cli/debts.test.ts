@@ -1,10 +1,10 @@
 /** What the command line says about debts, with a runtime and without one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime } from '../../../runtime/index.js'
-import { inShort, keptLines, owingWithdrawal, withdrawal } from '../../support/debtors.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { testLimits } from '../../support/timeouts.js'
+import { createRuntime } from '#runtime/index.js'
+import { inShort, keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { testLimits } from '#test/support/timeouts.js'
 import { perdure } from './terminal.js'
 
 test('commands show debts, and warn of those that they drop', async t => {

@@ -1,11 +1,11 @@
 /** `perdure erase` and `perdure compact`, with a runtime and without. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime } from '../../../runtime/index.js'
-import { parcel } from '../../support/http-fixture.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { person } from '../../support/note-taker.js'
-import { filesWith } from '../../support/stored-text.js'
+import { createRuntime } from '#runtime/index.js'
+import { parcel } from '#test/support/http-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { person } from '#test/support/note-taker.js'
+import { filesWith } from '#test/support/stored-text.js'
 import { perdure } from './terminal.js'
 
 test('erase leaves nothing of an actor and says what it does not cover', async t => {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { sourceRoot } from '../../support/source-root.js'
+import { sourceRoot } from '#test/support/source-root.js'
 
 const directory = join(sourceRoot(dirname(fileURLToPath(import.meta.url))), 'test/scenarios/cli/golden')
 

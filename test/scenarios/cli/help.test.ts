@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Command, CommanderError } from 'commander'
-import { perdureProgram } from '../../../runtime/tools/cli/program.js'
+import { perdureProgram } from '#runtime/tools/cli/program.js'
 import { assertGolden } from './golden.js'
 import { perdure, type Seen, transcript } from './terminal.js'
 

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { until } from '../../support/until.js'
+import { until } from '#test/support/until.js'
 import { perdure, Running, shop } from './terminal.js'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-modules-')))

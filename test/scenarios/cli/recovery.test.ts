@@ -10,10 +10,10 @@ import {
   saga,
   step,
   undo,
-} from '../../../runtime/index.js'
-import { importPage, type PageWorkflow } from '../../support/import-page.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { ended, until } from '../../support/until.js'
+} from '#runtime/index.js'
+import { importPage, type PageWorkflow } from '#test/support/import-page.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { ended, until } from '#test/support/until.js'
 import { perdure } from './terminal.js'
 
 async function service(t: TestContext, definition: AnyDefinition) {

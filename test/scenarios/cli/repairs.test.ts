@@ -5,20 +5,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { assign, createMachine } from 'xstate'
-import { limits } from '../../../actors/limits/limits.js'
-import { openJournal } from '../../../journal/index.js'
-import { Bindings } from '../../../runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
-import {
-  type AnyDefinition,
-  activity,
-  createRuntime,
-  defineMachine,
-  defineWorkflow,
-} from '../../../runtime/index.js'
-import { makeDeadLetter } from '../../support/dead-letter.js'
-import { gate, listeningLogger } from '../../support/engine-fixture.js'
-import { until } from '../../support/until.js'
+import { limits } from '#actors/limits/limits.js'
+import { openJournal } from '#journal/index.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { type AnyDefinition, activity, createRuntime, defineMachine, defineWorkflow } from '#runtime/index.js'
+import { makeDeadLetter } from '#test/support/dead-letter.js'
+import { gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { until } from '#test/support/until.js'
 import { perdure } from './terminal.js'
 
 function directory(t: TestContext, definition: AnyDefinition) {

@@ -1,9 +1,9 @@
 /** Retries and their previews on the command line, against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, createRuntime, defineWorkflow } from '../../../runtime/index.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { Outside } from '../../support/retry-fixture.js'
+import { connect, createRuntime, defineWorkflow } from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { Outside } from '#test/support/retry-fixture.js'
 import { perdure } from './terminal.js'
 
 test('a preview says how many actors resume and why the others are left, and the retry does that', async t => {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createRuntime, defineStore } from '../../../runtime/index.js'
+import { createRuntime, defineStore } from '#runtime/index.js'
 import { perdure } from './terminal.js'
 
 const report = defineStore({

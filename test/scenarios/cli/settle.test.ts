@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { listeningLogger } from '../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { startRuntime } from '../../support/members.js'
-import { serverFor } from '../../support/nats/nats-fixture.js'
-import { pausedPayout, payout } from '../../support/paused-payouts.js'
-import { memberLimits } from '../../support/timeouts.js'
+import { listeningLogger } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { startRuntime } from '#test/support/members.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { pausedPayout, payout } from '#test/support/paused-payouts.js'
+import { memberLimits } from '#test/support/timeouts.js'
 import { perdure } from './terminal.js'
 
 /** The arguments that a shell makes of the printed command. */

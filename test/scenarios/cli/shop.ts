@@ -3,8 +3,8 @@
  * on one event; and a cart, which is a store.
  */
 import { assign, setup } from 'xstate'
-import { activity } from '../../../runtime/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '../../support/names.js'
+import { activity } from '#runtime/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 /** Simulates a deploy that fixes the failure on BREAK. */
 const isFixed = process.env.SHOP_IS_FIXED === 'yes'

@@ -1,8 +1,8 @@
 /** Every command works on data of ordinary size. `npm run bench -- commands` runs them on ten times as much. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { type Measured, measureCommands } from '../../support/sized/commands.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { type Measured, measureCommands } from '#test/support/sized/commands.js'
 
 /** These report the failures in the data by their exit code. */
 const NEGATIVE = /^(doctor|dead retry)/

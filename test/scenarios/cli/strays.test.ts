@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { createRuntime } from '../../../runtime/index.js'
+import { createRuntime } from '#runtime/index.js'
 import { cart } from './shop.js'
 import { perdure, Running, shop } from './terminal.js'
 

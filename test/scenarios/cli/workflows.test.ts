@@ -1,8 +1,8 @@
 /** `perdure call` and `perdure cancel` against a running runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 import { perdure } from './terminal.js'
 
 const doubler = defineWorkflow({

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { BaseClient } from '../../../runtime/api/client/base-client.js'
-import { redactingApi } from '../../../runtime/core/views/redaction.js'
-import type { Fixture } from '../../support/console/fixture.js'
-import type { Tab } from '../../support/console/tab.js'
-import { until } from '../../support/until.js'
+import type { BaseClient } from '#runtime/api/client/base-client.js'
+import { redactingApi } from '#runtime/core/views/redaction.js'
+import type { Fixture } from '#test/support/console/fixture.js'
+import type { Tab } from '#test/support/console/tab.js'
+import { until } from '#test/support/until.js'
 
 const row = ({ page }: Tab, name: RegExp) => page.getByRole('option', { name }).last()
 

@@ -4,8 +4,8 @@
  */
 
 import { after, type TestContext, test } from 'node:test'
-import { type Fixture, startFixture } from '../../support/console/fixture.js'
-import { launchBrowser } from '../../support/console/tab.js'
+import { type Fixture, startFixture } from '#test/support/console/fixture.js'
+import { launchBrowser } from '#test/support/console/tab.js'
 import { actorTasks } from './actor.js'
 import { auditTasks } from './audit.js'
 import { builtInTasks } from './built-ins.js'

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { AnyEventObject } from 'xstate'
-import { createRuntime, defineWorkflow } from '../../../runtime/index.js'
-import { type Fixture, serve } from '../../support/console/fixture.js'
-import { Tab } from '../../support/console/tab.js'
-import { keptLines, owingWithdrawal, withdrawal } from '../../support/debtors.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { testLimits } from '../../support/timeouts.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.js'
+import { type Fixture, serve } from '#test/support/console/fixture.js'
+import { Tab } from '#test/support/console/tab.js'
+import { keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { testLimits } from '#test/support/timeouts.js'
 
 const migrated = defineWorkflow({
   type: 'withdrawal',

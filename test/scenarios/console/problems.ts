@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { BaseClient } from '../../../runtime/api/client/base-client.js'
-import { consoleHandler } from '../../../runtime/api/http/console-handler.js'
-import { httpHandler } from '../../../runtime/api/http/handler.js'
-import type { Permission } from '../../../runtime/index.js'
-import { type Fixture, serve } from '../../support/console/fixture.js'
-import { Tab } from '../../support/console/tab.js'
-import { until } from '../../support/until.js'
+import type { BaseClient } from '#runtime/api/client/base-client.js'
+import { consoleHandler } from '#runtime/api/http/console-handler.js'
+import { httpHandler } from '#runtime/api/http/handler.js'
+import type { Permission } from '#runtime/index.js'
+import { type Fixture, serve } from '#test/support/console/fixture.js'
+import { Tab } from '#test/support/console/tab.js'
+import { until } from '#test/support/until.js'
 
 const named = (name: string, message: string) => Object.assign(new Error(message), { name })
 const groupOf = (tab: Tab, text: string) => tab.page.getByRole('listitem').filter({ hasText: text })

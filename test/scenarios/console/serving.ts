@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { getRequestListener } from '@hono/node-server'
-import { createRuntime } from '../../../runtime/index.js'
-import { type Fixture, serve } from '../../support/console/fixture.js'
-import { Tab } from '../../support/console/tab.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { restartPort } from '../../support/restart-port.js'
-import { TIMEOUT_MS } from '../../support/timeouts.js'
+import { createRuntime } from '#runtime/index.js'
+import { type Fixture, serve } from '#test/support/console/fixture.js'
+import { Tab } from '#test/support/console/tab.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { restartPort } from '#test/support/restart-port.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
 
 const FIRST_VIEW_BYTES_MAX = 150_000
 

@@ -1,13 +1,13 @@
 /** Settling paused calls. They have a runtime of their own, so that the shop's problems stay as the other tasks expect them. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { createRuntime } from '../../../runtime/index.js'
-import { type Fixture, serve } from '../../support/console/fixture.js'
-import { Tab } from '../../support/console/tab.js'
-import { listeningLogger } from '../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { pausedPayout, payout } from '../../support/paused-payouts.js'
-import { testLimits } from '../../support/timeouts.js'
+import { createRuntime } from '#runtime/index.js'
+import { type Fixture, serve } from '#test/support/console/fixture.js'
+import { Tab } from '#test/support/console/tab.js'
+import { listeningLogger } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { pausedPayout, payout } from '#test/support/paused-payouts.js'
+import { testLimits } from '#test/support/timeouts.js'
 
 export async function settleTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   if (isCluster) return

@@ -1,13 +1,13 @@
 /** An operator upgrades workflows, and is first told what would run again. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { connect, createRuntime } from '../../../runtime/index.js'
-import { startNatsServer } from '../../../runtime/tools/testing/nats-server/start-server.js'
-import { type Fixture, serve } from '../../support/console/fixture.js'
-import { Tab } from '../../support/console/tab.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { memberLimits } from '../../support/timeouts.js'
-import { firstVersions, plan, startOnFirstVersions, trial } from '../../support/versioned-plans.js'
+import { connect, createRuntime } from '#runtime/index.js'
+import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { type Fixture, serve } from '#test/support/console/fixture.js'
+import { Tab } from '#test/support/console/tab.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { memberLimits } from '#test/support/timeouts.js'
+import { firstVersions, plan, startOnFirstVersions, trial } from '#test/support/versioned-plans.js'
 
 export async function upgradeTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   const { path, remove } = temporaryDirectory()

@@ -7,7 +7,7 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { temporaryDirectory } from '../../support/journal-files.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const BOUNDS = {
   workflow: { calls: 8_700, bytes: 77_500 },

@@ -1,6 +1,6 @@
 /** One process of a rolling upgrade, on the build of Perdure that it is given. It reports what it sees to its parent (run.ts). */
 import { setTimeout as pause } from 'node:timers/promises'
-import type * as Perdure from '../../../runtime/index.js'
+import type * as Perdure from '#runtime/index.js'
 
 export interface Setup {
   /** URL of the package's main module. */

@@ -1,6 +1,6 @@
 /** Runs all checks on a finished simulation. */
-import { verifyJournal } from '../../../runtime/core/engine/verify/verify.js'
-import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { pendingWorkAddresses } from '#test/support/pending-work-pages.js'
 import { checkCounters } from './counters.js'
 import type { Evidence, ShardEvidence } from './evidence.js'
 import { checkMoney } from './money.js'

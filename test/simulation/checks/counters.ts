@@ -1,5 +1,5 @@
 /** Checks each counter's ids, total, published events and custom actions against its history. */
-import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { JournalEntry } from '#actors/model/commit.js'
 import type { DurableModel } from '../durable-model.js'
 import type { CounterContext, CounterEvent } from '../machines/counter.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'

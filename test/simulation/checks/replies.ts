@@ -1,7 +1,7 @@
 /** Checks the answers that clients received against the journal. */
 
-import { digest } from '../../../actors/codec/digest.js'
-import type { JournalEntry } from '../../../actors/model/commit.js'
+import { digest } from '#actors/codec/digest.js'
+import type { JournalEntry } from '#actors/model/commit.js'
 import type { ClientReply, Submission } from '../clients.js'
 import type { DurableModel } from '../durable-model.js'
 import type { Evidence } from './evidence.js'

@@ -1,6 +1,6 @@
 /** Checks commands that arrived through streams: those between shards, those that want no reply, and invalid ones. */
-import type { Command } from '../../../actors/model/command.js'
-import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Command } from '#actors/model/command.js'
+import type { JournalEntry } from '#actors/model/commit.js'
 import type { Submission } from '../clients.js'
 import type { Sent } from '../cluster/shared-streams.js'
 import type { Broken } from '../cluster/stream-clients.js'

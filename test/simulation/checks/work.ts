@@ -1,6 +1,6 @@
 /** Checks activities against the outside world's records of their effects, and results against the history. */
 
-import type { InvocationToken } from '../../../actors/model/command.js'
+import type { InvocationToken } from '#actors/model/command.js'
 import { attemptName, type DurableModel } from '../durable-model.js'
 import type { ExcursionContext } from '../machines/excursion.js'
 import type { JobContext, Receipt } from '../machines/job.js'

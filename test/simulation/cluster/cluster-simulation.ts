@@ -7,7 +7,7 @@
  * Invariant: the seed determines everything; two runs of one seed have the same trace.
  */
 
-import { shardOf } from '../../../cluster/connection/names.js'
+import { shardOf } from '#cluster/connection/names.js'
 import { checkAll } from '../checks/all.js'
 import { coveredEvents } from '../checks/coverage.js'
 import type { ShardEvidence } from '../checks/evidence.js'

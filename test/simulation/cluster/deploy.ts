@@ -2,7 +2,7 @@
  * A rolling deploy: members are replaced one by one with code that adds a type and a version, while clients of both releases use them.
  * No command may be lost, refused or reordered for it.
  */
-import type { Command } from '../../../actors/model/command.js'
+import type { Command } from '#actors/model/command.js'
 import { actorsOf, type Evidence, entriesOf } from '../checks/evidence.js'
 import { type ParcelContext, type Release, SCANS } from '../machines/parcel.js'
 import type { Random } from '../random.js'

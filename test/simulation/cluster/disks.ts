@@ -3,8 +3,8 @@
  *
  * Invariant: a fault never takes the last copy of anything, so every check holds as it does without these faults.
  */
-import { isLongerJournal, type LostTail, type LostTails } from '../../../cluster/index.js'
-import type { ShardCopy } from '../../../runtime/hosts/member/shards/shard-directory.js'
+import { isLongerJournal, type LostTail, type LostTails } from '#cluster/index.js'
+import type { ShardCopy } from '#runtime/hosts/member/shards/shard-directory.js'
 import type { Random } from '../random.js'
 import { Copy } from './copy.js'
 import type { SharedStreams } from './shared-streams.js'

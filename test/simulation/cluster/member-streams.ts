@@ -3,16 +3,16 @@
  * before it is in the log, before the append is acknowledged, or before the local journal has it.
  */
 
-import { FencedError, UnavailableError } from '../../../actors/errors/errors.js'
-import type { Commit, StatesBefore } from '../../../actors/model/commit.js'
-import type { LogPosition } from '../../../actors/ports/journal.js'
-import { commitForm } from '../../../journal/index.js'
+import { FencedError, UnavailableError } from '#actors/errors/errors.js'
+import type { Commit, StatesBefore } from '#actors/model/commit.js'
+import type { LogPosition } from '#actors/ports/journal.js'
+import { commitForm } from '#journal/index.js'
 import type {
   Follower,
   LogEnd,
   ShardInboxes,
   ShardStreams,
-} from '../../../runtime/hosts/member/shards/member-shard.js'
+} from '#runtime/hosts/member/shards/member-shard.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'

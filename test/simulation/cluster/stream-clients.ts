@@ -3,9 +3,9 @@
  * and gets none publishes again under a new message id. A client that wants no reply need not retry.
  */
 
-import { InvalidEventError } from '../../../actors/errors/errors.js'
-import type { Command } from '../../../actors/model/command.js'
-import type { CommandOutcome as Reply } from '../../../actors/ports/inbox.js'
+import { InvalidEventError } from '#actors/errors/errors.js'
+import type { Command } from '#actors/model/command.js'
+import type { CommandOutcome as Reply } from '#actors/ports/inbox.js'
 import { type ClientCommand, commandsFor } from '../client-commands.js'
 import { AGAIN, type ClientReply, REFUSALS, type Submission } from '../clients.js'
 import type { Random } from '../random.js'

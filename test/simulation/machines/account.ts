@@ -4,7 +4,7 @@
  */
 import { assign, setup } from 'xstate'
 
-import type { Names } from '../../support/names.js'
+import type { Names } from '#test/support/names.js'
 
 export interface AccountContext {
   balance: number

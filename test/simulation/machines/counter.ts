@@ -1,6 +1,6 @@
 /** A counter that records and publishes each addition in order. Its first message creates it. */
 import { assign, emit, setup } from 'xstate'
-import type { Names } from '../../support/names.js'
+import type { Names } from '#test/support/names.js'
 import type { Outside } from '../outside.js'
 
 export interface CounterContext {

@@ -1,6 +1,6 @@
 /** A workflow that a tour starts as a linked actor: it charges, sleeps, and records that it is over. */
-import { activity } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { activity } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { Outside } from '../outside.js'
 import type { ChargeInput, Receipt } from './job.js'
 

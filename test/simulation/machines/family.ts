@@ -1,7 +1,7 @@
 /** A parent that spawns children on demand. Each child counts up on a timer, reports each step to the parent, and ends. */
 import { assign, enqueueActions, sendParent, setup, stopChild } from 'xstate'
 
-import type { Names } from '../../support/names.js'
+import type { Names } from '#test/support/names.js'
 
 export const GROWN = 3
 

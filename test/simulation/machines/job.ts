@@ -3,8 +3,8 @@
  * restarted under the same invocation id, and cancelled midway.
  */
 import { assign, setup } from 'xstate'
-import { activity, each } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { activity, each } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { Outside } from '../outside.js'
 
 export interface JobInput {

@@ -1,7 +1,7 @@
 /** A workflow with queued activities: for workers only, for workers or the runtime, and under limits without a queue. */
-import type { QueueSettings } from '../../../actors/contract/queues.js'
-import { activity, each } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import type { QueueSettings } from '#actors/contract/queues.js'
+import { activity, each } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { Outside } from '../outside.js'
 import type { Receipt } from './job.js'
 

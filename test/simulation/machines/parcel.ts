@@ -1,6 +1,6 @@
 /** The actors that a deploy changes: the new code adds version 2 of `parcel`, and the type `label`, which that version starts. */
-import { ref, starts } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { ref, starts } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { CounterEvent } from './counter.js'
 
 export interface ParcelContext {

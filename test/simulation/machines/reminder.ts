@@ -1,7 +1,7 @@
 /** A machine with every kind of timer: delayed events to itself, cancelled ones, `after`, and delayed messages to another actor. */
 import { assign, enqueueActions, sendTo, setup } from 'xstate'
-import { ref } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { ref } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { CounterEvent } from './counter.js'
 
 export const BLINK_MS = 700

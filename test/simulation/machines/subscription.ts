@@ -1,7 +1,7 @@
 /** The actors for maintenance operations: a subscription in two versions, and the actor that a schedule starts. */
 import { assign, createMachine, setup } from 'xstate'
-import { activity } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { activity } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 
 /** `migrate` throws for a subscription with this many notes. */
 export const UNMIGRATABLE_NOTES = 3

@@ -2,8 +2,8 @@
  * A workflow that loops over stops. It has parallel charges, a race that cancels a charge, events that arrive early,
  * and linked actors that it waits for or cancels.
  */
-import { activity, starts } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { activity, starts } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { Outside } from '../outside.js'
 import type { excursionDefinition } from './excursion.js'
 import type { ChargeInput, Receipt } from './job.js'

@@ -3,8 +3,8 @@
  * fails. It always ends, reports its end to a counter, and preserves the total of all accounts.
  */
 import { sendTo, setup } from 'xstate'
-import { activity, asks, ref } from '../../../runtime/index.js'
-import type { Names } from '../../support/names.js'
+import { activity, asks, ref } from '#runtime/index.js'
+import type { Names } from '#test/support/names.js'
 import type { Outside } from '../outside.js'
 import type { AccountEvent, accountDefinition } from './account.js'
 import type { CounterEvent } from './counter.js'

@@ -2,9 +2,9 @@
 import { tool } from 'ai'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
-import { callsTools, modelAt, type Script, says } from '../../../examples/agents/model-server.js'
-import { defineAgent } from '../../../machines/agent/index.js'
-import { activity, defineMachine, defineWorkflow } from '../../../runtime/index.js'
+import { callsTools, modelAt, type Script, says } from '#examples/agents/model-server.js'
+import { defineAgent } from '#machines/agent/index.js'
+import { activity, defineMachine, defineWorkflow } from '#runtime/index.js'
 import { NEVER_MS } from '../timeouts.js'
 
 const Purchase = z.object({ customer: z.string().min(1), total: z.number().positive() })

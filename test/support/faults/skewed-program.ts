@@ -1,5 +1,5 @@
 /** A program that reports its time on request, from a clock that may be skewed. */
-import { SystemClock } from '../../../runtime/core/util/system-clock.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { applySkew } from './skewed-clock.js'
 
 applySkew()

@@ -5,8 +5,8 @@
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { getEnvironmentData } from 'node:worker_threads'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { createRuntime } from '../../../runtime/index.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { createRuntime } from '#runtime/index.js'
 import { isSettled } from '../members.js'
 import { slowJobs } from './slow-jobs.js'
 

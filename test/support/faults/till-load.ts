@@ -3,8 +3,8 @@
  * between, and records every answer.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Client } from '../../../runtime/index.js'
-import { PerdureError } from '../../../runtime/index.js'
+import type { Client } from '#runtime/index.js'
+import { PerdureError } from '#runtime/index.js'
 import { isSoak } from '../effort.js'
 import { until } from '../until.js'
 import { tillOf } from './till.js'

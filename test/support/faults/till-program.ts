@@ -4,9 +4,9 @@
  */
 import { writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { Membership } from '../../../cluster/index.js'
-import type { ClusterMember } from '../../../runtime/hosts/member/cluster-member.js'
-import { createRuntime } from '../../../runtime/index.js'
+import { Membership } from '#cluster/index.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { createRuntime } from '#runtime/index.js'
 import { faultTestLimits } from '../timeouts.js'
 import { tally, tillOf } from './till.js'
 

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { type Client, type ConsumerGroup, connect, createWorker } from '../../../runtime/index.js'
+import { type Client, type ConsumerGroup, connect, createWorker } from '#runtime/index.js'
 import { ChildProgram } from '../child-program.js'
 import { temporaryDirectory } from '../journal-files.js'
 import { type NatsCluster, startNatsCluster } from '../nats/start-cluster.js'

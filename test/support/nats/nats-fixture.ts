@@ -14,7 +14,7 @@ import {
   type NatsServer,
   type ServerOptions,
   startNatsServer,
-} from '../../../runtime/tools/testing/nats-server/start-server.js'
+} from '#runtime/tools/testing/nats-server/start-server.js'
 import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
 import { until } from '../until.js'
 

@@ -1,12 +1,12 @@
 /** Starts a cluster of nats-servers. It is ready when JetStream has a metadata leader and all servers are healthy. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { UnavailableError } from '../../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import {
   freePort,
   launchNatsServer,
   type NatsServer,
   type ServerOptions,
-} from '../../../runtime/tools/testing/nats-server/start-server.js'
+} from '#runtime/tools/testing/nats-server/start-server.js'
 
 const readyMsMax = 60_000
 const pollMs = 20

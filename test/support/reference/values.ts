@@ -5,12 +5,12 @@ import {
   type RequestErrorCode,
   SetupError,
   type SetupErrorCode,
-} from '../../../actors/errors/errors.js'
-import { documentedLimits, NO_LIMIT } from '../../../actors/limits/limits.js'
-import { requestStatuses, setupStatuses } from '../../../runtime/api/http/replies.js'
-import { ClusterMetrics } from '../../../runtime/core/observe/cluster-metrics.js'
-import { EngineMetrics } from '../../../runtime/core/observe/engine-metrics.js'
-import { exitCodeOf } from '../../../runtime/tools/cli/output/exit-codes.js'
+} from '#actors/errors/errors.js'
+import { documentedLimits, NO_LIMIT } from '#actors/limits/limits.js'
+import { requestStatuses, setupStatuses } from '#runtime/api/http/replies.js'
+import { ClusterMetrics } from '#runtime/core/observe/cluster-metrics.js'
+import { EngineMetrics } from '#runtime/core/observe/engine-metrics.js'
+import { exitCodeOf } from '#runtime/tools/cli/output/exit-codes.js'
 import { root } from '../manual.js'
 import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../syntax.js'
 import { commentBefore } from './declarations.js'

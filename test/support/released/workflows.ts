@@ -2,8 +2,8 @@
  * The workflows in `workflows-format-4.tar.gz`. The release 1daa004 ran `begin` with these definitions, on the clock of its test
  * runtime.
  */
-import { activity, starts, workflow } from '../../../runtime/index.js'
-import type { TestRuntime } from '../../../runtime/tools/testing/index.js'
+import { activity, starts, workflow } from '#runtime/index.js'
+import type { TestRuntime } from '#runtime/tools/testing/index.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(async (_: { input: string }) => {})

@@ -1,14 +1,7 @@
 /** Actors with long states, errors and answers. `perdure verify` loads this module too. */
 import { MockLanguageModelV4, simulateReadableStream } from 'ai/test'
-import { defineAgent } from '../../../machines/agent/index.js'
-import {
-  activity,
-  defineStore,
-  defineWorkflow,
-  NonRetryableError,
-  ref,
-  step,
-} from '../../../runtime/index.js'
+import { defineAgent } from '#machines/agent/index.js'
+import { activity, defineStore, defineWorkflow, NonRetryableError, ref, step } from '#runtime/index.js'
 import { NEVER_MS } from '../timeouts.js'
 
 export interface CartInput {

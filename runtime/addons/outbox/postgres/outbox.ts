@@ -1,15 +1,15 @@
 /** The application's side of an outbox: handles that validate commands, and write them in the application's transaction. */
 
 import type { AnyActorLogic, EventFromLogic, InputFrom } from 'xstate'
-import { refuseOption } from '../../../../actors/contract/queues.js'
-import { SetupError } from '../../../../actors/errors/errors.js'
-import { type LimitOptions, limitsWith, TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
-import { addressOf } from '../../../../actors/model/address.js'
-import type { Command } from '../../../../actors/model/command.js'
-import { behavior } from '../../../../actors/model/definition.js'
-import { A_DURATION, type Duration, toMs } from '../../../../actors/options/duration.js'
-import { OptionNames } from '../../../../actors/options/option-names.js'
-import type { ActorDefinition } from '../../../../machines/index.js'
+import { refuseOption } from '#actors/contract/queues.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { type LimitOptions, limitsWith, TIMEOUT_MS_MAX } from '#actors/limits/limits.js'
+import { addressOf } from '#actors/model/address.js'
+import type { Command } from '#actors/model/command.js'
+import { behavior } from '#actors/model/definition.js'
+import { A_DURATION, type Duration, toMs } from '#actors/options/duration.js'
+import { OptionNames } from '#actors/options/option-names.js'
+import type { ActorDefinition } from '#machines/index.js'
 import {
   endCommand,
   messageCommand,
@@ -17,12 +17,12 @@ import {
   startCommand,
   type Target,
   withStart,
-} from '../../../core/handle/admission.js'
-import { callOptions } from '../../../core/handle/call-options.js'
-import type { Sendable } from '../../../core/handle/types.js'
-import { activeTrace } from '../../../core/observe/tracing.js'
-import { mintLastingId } from '../../../core/util/command-id.js'
-import { quietLogger } from '../../../core/util/default-logger.js'
+} from '#runtime/core/handle/admission.js'
+import { callOptions } from '#runtime/core/handle/call-options.js'
+import type { Sendable } from '#runtime/core/handle/types.js'
+import { activeTrace } from '#runtime/core/observe/tracing.js'
+import { mintLastingId } from '#runtime/core/util/command-id.js'
+import { quietLogger } from '#runtime/core/util/default-logger.js'
 import { encodeCommand } from '../encoding.js'
 import { type Outbox, type OutboxStatus, outboxStore } from '../store.js'
 import {

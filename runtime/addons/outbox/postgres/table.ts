@@ -3,12 +3,12 @@
  * have its own parsers for other types.
  */
 
-import { refuseOption } from '../../../../actors/contract/queues.js'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
-import type { Address } from '../../../../actors/model/address.js'
-import { within } from '../../../../actors/ports/timers.js'
-import { shardOf } from '../../../../cluster/connection/names.js'
-import { SystemClock } from '../../../core/util/system-clock.js'
+import { refuseOption } from '#actors/contract/queues.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import { within } from '#actors/ports/timers.js'
+import { shardOf } from '#cluster/connection/names.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import {
   type DeliveredRow,
   type EncodedCommand,

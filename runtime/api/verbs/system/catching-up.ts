@@ -1,9 +1,9 @@
 /** What `system` and `doctor` say about shards whose timers wait for stored input. */
 
-import type { CatchUpView, Finding, SystemView } from '../../../../actors/contract/system.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import { plural } from '../../../core/util/plural.js'
-import { inputsText } from '../../../core/views/wait-sentence.js'
+import type { CatchUpView, Finding, SystemView } from '#actors/contract/system.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import { plural } from '#runtime/core/util/plural.js'
+import { inputsText } from '#runtime/core/views/wait-sentence.js'
 
 export const TIMERS = 'timers'
 /** Every start has a short wait, which is no reason for a warning. */

@@ -1,21 +1,16 @@
 /** The checks of `doctor` that concern actors and versions. They read counts and indexes, so they are cheap on a running system. */
 
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import type { Api, Input } from '../../../../actors/contract/contract.js'
-import type { ProblemsReply } from '../../../../actors/contract/problems.js'
-import type { Finding } from '../../../../actors/contract/system.js'
-import type { Pause, TypeView } from '../../../../actors/contract/views.js'
-import type { UnservedQueue } from '../../../../actors/contract/waits.js'
-import {
-  isOfTasks,
-  type ProblemGroup,
-  SAGA_COMPENSATION,
-  SCHEDULE_TICKS,
-} from '../../../../actors/model/problem.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { ActorCount } from '../../../../actors/ports/journal.js'
-import { unservedText } from '../../../core/views/wait-sentence.js'
-import { PENDING_MAX } from '../../../features/consumer-groups/group-offsets.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Api, Input } from '#actors/contract/contract.js'
+import type { ProblemsReply } from '#actors/contract/problems.js'
+import type { Finding } from '#actors/contract/system.js'
+import type { Pause, TypeView } from '#actors/contract/views.js'
+import type { UnservedQueue } from '#actors/contract/waits.js'
+import { isOfTasks, type ProblemGroup, SAGA_COMPENSATION, SCHEDULE_TICKS } from '#actors/model/problem.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { ActorCount } from '#actors/ports/journal.js'
+import { unservedText } from '#runtime/core/views/wait-sentence.js'
+import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import { catchUpFindings } from './catching-up.js'
 import { queuedEventFindings } from './queued-events.js'
 import { sourceFindings } from './sources.js'

@@ -1,8 +1,8 @@
 /** The events that wait for room in their actors, for `system` and `doctor`. */
 
-import type { Finding, SystemView } from '../../../../actors/contract/system.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { QueuedLetters } from '../../../core/engine/index.js'
+import type { Finding, SystemView } from '#actors/contract/system.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { QueuedLetters } from '#runtime/core/engine/index.js'
 
 type Part = Pick<SystemView, 'queuedEvents'>
 

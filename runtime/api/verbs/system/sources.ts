@@ -1,13 +1,13 @@
 /** The sources whose home is one shard, and what `doctor` says about sources. */
 
-import type { Finding, SourceView, SystemView } from '../../../../actors/contract/system.js'
-import { sourcesIn } from '../../../../actors/model/source.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
-import { defined } from '../../../../actors/util/defined.js'
-import type { AttachedReader } from '../../../core/engine/index.js'
-import { plural } from '../../../core/util/plural.js'
-import { sourceAdvice, sourceText } from '../../../core/views/source-text.js'
+import type { Finding, SourceView, SystemView } from '#actors/contract/system.js'
+import { sourcesIn } from '#actors/model/source.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { defined } from '#actors/util/defined.js'
+import type { AttachedReader } from '#runtime/core/engine/index.js'
+import { plural } from '#runtime/core/util/plural.js'
+import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
 
 export const SOURCES = 'sources'
 const LAG_MS_MAX = 5 * 60_000

@@ -4,16 +4,11 @@
  * Invariant: a letter is removed once, by the commit that records its outcome.
  */
 
-import { DeadLetterNotFoundError } from '../../../../actors/errors/errors.js'
-import { stepFailed } from '../../../../actors/errors/wire-error.js'
-import type {
-  Command,
-  DeadLetterOperation,
-  InvocationToken,
-  OperatorCommand,
-} from '../../../../actors/model/command.js'
-import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
-import { defined } from '../../../../actors/util/defined.js'
+import { DeadLetterNotFoundError } from '#actors/errors/errors.js'
+import { stepFailed } from '#actors/errors/wire-error.js'
+import type { Command, DeadLetterOperation, InvocationToken, OperatorCommand } from '#actors/model/command.js'
+import type { CommandOutcome } from '#actors/ports/inbox.js'
+import { defined } from '#actors/util/defined.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
 import { repetition } from '../step/recent-commands.js'

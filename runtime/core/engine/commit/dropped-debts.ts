@@ -5,14 +5,14 @@
  * The children that the step stops get their commands after that reply is made. So each stop is tried on a copy of its child.
  */
 
-import { digest } from '../../../../actors/codec/digest.js'
-import { endRequestIn } from '../../../../actors/contract/command-verbs.js'
-import { isBuiltIn } from '../../../../actors/model/address.js'
-import { ERASED } from '../../../../actors/model/audit.js'
-import type { ActorEvent, Command } from '../../../../actors/model/command.js'
-import type { JournalEntry } from '../../../../actors/model/commit.js'
-import { type Debt, DROPPED } from '../../../../actors/model/debt.js'
-import { hasTask } from '../../../../actors/model/record.js'
+import { digest } from '#actors/codec/digest.js'
+import { endRequestIn } from '#actors/contract/command-verbs.js'
+import { isBuiltIn } from '#actors/model/address.js'
+import { ERASED } from '#actors/model/audit.js'
+import type { ActorEvent, Command } from '#actors/model/command.js'
+import type { JournalEntry } from '#actors/model/commit.js'
+import { type Debt, DROPPED } from '#actors/model/debt.js'
+import { hasTask } from '#actors/model/record.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import { BY_STARTER } from '../step/apply-operation.js'

@@ -2,8 +2,8 @@
  * The replies to commands whose commit will not be dispatched: it has failed or was never sent, or it completed after this host
  * had stopped or lost the shard.
  */
-import { JournalFullError, OutcomeUnknownError, UnavailableError } from '../../../../actors/errors/errors.js'
-import type { Delivery } from '../../../../actors/ports/inbox.js'
+import { JournalFullError, OutcomeUnknownError, UnavailableError } from '#actors/errors/errors.js'
+import type { Delivery } from '#actors/ports/inbox.js'
 import type { OpenCommit } from './open-commit.js'
 
 /** The reason given for a command that may be durable but got no reply. */

@@ -1,7 +1,7 @@
 /** Answers an actor's repeated call from the workflow's history, when the reply is no longer in its state. */
 
-import { NoReplyError } from '../../../../actors/errors/errors.js'
-import type { Outcome } from '../../../../actors/model/command.js'
+import { NoReplyError } from '#actors/errors/errors.js'
+import type { Outcome } from '#actors/model/command.js'
 import type { CallOutcome } from '../step/call-outcome.js'
 import { type ActorCall, outcomeIn, resultOfCall } from '../step/callers.js'
 import { entriesOf, foldTowards } from '../step/history.js'

@@ -1,19 +1,13 @@
 /** Finds the calls that need an operator, because they are stuck or paused, and limits how often they are reported. */
 
-import type { ErrorValue } from '../../../../actors/errors/errors.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { InvocationToken } from '../../../../actors/model/command.js'
-import { policyFor } from '../../../../actors/model/edition-policy.js'
-import { causeOf, FAMILY_MESSAGES_MAX, familyOf } from '../../../../actors/model/problem.js'
-import {
-  callNameOf,
-  type Invocation,
-  invocationIn,
-  type Task,
-  taskAt,
-} from '../../../../actors/model/record.js'
-import { STUCK_MS, settleCommandLine } from '../../../../actors/model/settlement.js'
-import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { InvocationToken } from '#actors/model/command.js'
+import { policyFor } from '#actors/model/edition-policy.js'
+import { causeOf, FAMILY_MESSAGES_MAX, familyOf } from '#actors/model/problem.js'
+import { callNameOf, type Invocation, invocationIn, type Task, taskAt } from '#actors/model/record.js'
+import { STUCK_MS, settleCommandLine } from '#actors/model/settlement.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
 import { type ActorWork, policyOf } from '../step/lost-attempts.js'
 import type { Extension } from './extension.js'
 import type { FailureReport } from './failure-report.js'

@@ -5,8 +5,8 @@
  * Invariant: the messages between any two actors keep their order. Those that leave or enter the tree stay pending.
  */
 
-import { type Address, childAddress, rootOf } from '../../../../actors/model/address.js'
-import type { Command } from '../../../../actors/model/command.js'
+import { type Address, childAddress, rootOf } from '#actors/model/address.js'
+import type { Command } from '#actors/model/command.js'
 import { dueTimers } from '../inbox/due-actors.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Steps } from './extension.js'

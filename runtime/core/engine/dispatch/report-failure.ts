@@ -1,9 +1,9 @@
 /** Passes a failure to the log and to `onActorError`. */
 
 import { types } from 'node:util'
-import { toTracedError } from '../../../../actors/codec/codec.js'
-import { errorOf } from '../../../../actors/errors/wire-error.js'
-import { identityOf } from '../../../../actors/model/address.js'
+import { toTracedError } from '#actors/codec/codec.js'
+import { errorOf } from '#actors/errors/wire-error.js'
+import { identityOf } from '#actors/model/address.js'
 import { inEmptyContext } from '../../util/async-context.js'
 import type { FailureReport } from '../commit/failure-report.js'
 import type { HourlyReports } from '../commit/stuck-calls.js'

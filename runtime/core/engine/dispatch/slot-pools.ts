@@ -3,10 +3,10 @@
  * and each built-in type has its own: a backlog in one pool delays nothing in another.
  */
 
-import type { Limits } from '../../../../actors/limits/limits.js'
-import { type Address, isBuiltIn, typeOf } from '../../../../actors/model/address.js'
-import type { InvocationToken } from '../../../../actors/model/command.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { type Address, isBuiltIn, typeOf } from '#actors/model/address.js'
+import type { InvocationToken } from '#actors/model/command.js'
+import type { Clock } from '#actors/ports/clock.js'
 import { Queue } from '../../util/queue.js'
 import { nameOf, type PoolKind } from '../step/attempt-commands.js'
 import type { Attempt } from './attempt.js'

@@ -1,5 +1,5 @@
 /** The longer time for the attempts of calls whose functions have returned after their default timeout. It is kept only in memory. */
-import { BoundedMap } from '../../../../actors/util/bounded-map.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
 
 const CALLS_MAX = 10_000
 const ALLOWED_MS_MAX = 3_600_000

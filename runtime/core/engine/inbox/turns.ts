@@ -1,6 +1,6 @@
 /** Takes deliveries from several inputs in turn, so that the backlog of one cannot shut out another. Each input keeps its own order. */
 
-import type { Delivery, Inbox } from '../../../../actors/ports/inbox.js'
+import type { Delivery, Inbox } from '#actors/ports/inbox.js'
 
 /**
  * A turn is one command, or this many messages from other shards. Those continue work that has begun, and a command from outside may cause

@@ -3,9 +3,9 @@
  * introduction, so that an upgrade deletes nothing at once. The journal also notes the age limit of its last
  * runtime, for a `doctor` that has only the files.
  */
-import { limits } from '../../../../actors/limits/limits.js'
-import type { Command } from '../../../../actors/model/command.js'
-import type { Journal, StoredDeadLetter } from '../../../../actors/ports/journal.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Command } from '#actors/model/command.js'
+import type { Journal, StoredDeadLetter } from '#actors/ports/journal.js'
 import { awaits } from '../step/apply-result.js'
 
 const NOTES = '$deadLetters'

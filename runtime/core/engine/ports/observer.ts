@@ -5,10 +5,10 @@
  * Invariant: what is reported of an open commit counts only once it is `committed`; before that, nothing has happened.
  */
 
-import type { Address } from '../../../../actors/model/address.js'
-import type { Command, Outcome } from '../../../../actors/model/command.js'
-import type { Commit } from '../../../../actors/model/commit.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
+import type { Address } from '#actors/model/address.js'
+import type { Command, Outcome } from '#actors/model/command.js'
+import type { Commit } from '#actors/model/commit.js'
+import type { Journal } from '#actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { StepResult } from '../step/step-result.js'

@@ -1,6 +1,6 @@
 /** Whether a runtime is paused. All its shards follow one switch, which is stored in its data directory or in its cluster. */
 
-import type { Pause } from '../../../../actors/contract/views.js'
+import type { Pause } from '#actors/contract/views.js'
 import type { HostLogger } from '../../util/default-logger.js'
 
 /**

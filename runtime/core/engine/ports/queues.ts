@@ -1,14 +1,14 @@
 /** What the engine needs of queues (runtime/features/queues), and what shards and the queue coordinator send each other. */
 
-import type { LeasedTask, QueueOptions, Throttle } from '../../../../actors/contract/queues.js'
-import type { QueueView } from '../../../../actors/contract/system.js'
-import type { QueuePlace, QueueState, Wait } from '../../../../actors/contract/waits.js'
-import type { PerdureError } from '../../../../actors/errors/errors.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { Command, InvocationToken } from '../../../../actors/model/command.js'
-import type { ActivityPolicy } from '../../../../actors/model/logic.js'
-import type { Invocation, InvocationChange } from '../../../../actors/model/record.js'
-import type { Delivery } from '../../../../actors/ports/inbox.js'
+import type { LeasedTask, QueueOptions, Throttle } from '#actors/contract/queues.js'
+import type { QueueView } from '#actors/contract/system.js'
+import type { QueuePlace, QueueState, Wait } from '#actors/contract/waits.js'
+import type { PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { Command, InvocationToken } from '#actors/model/command.js'
+import type { ActivityPolicy } from '#actors/model/logic.js'
+import type { Invocation, InvocationChange } from '#actors/model/record.js'
+import type { Delivery } from '#actors/ports/inbox.js'
 import type { ActorWork } from '../step/lost-attempts.js'
 
 /** The owner of this shard runs the coordinator. */

@@ -15,18 +15,13 @@
  * (shard-pause.ts).
  */
 
-import { limits } from '../../../../actors/limits/limits.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { Command, InvocationToken, OperatorCommand } from '../../../../actors/model/command.js'
-import type { Commit, Loss } from '../../../../actors/model/commit.js'
-import { CURRENT_FORMAT, type FormatGate } from '../../../../actors/model/formats.js'
-import {
-  type ActorRecord,
-  firstPosition,
-  type Invocation,
-  type Task,
-} from '../../../../actors/model/record.js'
-import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
+import type { Command, InvocationToken, OperatorCommand } from '#actors/model/command.js'
+import type { Commit, Loss } from '#actors/model/commit.js'
+import { CURRENT_FORMAT, type FormatGate } from '#actors/model/formats.js'
+import { type ActorRecord, firstPosition, type Invocation, type Task } from '#actors/model/record.js'
+import { itemsOf } from '#actors/util/shared-list.js'
 import type { Extension } from '../commit/extension.js'
 import type { OpenCommit } from '../commit/open-commit.js'
 import type { ShardOptions } from '../ports/shard-options.js'

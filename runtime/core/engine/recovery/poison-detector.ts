@@ -18,10 +18,10 @@
  * - The commit that admits a command consumes its inbox offset. No later commit names that offset.
  */
 
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Command } from '../../../../actors/model/command.js'
-import type { Delivery } from '../../../../actors/ports/inbox.js'
-import { required } from '../../../../actors/util/invariant.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Command } from '#actors/model/command.js'
+import type { Delivery } from '#actors/ports/inbox.js'
+import { required } from '#actors/util/invariant.js'
 import type { Chooser, Extension, Steps } from '../commit/extension.js'
 import { ENDED, failWithUnknownOutcome } from '../commit/lost-commits.js'
 import { withoutDeployFields } from '../commit/stepper.js'

@@ -5,10 +5,10 @@
  * the workflow has ended. A reset or a fork brings back no caller, since they are no part of the state.
  */
 
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import { stopReasonsOf } from '../../../../actors/errors/errors.js'
-import type { Command, InvocationToken, MessageCommand, Outcome } from '../../../../actors/model/command.js'
-import type { CallState } from '../../../../actors/model/logic.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { stopReasonsOf } from '#actors/errors/errors.js'
+import type { Command, InvocationToken, MessageCommand, Outcome } from '#actors/model/command.js'
+import type { CallState } from '#actors/model/logic.js'
 import type { ActorInstance } from './actor-instance.js'
 import { type CallOutcome, outcomeOfCall } from './call-outcome.js'
 import { type Draft, sendResult } from './draft.js'

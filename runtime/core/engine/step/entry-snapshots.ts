@@ -3,9 +3,9 @@
  * snapshot would not do: it has the record at the end of the commit, after the command that has caused the upgrade.
  */
 
-import { decode, encode } from '../../../../actors/codec/codec.js'
-import type { JournalEntry } from '../../../../actors/model/commit.js'
-import { type ActorRecord, plainRecord } from '../../../../actors/model/record.js'
+import { decode, encode } from '#actors/codec/codec.js'
+import type { JournalEntry } from '#actors/model/commit.js'
+import { type ActorRecord, plainRecord } from '#actors/model/record.js'
 import type { Applied } from './step-result.js'
 
 /** Leaves any step but an upgrade as it is. */

@@ -3,13 +3,13 @@
  * records the loss, and before it to predict the result.
  */
 
-import { isQueued } from '../../../../actors/contract/queues.js'
-import type { ErrorValue } from '../../../../actors/errors/errors.js'
-import { policyFor } from '../../../../actors/model/edition-policy.js'
-import { FORMAT_OF, type FormatGate } from '../../../../actors/model/formats.js'
-import type { ActivityPolicy } from '../../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../../actors/model/record.js'
-import { itemsOf } from '../../../../actors/util/shared-list.js'
+import { isQueued } from '#actors/contract/queues.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import { policyFor } from '#actors/model/edition-policy.js'
+import { FORMAT_OF, type FormatGate } from '#actors/model/formats.js'
+import type { ActivityPolicy } from '#actors/model/logic.js'
+import type { Invocation, Task } from '#actors/model/record.js'
+import { itemsOf } from '#actors/util/shared-list.js'
 import type { ActorInstance } from './actor-instance.js'
 import { sourceOf, taskSource } from './policies.js'
 

@@ -1,7 +1,7 @@
 /** Keeps the marks of a record (machines/statechart/migration/work-marks.ts), and warns of what an actor misses by an edit or an import. */
 
-import { FORMAT_OF } from '../../../../actors/model/formats.js'
-import { markNotes, marksAfter } from '../../../../machines/index.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { markNotes, marksAfter } from '#machines/index.js'
 import { type Draft, log } from './draft.js'
 
 /** Every step with marks ends with this, so no other code asks for their format. */

@@ -6,8 +6,8 @@
  * The originals are those of edition 1. For activities, an entry of edition 2 holds the values that differ from `EDITION_2_POLICY` instead.
  */
 
-import { digest } from '../../../../actors/codec/digest.js'
-import { EDITION_2_POLICY } from '../../../../actors/model/edition-policy.js'
+import { digest } from '#actors/codec/digest.js'
+import { EDITION_2_POLICY } from '#actors/model/edition-policy.js'
 import {
   type ActivityPolicy,
   type ActivitySource,
@@ -18,8 +18,8 @@ import {
   type PolicyValues,
   type Source,
   type TaskSource,
-} from '../../../../actors/model/logic.js'
-import type { Invocation } from '../../../../actors/model/record.js'
+} from '#actors/model/logic.js'
+import type { Invocation } from '#actors/model/record.js'
 
 /** What an invocation runs. The source of an inline step has only its policy: `ActorLogic.inlineStep` gives its function. */
 export function sourceOf(logic: ActorLogic | undefined, { src, inline }: Invoked): Source | undefined {

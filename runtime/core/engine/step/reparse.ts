@@ -5,14 +5,14 @@
  * returned, so a conversion that both schemas make, such as from euros to cents, is not made a second time.
  */
 
-import { digest } from '../../../../actors/codec/digest.js'
-import { InvalidEventError } from '../../../../actors/errors/errors.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { ActorEvent, ReparsedValues } from '../../../../actors/model/command.js'
-import { type Behavior, type Conversion, upgradesByReplay } from '../../../../actors/model/definition.js'
-import type { Parsed, Parser } from '../../../../actors/model/logic.js'
-import { type ActorRecord, plainRecord, type Timer } from '../../../../actors/model/record.js'
-import { runDeterministically, seedWithActor } from '../../../../machines/index.js'
+import { digest } from '#actors/codec/digest.js'
+import { InvalidEventError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { ActorEvent, ReparsedValues } from '#actors/model/command.js'
+import { type Behavior, type Conversion, upgradesByReplay } from '#actors/model/definition.js'
+import type { Parsed, Parser } from '#actors/model/logic.js'
+import { type ActorRecord, plainRecord, type Timer } from '#actors/model/record.js'
+import { runDeterministically, seedWithActor } from '#machines/index.js'
 import { type ActorInstance, isDelayedEvent } from './actor-instance.js'
 import { storable } from './parse-command.js'
 

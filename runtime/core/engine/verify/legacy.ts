@@ -1,8 +1,8 @@
 /** Emulates the verb `waitingRun` with older verbs, for owners that run an earlier release. */
 
-import type { Api } from '../../../../actors/contract/contract.js'
-import { hasFailedTimer, type WaitingRun } from '../../../../actors/contract/views.js'
-import { type Address, parentOf } from '../../../../actors/model/address.js'
+import type { Api } from '#actors/contract/contract.js'
+import { hasFailedTimer, type WaitingRun } from '#actors/contract/views.js'
+import { type Address, parentOf } from '#actors/model/address.js'
 import { evenlySpaced, replayable } from './waiting-run.js'
 
 export type EarlierOwner = Pick<Api, 'get' | 'restorePoint' | 'history' | 'timeline'>

@@ -6,12 +6,12 @@
  * show, and some from each period of start times, which stand for the rest.
  */
 
-import type { Api, Input } from '../../../../actors/contract/contract.js'
-import { filledList } from '../../../../actors/contract/filled-page.js'
-import type { StateCount } from '../../../../actors/contract/problems.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import type { ActorCount } from '../../../../actors/ports/journal.js'
+import type { Api, Input } from '#actors/contract/contract.js'
+import { filledList } from '#actors/contract/filled-page.js'
+import type { StateCount } from '#actors/contract/problems.js'
+import type { Address } from '#actors/model/address.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { ActorCount } from '#actors/ports/journal.js'
 
 export type RunLister = Pick<Api, 'list' | 'count' | 'states'>
 

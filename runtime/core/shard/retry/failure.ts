@@ -3,14 +3,14 @@
  * not have done anything outside, such as a compensation.
  */
 
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import { joined } from '../../../../actors/codec/split-bytes.js'
-import type { ErrorValue } from '../../../../actors/errors/errors.js'
-import type { Command, ResultCommand } from '../../../../actors/model/command.js'
-import { type ActorRecord, type Invocation, invocationIn } from '../../../../actors/model/record.js'
-import type { Waiter } from '../../../../actors/model/revision.js'
-import { itemIn, itemsOf } from '../../../../actors/util/shared-list.js'
-import { readerOf } from '../../../../machines/index.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { joined } from '#actors/codec/split-bytes.js'
+import type { ErrorValue } from '#actors/errors/errors.js'
+import type { Command, ResultCommand } from '#actors/model/command.js'
+import { type ActorRecord, type Invocation, invocationIn } from '#actors/model/record.js'
+import type { Waiter } from '#actors/model/revision.js'
+import { itemIn, itemsOf } from '#actors/util/shared-list.js'
+import { readerOf } from '#machines/index.js'
 import type { ActorInstance } from '../../engine/index.js'
 import { NotResumable, type ReplayedStep } from '../replayed-steps.js'
 

@@ -1,8 +1,8 @@
 /** Keeps the results of calls that began before a failure and succeeded after it, so that a retry does not repeat them. */
 
-import type { ResultCommand } from '../../../../actors/model/command.js'
-import type { Invocation, Task } from '../../../../actors/model/record.js'
-import { itemsOf } from '../../../../actors/util/shared-list.js'
+import type { ResultCommand } from '#actors/model/command.js'
+import type { Invocation, Task } from '#actors/model/record.js'
+import { itemsOf } from '#actors/util/shared-list.js'
 import { revive, sourceOf, taskSource } from '../../engine/index.js'
 import type { ReplayedStep } from '../replayed-steps.js'
 import { endsStoppedWork, invocationOf, resultIn } from './failure.js'

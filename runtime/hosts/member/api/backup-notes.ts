@@ -1,5 +1,5 @@
 /** What members and backups tell each other through the bucket of shards, since each may run while the other does not. */
-import type { ClusterNotes } from '../../../../cluster/index.js'
+import type { ClusterNotes } from '#cluster/index.js'
 
 const REDACT = 'redact'
 const LAST_BACKUP = 'last-backup'

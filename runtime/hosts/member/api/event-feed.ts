@@ -5,10 +5,10 @@
  * Invariant: once it has caught up, it sends each entry when that is dispatched, before retention can remove it.
  */
 
-import { HistoryPrunedError } from '../../../../actors/errors/errors.js'
-import { eventsMessage, NO_ACTOR_MESSAGE } from '../../../api/nats/feeds.js'
-import type { FeedRequest } from '../../../api/remote/transport.js'
-import { assertHistoryAfter } from '../../../core/views/views.js'
+import { HistoryPrunedError } from '#actors/errors/errors.js'
+import { eventsMessage, NO_ACTOR_MESSAGE } from '#runtime/api/nats/feeds.js'
+import type { FeedRequest } from '#runtime/api/remote/transport.js'
+import { assertHistoryAfter } from '#runtime/core/views/views.js'
 import type { FeedDeps } from './feed.js'
 
 export class EventFeed {

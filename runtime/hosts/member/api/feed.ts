@@ -4,18 +4,18 @@
  * is still there asks the current owner of the shard again, and continues after the last state it had.
  */
 
-import { hasFailedTimer } from '../../../../actors/contract/views.js'
-import { LaterEntryError } from '../../../../actors/errors/errors.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
-import { arrayOf, shortLived } from '../../../../actors/util/short-lived.js'
-import { NO_ACTOR_MESSAGE, stateMessage } from '../../../api/nats/feeds.js'
-import type { FeedRequest } from '../../../api/remote/transport.js'
-import { replacedError } from '../../../core/handle/same-actor.js'
-import type { CommittedState, StateSource } from '../../../core/handle/service.js'
-import { StateFollower } from '../../../core/handle/states.js'
+import { hasFailedTimer } from '#actors/contract/views.js'
+import { LaterEntryError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Address } from '#actors/model/address.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { arrayOf, shortLived } from '#actors/util/short-lived.js'
+import { NO_ACTOR_MESSAGE, stateMessage } from '#runtime/api/nats/feeds.js'
+import type { FeedRequest } from '#runtime/api/remote/transport.js'
+import { replacedError } from '#runtime/core/handle/same-actor.js'
+import type { CommittedState, StateSource } from '#runtime/core/handle/service.js'
+import { StateFollower } from '#runtime/core/handle/states.js'
 
 export interface FeedDeps {
   readonly service: StateSource & {

@@ -1,6 +1,6 @@
 /** What the owner of a shard tells clients from before format 6. */
 
-import type { Description } from '../../../../actors/contract/views.js'
+import type { Description } from '#actors/contract/views.js'
 
 /**
  * Such a client would wait in vain for events that are not exported, and asks no member when it subscribes. But it refuses to connect

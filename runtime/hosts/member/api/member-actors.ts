@@ -2,10 +2,10 @@
  * The actors of the shards that a member owns now, for the inspector. Listeners are also notified of shards that are taken over later, and are
  * notified when a shard leaves.
  */
-import type { Address } from '../../../../actors/model/address.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
-import type { ActorInstance, FollowedStep } from '../../../core/engine/index.js'
-import type { Shard } from '../../../core/shard/shard-service.js'
+import type { Address } from '#actors/model/address.js'
+import type { Journal } from '#actors/ports/journal.js'
+import type { ActorInstance, FollowedStep } from '#runtime/core/engine/index.js'
+import type { Shard } from '#runtime/core/shard/shard-service.js'
 import { type InspectQuery, type InspectSource, listIn } from '../../inspector-options.js'
 
 type Listener = (step: FollowedStep) => void

@@ -3,17 +3,17 @@
  * about the member itself.
  */
 
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import { HEADER_RESERVE_BYTES } from '../../../../cluster/connection/connection-settings.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { HEADER_RESERVE_BYTES } from '#cluster/connection/connection-settings.js'
 import {
   type ClusterClient,
   type ClusterConnection,
   type ClusterLayout,
   PublicService,
-} from '../../../../cluster/index.js'
-import type { Transport } from '../../../api/remote/transport.js'
-import type { HostLogger } from '../../../core/util/default-logger.js'
+} from '#cluster/index.js'
+import type { Transport } from '#runtime/api/remote/transport.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
 import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
 import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'

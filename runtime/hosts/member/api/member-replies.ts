@@ -2,11 +2,11 @@
  * Requests the status of each member of a cluster.
  */
 
-import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
-import { limits } from '../../../../actors/limits/limits.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { ClusterAccess } from '../../../api/nats/connect-cluster.js'
+import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { ClusterAccess } from '#runtime/api/nats/connect-cluster.js'
 import type { BackupSettings, Drained, LocalShard, MemberReply } from './member-views.js'
 
 type ConnectedCluster = Pick<ClusterAccess, 'client' | 'layout'>

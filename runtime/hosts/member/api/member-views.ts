@@ -3,14 +3,14 @@
  * (which are alive, which shard is whose) is read from the buckets instead.
  */
 
-import { decodeReceived, encode, toErrorValue } from '../../../../actors/codec/codec.js'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { HeldBlob } from '../../../../actors/ports/blobs.js'
-import { defined } from '../../../../actors/util/defined.js'
-import type { Membership } from '../../../../cluster/index.js'
-import type { HeldSummary } from '../../../core/engine/index.js'
-import type { StorageHealth } from '../../../core/util/storage-health.js'
+import { decodeReceived, encode, toErrorValue } from '#actors/codec/codec.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { HeldBlob } from '#actors/ports/blobs.js'
+import { defined } from '#actors/util/defined.js'
+import type { Membership } from '#cluster/index.js'
+import type { HeldSummary } from '#runtime/core/engine/index.js'
+import type { StorageHealth } from '#runtime/core/util/storage-health.js'
 import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
 import type { JournalExtent } from '../shards/journal-extent.js'
 import type { MemberShard } from '../shards/member-shard.js'

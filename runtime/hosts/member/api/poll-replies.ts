@@ -3,10 +3,10 @@
  * They would otherwise expire, and an attempt with `once` would be in doubt although it never began.
  */
 
-import type { Api, Input } from '../../../../actors/contract/contract.js'
-import { BoundedMap } from '../../../../actors/util/bounded-map.js'
-import type { PollId } from '../../../api/nats/cluster-queues.js'
-import type { Lease } from '../../../features/queues/worker-verbs.js'
+import type { Api, Input } from '#actors/contract/contract.js'
+import { BoundedMap } from '#actors/util/bounded-map.js'
+import type { PollId } from '#runtime/api/nats/cluster-queues.js'
+import type { Lease } from '#runtime/features/queues/worker-verbs.js'
 
 const POLLERS_MAX = 4_096
 

@@ -5,32 +5,32 @@
  * answered without its state. Replies hold no encoded states, which only our own clients can read.
  */
 
-import { encode, toErrorValue, toReplyJson } from '../../../../actors/codec/codec.js'
-import { callVerb } from '../../../../actors/contract/command-verbs.js'
-import type { Api, Input } from '../../../../actors/contract/contract.js'
-import type { ActorView, AskReply, ReceiptReply } from '../../../../actors/contract/views.js'
-import { NoStateError, TimeoutError, TooLargeError } from '../../../../actors/errors/errors.js'
-import { asPublicError, errorBody, internalError } from '../../../../actors/errors/wire-error.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
-import { type Command, isIfActive } from '../../../../actors/model/command.js'
-import type { JournalEntry } from '../../../../actors/model/commit.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import { defined } from '../../../../actors/util/defined.js'
+import { encode, toErrorValue, toReplyJson } from '#actors/codec/codec.js'
+import { callVerb } from '#actors/contract/command-verbs.js'
+import type { Api, Input } from '#actors/contract/contract.js'
+import type { ActorView, AskReply, ReceiptReply } from '#actors/contract/views.js'
+import { NoStateError, TimeoutError, TooLargeError } from '#actors/errors/errors.js'
+import { asPublicError, errorBody, internalError } from '#actors/errors/wire-error.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { type Command, isIfActive } from '#actors/model/command.js'
+import type { JournalEntry } from '#actors/model/commit.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { defined } from '#actors/util/defined.js'
 import {
   type PublicMessage,
   type PublicReply,
   type PublicRequest,
   type RequestHandler,
   readRequest,
-} from '../../../../cluster/index.js'
-import { MSGPACK } from '../../../api/http/paths.js'
-import { requestStatuses, setupStatuses } from '../../../api/http/replies.js'
-import { Reconnecting } from '../../../api/remote/reconnecting.js'
-import type { Transport } from '../../../api/remote/transport.js'
-import { receipt as receiptOf } from '../../../api/verbs/command-verbs.js'
-import type { HostLogger } from '../../../core/util/default-logger.js'
-import { assertBodyNames } from '../../../core/views/parameters.js'
-import { releaseAll } from '../../../features/queues/worker-verbs.js'
+} from '#cluster/index.js'
+import { MSGPACK } from '#runtime/api/http/paths.js'
+import { requestStatuses, setupStatuses } from '#runtime/api/http/replies.js'
+import { Reconnecting } from '#runtime/api/remote/reconnecting.js'
+import type { Transport } from '#runtime/api/remote/transport.js'
+import { receipt as receiptOf } from '#runtime/api/verbs/command-verbs.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
+import { assertBodyNames } from '#runtime/core/views/parameters.js'
+import { releaseAll } from '#runtime/features/queues/worker-verbs.js'
 
 export interface WireServiceDeps {
   readonly api: Api

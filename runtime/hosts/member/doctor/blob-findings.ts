@@ -1,8 +1,8 @@
 /** The checks of `perdure doctor` for a cluster's blobs: whether those that actors name are stored, and their quota. */
 
-import type { Finding } from '../../../../actors/contract/system.js'
-import type { HeldBlob } from '../../../../actors/ports/blobs.js'
-import type { StreamRow } from '../../../../cluster/index.js'
+import type { Finding } from '#actors/contract/system.js'
+import type { HeldBlob } from '#actors/ports/blobs.js'
+import type { StreamRow } from '#cluster/index.js'
 import { type MemberCopies, requestMember } from '../api/member-replies.js'
 import type { CheckedCluster } from './copy-findings.js'
 import { spaceFinding } from './space-finding.js'

@@ -4,7 +4,7 @@
  * none has a journal with entries, or has lost one. Without proof the shard has no owner, for however long, unless an operator accepts
  * its loss.
  */
-import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import {
   type ClusterCommitLog,
   type ClusterConnection,
@@ -12,9 +12,9 @@ import {
   type ClusterNotes,
   type LostTails,
   streamInfo,
-} from '../../../../cluster/index.js'
-import { type Roster, shardsIn } from '../../../core/shard/directory-mode.js'
-import type { HostLogger } from '../../../core/util/default-logger.js'
+} from '#cluster/index.js'
+import { type Roster, shardsIn } from '#runtime/core/shard/directory-mode.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { type ShardCopy, shardsSetAside } from '../shards/shard-directory.js'
 import type { MemberDirectory } from './member-directory.js'
 

@@ -3,9 +3,9 @@
  * the records of actors that nothing has changed since.
  */
 
-import { digest } from '../../../../actors/codec/digest.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
+import { digest } from '#actors/codec/digest.js'
+import type { Address } from '#actors/model/address.js'
+import type { Journal } from '#actors/ports/journal.js'
 
 export interface DigestRequest {
   readonly shard: number

@@ -11,13 +11,13 @@
  * Invariant: while the member's session lasts, a result is sent again until it is stored.
  */
 
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Command, MemberSession } from '../../../../actors/model/command.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import { sleep, within } from '../../../../actors/ports/timers.js'
-import { type ActivityRunner, NO_GRACE } from '../../../core/engine/index.js'
-import type { HostLogger } from '../../../core/util/default-logger.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Command, MemberSession } from '#actors/model/command.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { sleep, within } from '#actors/ports/timers.js'
+import { type ActivityRunner, NO_GRACE } from '#runtime/core/engine/index.js'
+import type { HostLogger } from '#runtime/core/util/default-logger.js'
 
 /** For giving attempts back, besides what they have left of their time to end. One that is not given back counts as lost. */
 const RETURN_MS_MIN = 4_000

@@ -1,6 +1,6 @@
 /** Describes what a journal holds, so that another member can tell whether its own has all of that. */
 
-import type { Journal } from '../../../../actors/ports/journal.js'
+import type { Journal } from '#actors/ports/journal.js'
 import { copyDigest } from './copy-digest.js'
 
 /** It is sent between members of different versions, so its fields are fixed. */

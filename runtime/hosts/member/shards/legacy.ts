@@ -1,10 +1,10 @@
 /** Relates consumer groups that read the stream `EVENTS` to the journals, by time (runtime/features/consumer-groups/legacy.ts). */
 
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import type { ClusterClient } from '../../../../cluster/index.js'
-import { isWanted } from '../../../features/consumer-groups/group-actor.js'
-import type { GroupSource } from '../../../features/consumer-groups/group-state.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { ClusterClient } from '#cluster/index.js'
+import { isWanted } from '#runtime/features/consumer-groups/group-actor.js'
+import type { GroupSource } from '#runtime/features/consumer-groups/group-state.js'
 
 const HOUR_MS = 3_600_000
 /** Such a group may be long forgotten, so it holds back retention only for as long as the stream keeps events by default. */

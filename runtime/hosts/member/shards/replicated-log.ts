@@ -6,13 +6,13 @@
  * nothing of that commit is dispatched meanwhile.
  */
 
-import { isJournalFull, LogMismatchError } from '../../../../actors/errors/errors.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
-import type { Commit, InboxPosition, StatesBefore } from '../../../../actors/model/commit.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import type { CommitLog, Journal, LogPosition } from '../../../../actors/ports/journal.js'
-import { sleep } from '../../../../actors/ports/timers.js'
-import type { StorageHealth } from '../../../core/util/storage-health.js'
+import { isJournalFull, LogMismatchError } from '#actors/errors/errors.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { Commit, InboxPosition, StatesBefore } from '#actors/model/commit.js'
+import type { Clock } from '#actors/ports/clock.js'
+import type { CommitLog, Journal, LogPosition } from '#actors/ports/journal.js'
+import { sleep } from '#actors/ports/timers.js'
+import type { StorageHealth } from '#runtime/core/util/storage-health.js'
 
 /** The cluster's log, as the owner of one shard writes to it. */
 export interface SharedLog {

@@ -1,6 +1,6 @@
 /** `perdure accept-history-loss`: ends the finding of `doctor` about histories that no member has any more. */
 import { Command } from 'commander'
-import { limits } from '../../../../actors/limits/limits.js'
+import { limits } from '#actors/limits/limits.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine } from '../output/output.js'
@@ -18,9 +18,9 @@ export function acceptHistoryLossCommand(): Command {
 }
 
 async function accept(flags: ClusterFlags): Promise<void> {
-  const { readCheckpoints } = await import('../../../../cluster/index.js')
-  const { copiesOf } = await import('../../../hosts/member/api/member-replies.js')
-  const { acceptHistoryLoss } = await import('../../../hosts/member/doctor/history-findings.js')
+  const { readCheckpoints } = await import('#cluster/index.js')
+  const { copiesOf } = await import('#runtime/hosts/member/api/member-replies.js')
+  const { acceptHistoryLoss } = await import('#runtime/hosts/member/doctor/history-findings.js')
   const accepted = await withClusterAsMember(flags, async cluster => {
     const members = (await cluster.tables()).members.map(({ id }) => id)
     const rows = await readCheckpoints({ ...cluster, limits })

@@ -1,6 +1,6 @@
 /** `perdure done` and `perdure beat`: results and heartbeats of external workers, by the token of the attempt. */
 import { Command } from 'commander'
-import { defined } from '../../../../actors/util/defined.js'
+import { defined } from '#actors/util/defined.js'
 import { json } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printReceipt } from '../output/text.js'

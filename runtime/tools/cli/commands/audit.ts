@@ -1,9 +1,9 @@
 /** `perdure audit`: who asked for which operation, when and why. */
 import { basename, resolve } from 'node:path'
 import { Command, Option } from 'commander'
-import type { AuditView } from '../../../../actors/contract/audit.js'
-import { WHOLE_RUNTIME } from '../../../../actors/contract/audit.js'
-import { idOf, rootOf } from '../../../../actors/model/address.js'
+import type { AuditView } from '#actors/contract/audit.js'
+import { WHOLE_RUNTIME } from '#actors/contract/audit.js'
+import { idOf, rootOf } from '#actors/model/address.js'
 import { address, nonEmpty, parseInteger } from '../input/arguments.js'
 import { serversOf } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
@@ -67,8 +67,8 @@ async function pathsOf(flags: Flags): Promise<readonly string[]> {
     printError(
       'warning: these are the erasures of one shard only: join the lists of all shards, or use --nats or a whole backup',
     )
-  const { readClusterManifest } = await import('../../../hosts/backup/backup-format.js')
-  const { shardDirectory } = await import('../../../hosts/member/shards/shard-directory.js')
+  const { readClusterManifest } = await import('#runtime/hosts/backup/backup-format.js')
+  const { shardDirectory } = await import('#runtime/hosts/member/shards/shard-directory.js')
   return (
     readClusterManifest(flags.path)?.shards.map((_, shard) => shardDirectory(shard, flags)) ?? [flags.path]
   )

@@ -1,12 +1,12 @@
 /** `perdure batch`: applies one operation to all matching actors. */
 import { Command } from 'commander'
-import type { Api } from '../../../../actors/contract/contract.js'
-import { retrySummary } from '../../../../actors/contract/retry-summary.js'
-import type { ActorView } from '../../../../actors/contract/views.js'
-import { PerdureError, StepFailedError } from '../../../../actors/errors/errors.js'
-import { addressOf } from '../../../../actors/model/address.js'
-import { defined } from '../../../../actors/util/defined.js'
-import { mintCommandId } from '../../../core/util/command-id.js'
+import type { Api } from '#actors/contract/contract.js'
+import { retrySummary } from '#actors/contract/retry-summary.js'
+import type { ActorView } from '#actors/contract/views.js'
+import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
+import { addressOf } from '#actors/model/address.js'
+import { defined } from '#actors/util/defined.js'
+import { mintCommandId } from '#runtime/core/util/command-id.js'
 import {
   BATCH_TYPE,
   type BatchContext,
@@ -15,8 +15,8 @@ import {
   queryOf,
   selectionOf,
   suspendedQueryOf,
-} from '../../../features/batches/batch-workflow.js'
-import { BATCH_START_ID, isBuiltInProblem } from '../../../features/batches/client.js'
+} from '#runtime/features/batches/batch-workflow.js'
+import { BATCH_START_ID, isBuiltInProblem } from '#runtime/features/batches/client.js'
 import { eventOf, nonEmpty, payload } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { assertKnownType, unknownFilter } from '../input/known-names.js'

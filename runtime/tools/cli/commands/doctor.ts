@@ -2,11 +2,11 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
-import type { Finding } from '../../../../actors/contract/system.js'
-import { SetupError, UnavailableError } from '../../../../actors/errors/errors.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { LostStream } from '../../../../cluster/index.js'
-import { readMemberFile } from '../../../core/shard/directory-mode.js'
+import type { Finding } from '#actors/contract/system.js'
+import { SetupError, UnavailableError } from '#actors/errors/errors.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { LostStream } from '#cluster/index.js'
+import { readMemberFile } from '#runtime/core/shard/directory-mode.js'
 import { each, nonEmpty } from '../input/arguments.js'
 import { type ClusterFlags, serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
@@ -59,10 +59,10 @@ export function doctorCommand(): Command {
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const { clusterOf } = await import('../sources/cluster.js')
   const { clusterFindings, lostStreamFindings } = await import(
-    '../../../hosts/member/doctor/cluster-findings.js'
+    '#runtime/hosts/member/doctor/cluster-findings.js'
   )
-  const { findingsOf: ofActors, VERSIONS } = await import('../../../api/verbs/system/findings.js')
-  const { SOURCES } = await import('../../../api/verbs/system/sources.js')
+  const { findingsOf: ofActors, VERSIONS } = await import('#runtime/api/verbs/system/findings.js')
+  const { SOURCES } = await import('#runtime/api/verbs/system/sources.js')
   const options = { cluster: clusterOf(flags), monitor: flags.monitor }
   return withCluster<readonly Finding[]>(flags, async cluster => {
     const findings = await clusterFindings(cluster, options)

@@ -3,9 +3,9 @@ import { existsSync, readdirSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { PerdureError } from '../../../../actors/errors/errors.js'
-import type { MemberRow } from '../../../../cluster/index.js'
-import { runningHolder } from '../../../api/control/socket-path.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { MemberRow } from '#cluster/index.js'
+import { runningHolder } from '#runtime/api/control/socket-path.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -30,7 +30,7 @@ export function drainCommand(): Command {
 }
 
 async function drain(named: string | undefined, flags: Flags): Promise<void> {
-  const { drainMember } = await import('../../../hosts/member/api/member-replies.js')
+  const { drainMember } = await import('#runtime/hosts/member/api/member-replies.js')
   const result = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()
     const member = selectedMember(named, members, flags)

@@ -1,7 +1,7 @@
 /** `perdure format`: shows the format that a cluster writes, and holds it, so that an upgrade of Perdure can be rolled back. */
 import { Argument, Command } from 'commander'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
-import { FIRST_FORMAT } from '../../../../actors/model/formats.js'
+import { UnavailableError } from '#actors/errors/errors.js'
+import { FIRST_FORMAT } from '#actors/model/formats.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { formatFields, printJson, printText } from '../output/output.js'
@@ -25,7 +25,7 @@ export function formatCommand(): Command {
 }
 
 async function format(action: 'hold' | 'release' | undefined, flags: ClusterFlags): Promise<void> {
-  const { holdFormat } = await import('../../../../cluster/index.js')
+  const { holdFormat } = await import('#cluster/index.js')
   const { members, format } = await withClusterAsMember(
     flags,
     async ({ connection, layout, clock, tables }) => {

@@ -1,9 +1,9 @@
 /** `perdure history`: the entries of an actor, optionally with new ones as they are committed. */
 import { Command, Option } from 'commander'
-import type { Api } from '../../../../actors/contract/contract.js'
-import { PerdureError } from '../../../../actors/errors/errors.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { JournalEntry } from '../../../../actors/model/commit.js'
+import type { Api } from '#actors/contract/contract.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { JournalEntry } from '#actors/model/commit.js'
 import { address, parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { entryLine, entryLineHead } from '../output/history.js'

@@ -1,12 +1,12 @@
 /** `perdure list`: lists or counts actors by type and state. */
 
 import { Command, Option } from 'commander'
-import type { Api, Input } from '../../../../actors/contract/contract.js'
-import type { ListedView } from '../../../../actors/contract/views.js'
-import { EXPLAINED_MAX } from '../../../../actors/contract/waits.js'
-import type { Attributes } from '../../../../actors/model/attributes.js'
-import { pageReader } from '../../../core/handle/service.js'
-import { SystemClock } from '../../../core/util/system-clock.js'
+import type { Api, Input } from '#actors/contract/contract.js'
+import type { ListedView } from '#actors/contract/views.js'
+import { EXPLAINED_MAX } from '#actors/contract/waits.js'
+import type { Attributes } from '#actors/model/attributes.js'
+import { pageReader } from '#runtime/core/handle/service.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { parseInteger } from '../input/arguments.js'
 import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { unknownFilter } from '../input/known-names.js'

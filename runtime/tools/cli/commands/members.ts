@@ -1,6 +1,6 @@
 /** `perdure members`: the members of a cluster. */
 import { Command } from 'commander'
-import type { MemberRow } from '../../../../cluster/index.js'
+import type { MemberRow } from '#cluster/index.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine, printTable } from '../output/output.js'

@@ -1,7 +1,7 @@
 /** `perdure pause` and `perdure resume`: stop and continue all that a runtime or a cluster does by itself. */
 import { Command } from 'commander'
-import type { Api } from '../../../../actors/contract/contract.js'
-import { formatPause } from '../../../api/verbs/system/findings.js'
+import type { Api } from '#actors/contract/contract.js'
+import { formatPause } from '#runtime/api/verbs/system/findings.js'
 import { duration, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'

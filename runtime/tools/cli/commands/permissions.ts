@@ -1,7 +1,7 @@
 /** `perdure permissions`: the subjects that a user of NATS needs. */
 import { Argument, Command } from 'commander'
-import { SetupError } from '../../../../actors/errors/errors.js'
-import type { NatsRole } from '../../../../cluster/index.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { NatsRole } from '#cluster/index.js'
 import { clusterNameOption } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printError, printJson, printLine } from '../output/output.js'
@@ -46,7 +46,7 @@ async function permissions(role: NatsRole, flags: Flags): Promise<void> {
     )
   if (types !== undefined && role !== 'client')
     throw new SetupError('InvalidDefinition', `--type applies only to a client, not to a ${role}`)
-  const { permissionsOf } = await import('../../../../cluster/index.js')
+  const { permissionsOf } = await import('#cluster/index.js')
   const permitted = permissionsOf(role, { name, types, domain, inbox, largeValues, streams })
   if (types !== undefined && largeValues)
     printError(

@@ -1,25 +1,25 @@
 /** `perdure problems`: shows retrying activities, failed actors and dead letters by cause, and retries all of one cause. */
 
 import { Command } from 'commander'
-import type { Api } from '../../../../actors/contract/contract.js'
-import type { ProblemMember, ProblemsReply, ProblemView } from '../../../../actors/contract/problems.js'
-import { retrySummary } from '../../../../actors/contract/retry-summary.js'
-import { InvalidEventError, PerdureError } from '../../../../actors/errors/errors.js'
-import { addressOf, typeOf } from '../../../../actors/model/address.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { ProblemMember, ProblemsReply, ProblemView } from '#actors/contract/problems.js'
+import { retrySummary } from '#actors/contract/retry-summary.js'
+import { InvalidEventError, PerdureError } from '#actors/errors/errors.js'
+import { addressOf, typeOf } from '#actors/model/address.js'
 import {
   isOfTasks,
   kindOfProblem,
   memberPositionOf,
   SAGA_COMPENSATION,
   SCHEDULE_TICKS,
-} from '../../../../actors/model/problem.js'
-import { STUCK_MS, shellWord } from '../../../../actors/model/settlement.js'
-import { ownFramesFirst } from '../../../core/util/stack-frames.js'
-import { sourceAdvice, sourceText } from '../../../core/views/source-text.js'
-import { stuckGroupText } from '../../../core/views/stuck-group.js'
-import { unservedText } from '../../../core/views/wait-sentence.js'
-import { BATCH_TYPE, type BatchInput } from '../../../features/batches/batch-workflow.js'
-import { GROUP_TYPE } from '../../../features/consumer-groups/group-actor.js'
+} from '#actors/model/problem.js'
+import { STUCK_MS, shellWord } from '#actors/model/settlement.js'
+import { ownFramesFirst } from '#runtime/core/util/stack-frames.js'
+import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
+import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
+import { unservedText } from '#runtime/core/views/wait-sentence.js'
+import { BATCH_TYPE, type BatchInput } from '#runtime/features/batches/batch-workflow.js'
+import { GROUP_TYPE } from '#runtime/features/consumer-groups/group-actor.js'
 import { parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import {

@@ -1,8 +1,8 @@
 /** `perdure retry`: continues one retrying, suspended or failed actor. Also has what the retries of many actors share. */
 import { Command, Option } from 'commander'
-import type { RetrySummary } from '../../../../actors/contract/retry-summary.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { BatchOperation } from '../../../../actors/model/command.js'
+import type { RetrySummary } from '#actors/contract/retry-summary.js'
+import type { Address } from '#actors/model/address.js'
+import type { BatchOperation } from '#actors/model/command.js'
 import { address, nonEmpty } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'

@@ -1,8 +1,8 @@
 /** `perdure stats`: the runtime of a directory, and its metrics. */
 
 import { Command } from 'commander'
-import type { Description, Stats } from '../../../../actors/contract/views.js'
-import { formatPause } from '../../../api/verbs/system/findings.js'
+import type { Description, Stats } from '#actors/contract/views.js'
+import { formatPause } from '#runtime/api/verbs/system/findings.js'
 import { withHelp } from '../input/with-help.js'
 import { fields, formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime } from '../output/text.js'

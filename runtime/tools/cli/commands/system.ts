@@ -1,6 +1,6 @@
 /** `perdure system`: load, schedules, queues and consumer groups of a runtime or a cluster. */
 import { Command } from 'commander'
-import type { GroupView, QueueView, SystemView } from '../../../../actors/contract/system.js'
+import type { GroupView, QueueView, SystemView } from '#actors/contract/system.js'
 import { withHelp } from '../input/with-help.js'
 import {
   type Columns,

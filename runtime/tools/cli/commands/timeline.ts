@@ -1,12 +1,8 @@
 /** `perdure timeline`: an actor's states, steps, attempts, timers and children, with their durations. */
 import { Command } from 'commander'
-import {
-  TIMELINE_ENTRIES,
-  type TimelineAttempt,
-  type TimelineRow,
-} from '../../../../actors/contract/timeline.js'
-import { explained } from '../../../../actors/errors/wire-error.js'
-import type { Address } from '../../../../actors/model/address.js'
+import { TIMELINE_ENTRIES, type TimelineAttempt, type TimelineRow } from '#actors/contract/timeline.js'
+import { explained } from '#actors/errors/wire-error.js'
+import type { Address } from '#actors/model/address.js'
 import { address, parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { fields, printJson, printLine, printTable } from '../output/output.js'

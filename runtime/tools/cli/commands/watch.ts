@@ -1,8 +1,8 @@
 /** `perdure watch`: shows the states of actors as they change. */
 import { Command } from 'commander'
-import type { Api } from '../../../../actors/contract/contract.js'
-import type { ActorView } from '../../../../actors/contract/views.js'
-import type { Address } from '../../../../actors/model/address.js'
+import type { Api } from '#actors/contract/contract.js'
+import type { ActorView } from '#actors/contract/views.js'
+import type { Address } from '#actors/model/address.js'
 import { address, each } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { interruptible } from '../output/interruption.js'

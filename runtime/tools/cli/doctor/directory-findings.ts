@@ -5,22 +5,22 @@
 
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import type { Finding } from '../../../../actors/contract/system.js'
-import type { Description, Pause } from '../../../../actors/contract/views.js'
-import { PerdureError, SetupError, type SetupErrorCode } from '../../../../actors/errors/errors.js'
-import { limits } from '../../../../actors/limits/limits.js'
-import { STORED_NAME } from '../../../../actors/model/stored-names.js'
-import type { ActorCount, Journal, ListFilter } from '../../../../actors/ports/journal.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import type { Finding } from '#actors/contract/system.js'
+import type { Description, Pause } from '#actors/contract/views.js'
+import { PerdureError, SetupError, type SetupErrorCode } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
+import type { ActorCount, Journal, ListFilter } from '#actors/ports/journal.js'
 import {
   assertNotHeldElsewhere,
   checkIntegrity,
   type JournalIntegrity,
   runToCompletion,
-} from '../../../../journal/index.js'
-import { ControlConnection } from '../../../api/control/connection.js'
-import { runningHolder } from '../../../api/control/socket-path.js'
-import { TIMERS } from '../../../api/verbs/system/catching-up.js'
+} from '#journal/index.js'
+import { ControlConnection } from '#runtime/api/control/connection.js'
+import { runningHolder } from '#runtime/api/control/socket-path.js'
+import { TIMERS } from '#runtime/api/verbs/system/catching-up.js'
 import {
   type ActorFigures,
   actorFindings,
@@ -34,21 +34,21 @@ import {
   REPLICA,
   retryingIn,
   versionFindings,
-} from '../../../api/verbs/system/findings.js'
-import { storedSystem } from '../../../api/verbs/system/shard-system.js'
-import { SOURCES } from '../../../api/verbs/system/sources.js'
+} from '#runtime/api/verbs/system/findings.js'
+import { storedSystem } from '#runtime/api/verbs/system/shard-system.js'
+import { SOURCES } from '#runtime/api/verbs/system/sources.js'
 import {
   type Bindings,
   checkDefinitions,
   failedLetters,
   lettersExpireAt,
   QueuedLetters,
-} from '../../../core/engine/index.js'
-import { MEMBER_FILE, readMemberFile, shardsIn } from '../../../core/shard/directory-mode.js'
-import { readPause } from '../../../core/shard/pause-file.js'
-import { SystemClock } from '../../../core/util/system-clock.js'
-import { typeView } from '../../../core/views/views.js'
-import { shardDirectory, shardsSetAside } from '../../../hosts/member/shards/shard-directory.js'
+} from '#runtime/core/engine/index.js'
+import { MEMBER_FILE, readMemberFile, shardsIn } from '#runtime/core/shard/directory-mode.js'
+import { readPause } from '#runtime/core/shard/pause-file.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { typeView } from '#runtime/core/views/views.js'
+import { shardDirectory, shardsSetAside } from '#runtime/hosts/member/shards/shard-directory.js'
 import { formatTime } from '../output/text.js'
 import { bindingsOf, openReadOnly } from '../sources/offline.js'
 import { findRuntime } from '../sources/source.js'

@@ -4,13 +4,13 @@
  */
 
 import { InvalidArgumentError } from 'commander'
-import { parseJsonWithBlobs } from '../../../../actors/codec/blob.js'
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import { type Address, addressOf, encodeToken, parentOf } from '../../../../actors/model/address.js'
-import type { ActorEvent } from '../../../../actors/model/command.js'
-import { parseDuration } from '../../../../actors/options/duration.js'
-import { SystemClock } from '../../../core/util/system-clock.js'
-import type { InspectQuery } from '../../../hosts/inspector-options.js'
+import { parseJsonWithBlobs } from '#actors/codec/blob.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { type Address, addressOf, encodeToken, parentOf } from '#actors/model/address.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import { parseDuration } from '#actors/options/duration.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { InspectQuery } from '#runtime/hosts/inspector-options.js'
 import { jsonHelp, shellOf } from '../output/json-help.js'
 
 /** Parses `500ms`, `10s`, `5m`, `1.5h` or `2d` to milliseconds. */

@@ -8,12 +8,12 @@
 import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { toErrorValue } from '../../../../actors/codec/codec.js'
-import { SetupError } from '../../../../actors/errors/errors.js'
-import { behavior, type Definition } from '../../../../actors/model/definition.js'
-import { type Outbox, outboxStore } from '../../../addons/outbox/store.js'
-import { isSource, type StreamSource } from '../../../addons/source/definition.js'
-import type { Hooks } from '../../../core/engine/index.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { SetupError } from '#actors/errors/errors.js'
+import { behavior, type Definition } from '#actors/model/definition.js'
+import { type Outbox, outboxStore } from '#runtime/addons/outbox/store.js'
+import { isSource, type StreamSource } from '#runtime/addons/source/definition.js'
+import type { Hooks } from '#runtime/core/engine/index.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']

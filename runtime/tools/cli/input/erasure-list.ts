@@ -1,14 +1,14 @@
 /** The file of `restore --erasures`: on each line an actor, or the record of an erasure as `perdure audit --erasures` prints it. */
 import { readFileSync } from 'node:fs'
-import type { AuditView } from '../../../../actors/contract/audit.js'
-import { SetupError } from '../../../../actors/errors/errors.js'
-import type { Address } from '../../../../actors/model/address.js'
-import type { AuditRecord } from '../../../../actors/model/audit.js'
-import { CALLER_CHANNELS } from '../../../../actors/model/caller.js'
-import { defined } from '../../../../actors/util/defined.js'
-import { erasureRecord } from '../../../core/engine/index.js'
-import { assertErasable } from '../../../core/shard/erasure.js'
-import type { ErasureList } from '../../../hosts/backup/later-erasures.js'
+import type { AuditView } from '#actors/contract/audit.js'
+import { SetupError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { AuditRecord } from '#actors/model/audit.js'
+import { CALLER_CHANNELS } from '#actors/model/caller.js'
+import { defined } from '#actors/util/defined.js'
+import { erasureRecord } from '#runtime/core/engine/index.js'
+import { assertErasable } from '#runtime/core/shard/erasure.js'
+import type { ErasureList } from '#runtime/hosts/backup/later-erasures.js'
 import { address } from './arguments.js'
 
 /** @throws SetupError `InvalidDefinition` */

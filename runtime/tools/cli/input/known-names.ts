@@ -2,11 +2,11 @@
  * Suggests existing events and states for an unknown name, from the result of `describe`.
  */
 
-import type { Api, Input } from '../../../../actors/contract/contract.js'
-import type { TypeView } from '../../../../actors/contract/views.js'
-import { InvalidEventError } from '../../../../actors/errors/errors.js'
-import { type Address, parentOf, typeOf } from '../../../../actors/model/address.js'
-import { nearestFirst } from '../../../../actors/util/similar-names.js'
+import type { Api, Input } from '#actors/contract/contract.js'
+import type { TypeView } from '#actors/contract/views.js'
+import { InvalidEventError } from '#actors/errors/errors.js'
+import { type Address, parentOf, typeOf } from '#actors/model/address.js'
+import { nearestFirst } from '#actors/util/similar-names.js'
 
 const SUGGESTIONS_MAX = 8
 

@@ -6,7 +6,7 @@ import {
   type RequestErrorCode,
   SetupError,
   type SetupErrorCode,
-} from '../../../../actors/errors/errors.js'
+} from '#actors/errors/errors.js'
 import { InterruptedError } from './interruption.js'
 
 export const exitCodes = {

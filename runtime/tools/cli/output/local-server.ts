@@ -2,9 +2,9 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage, RequestListener } from 'node:http'
-import type { AccessOptions } from '../../../api/http/access.js'
-import { HttpRefusal, replyError } from '../../../api/http/replies.js'
-import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '../../../core/util/node-http.js'
+import type { AccessOptions } from '#runtime/api/http/access.js'
+import { HttpRefusal, replyError } from '#runtime/api/http/replies.js'
+import { http, LOCAL_HOSTS, LOOPBACK, listen, urlOf } from '#runtime/core/util/node-http.js'
 
 /** How a server of the command line listens. */
 export interface Listening {

@@ -3,14 +3,14 @@
  * NATS client.
  */
 
-import { limits } from '../../../../actors/limits/limits.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import { type ClusterTables, clusterOptionsOf, readTables } from '../../../../cluster/index.js'
-import { type ClusterApi, clusterApi } from '../../../api/nats/cluster-api.js'
-import { type ClusterAccess, openCluster } from '../../../api/nats/connect-cluster.js'
-import { mintCommandId } from '../../../core/util/command-id.js'
-import { SystemClock } from '../../../core/util/system-clock.js'
-import { clusterFindings } from '../../../hosts/member/doctor/cluster-findings.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { type ClusterTables, clusterOptionsOf, readTables } from '#cluster/index.js'
+import { type ClusterApi, clusterApi } from '#runtime/api/nats/cluster-api.js'
+import { type ClusterAccess, openCluster } from '#runtime/api/nats/connect-cluster.js'
+import { mintCommandId } from '#runtime/core/util/command-id.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
 
 export interface ConnectedCluster extends ClusterAccess {

@@ -2,10 +2,10 @@
  * Combines the information about a cluster's shards from the buckets, the log and the members.
  */
 
-import { limits } from '../../../../actors/limits/limits.js'
-import { readCheckpoints, readTail, type ShardRow } from '../../../../cluster/index.js'
-import { copiesOf } from '../../../hosts/member/api/member-replies.js'
-import type { LocalShard } from '../../../hosts/member/api/member-views.js'
+import { limits } from '#actors/limits/limits.js'
+import { readCheckpoints, readTail, type ShardRow } from '#cluster/index.js'
+import { copiesOf } from '#runtime/hosts/member/api/member-replies.js'
+import type { LocalShard } from '#runtime/hosts/member/api/member-views.js'
 import type { ConnectedCluster } from './cluster.js'
 
 /** `perdure shards --json` prints it, so the names of its fields are released. */

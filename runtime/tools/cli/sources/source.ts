@@ -7,16 +7,16 @@ import { existsSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { type Api, verbOf } from '../../../../actors/contract/contract.js'
-import { PerdureError } from '../../../../actors/errors/errors.js'
-import { limits } from '../../../../actors/limits/limits.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import { ConnectionLostError, NotRunningError, SilentError } from '../../../api/control/connection.js'
-import { type ControlApi, controlApi } from '../../../api/control/control-api.js'
-import { findControl } from '../../../api/control/socket-path.js'
-import { mintLastingId } from '../../../core/util/command-id.js'
-import { SystemClock } from '../../../core/util/system-clock.js'
-import { forwardingApi } from '../../../core/views/forwarding-api.js'
+import { type Api, verbOf } from '#actors/contract/contract.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { limits } from '#actors/limits/limits.js'
+import type { Clock } from '#actors/ports/clock.js'
+import { ConnectionLostError, NotRunningError, SilentError } from '#runtime/api/control/connection.js'
+import { type ControlApi, controlApi } from '#runtime/api/control/control-api.js'
+import { findControl } from '#runtime/api/control/socket-path.js'
+import { mintLastingId } from '#runtime/core/util/command-id.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
 import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
 import type { ConnectedCluster } from './cluster.js'
 
@@ -122,7 +122,7 @@ export function withClusterAsMember<Result>(
 ): Promise<Result> {
   return withCluster(flags, cluster =>
     use(cluster).catch(async (error: unknown) => {
-      const { DeniedError } = await import('../../../../cluster/index.js')
+      const { DeniedError } = await import('#cluster/index.js')
       const { firstDenial } = cluster.connection
       throw firstDenial === undefined ? error : new DeniedError(firstDenial)
     }),

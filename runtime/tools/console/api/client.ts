@@ -1,9 +1,9 @@
 /** Calls the verbs of the contract over HTTP. Special values in requests and responses have their JSON form, such as `{ $date }`. */
 
-import type { CallerView } from '../../../../actors/contract/audit.js'
-import { type Api, type Input, type VerbName, verbOf } from '../../../../actors/contract/contract.js'
-import { TAGGED_JSON } from '../../../api/http/paths.js'
-import { writeRequest } from '../../../api/http/write-request.js'
+import type { CallerView } from '#actors/contract/audit.js'
+import { type Api, type Input, type VerbName, verbOf } from '#actors/contract/contract.js'
+import { TAGGED_JSON } from '#runtime/api/http/paths.js'
+import { writeRequest } from '#runtime/api/http/write-request.js'
 import { apiUrl } from '../urls.js'
 import { adjustClock } from './clock.js'
 import { token } from './session.js'

@@ -1,5 +1,5 @@
 /** Reads what an actor was started with. */
-import type { Command } from '../../../../actors/model/command.js'
+import type { Command } from '#actors/model/command.js'
 import { call } from './client.js'
 import { type Query, useLoaded } from './queries.js'
 

@@ -1,8 +1,8 @@
 /** Views take a page with fewer rows than they asked for as the last one, so their pages are filled. */
-import type { AuditView } from '../../../../actors/contract/audit.js'
-import type { Input } from '../../../../actors/contract/contract.js'
-import { filledList, filledPage } from '../../../../actors/contract/filled-page.js'
-import type { ProblemMember } from '../../../../actors/contract/problems.js'
+import type { AuditView } from '#actors/contract/audit.js'
+import type { Input } from '#actors/contract/contract.js'
+import { filledList, filledPage } from '#actors/contract/filled-page.js'
+import type { ProblemMember } from '#actors/contract/problems.js'
 import type { Callable, Output } from './client.js'
 
 export type Filler<Name extends Callable> = (

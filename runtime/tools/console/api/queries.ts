@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals'
 import { QueryCache, QueryClient, QueryObserver, type QueryObserverOptions } from '@tanstack/query-core'
 import { useEffect, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
-import type { Input } from '../../../../actors/contract/contract.js'
+import type { Input } from '#actors/contract/contract.js'
 import { ApiError, type Callable, call, isTemporary, type Output, send } from './client.js'
 import { FILLERS, type Filler } from './pages.js'
 

@@ -1,7 +1,7 @@
 /** The chart of a machine, with where an actor is and was, or with the number of actors in each state. It can also be read as a list. */
 import './chart.css'
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { ChartState } from '../../../../actors/contract/definition.js'
+import type { ChartState } from '#actors/contract/definition.js'
 import { useLoaded } from '../api/queries.js'
 import { Badge, Button } from '../ui/controls.js'
 import { Loading, Notice } from '../ui/states.js'

@@ -1,6 +1,6 @@
 /** A graph with its layout, as SVG. */
 import type { ElkPoint } from 'elkjs/lib/elk-api.js'
-import { visible } from '../../../core/util/visible-text.js'
+import { visible } from '#runtime/core/util/visible-text.js'
 import { formatDuration, now, plural } from '../ui/text.js'
 import { type Arrow, type Box, type Graph, labelsOf, type Trail } from './graph.js'
 import {

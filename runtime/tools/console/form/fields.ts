@@ -1,7 +1,7 @@
 /** Derives the fields of a form from a JSON Schema, and reads a value from their texts. What no plain field can hold is entered as JSON. */
 
 import { type OutputUnit, type Schema, Validator } from '@cfworker/json-schema'
-import { type JsonSchema, TAG_KEYWORD } from '../../../../actors/contract/definition.js'
+import { type JsonSchema, TAG_KEYWORD } from '#actors/contract/definition.js'
 import { parseBigint, parseJson, parseNumber, parseTime } from './parse.js'
 
 /** `date` is a `Date`; `time` and `day` are strings in the formats `date-time` and `date`. */

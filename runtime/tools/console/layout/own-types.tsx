@@ -1,7 +1,7 @@
 /** Keeps a caller who may see only some types to the views of those. */
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
+import { BUILT_IN_PREFIX } from '#actors/model/address.js'
 import { useCaller, useOwnTypes, useProblems } from '../api/runtime.js'
 import { href, parameters, path, setParameters } from '../links.js'
 import { Loading } from '../ui/states.js'

@@ -1,7 +1,7 @@
 /** Buttons, badges and progress bars. */
 import './controls.css'
 import type { ButtonHTMLAttributes, ComponentChildren } from 'preact'
-import type { VerbName } from '../../../../actors/contract/contract.js'
+import type { VerbName } from '#actors/contract/contract.js'
 import { useRefusal } from '../api/runtime.js'
 import { Icon, type IconName } from './icon.js'
 

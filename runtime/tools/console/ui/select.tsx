@@ -1,7 +1,7 @@
 /** Lists to choose from. */
 import type { ComponentChildren } from 'preact'
-import { BUILT_IN_PREFIX } from '../../../../actors/model/address.js'
-import { visible } from '../../../core/util/visible-text.js'
+import { BUILT_IN_PREFIX } from '#actors/model/address.js'
+import { visible } from '#runtime/core/util/visible-text.js'
 import { useDescription, useOwnTypes } from '../api/runtime.js'
 
 interface SelectProps {

@@ -1,13 +1,13 @@
 /** Text that comes from users and their code: keys, names, messages. Numbers and times. */
 
-import { decodeToken } from '../../../../actors/model/address.js'
-import { SOURCE_PREFIX } from '../../../../actors/model/source.js'
-import { visible, visibleLines } from '../../../core/util/visible-text.js'
+import { decodeToken } from '#actors/model/address.js'
+import { SOURCE_PREFIX } from '#actors/model/source.js'
+import { visible, visibleLines } from '#runtime/core/util/visible-text.js'
 import { now, serverTime } from '../api/clock.js'
 import { href } from '../links.js'
 import { isUtc } from './preferences.js'
 
-export { plural } from '../../../core/util/plural.js'
+export { plural } from '#runtime/core/util/plural.js'
 
 /** A table makes its columns as wide as their longest words, up to this length. */
 const LONG_WORD = /\S{29}/

@@ -1,9 +1,9 @@
 /** Shows values of actors, and errors. */
 import './values.css'
 import { useState } from 'preact/hooks'
-import type { ErrorValue, TracedErrorValue } from '../../../../actors/errors/errors.js'
-import { isLibraryFrame, ownFramesFirst } from '../../../core/util/stack-frames.js'
-import { visible } from '../../../core/util/visible-text.js'
+import type { ErrorValue, TracedErrorValue } from '#actors/errors/errors.js'
+import { isLibraryFrame, ownFramesFirst } from '#runtime/core/util/stack-frames.js'
+import { visible } from '#runtime/core/util/visible-text.js'
 import { Button } from './controls.js'
 import { Copy, Download } from './export.js'
 import { plural, Text } from './text.js'

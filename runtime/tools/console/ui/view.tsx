@@ -2,7 +2,7 @@
 import './view.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { visible } from '../../../core/util/visible-text.js'
+import { visible } from '#runtime/core/util/visible-text.js'
 import { parameters, setParameters } from '../links.js'
 import { Button } from './controls.js'
 import { Text } from './text.js'

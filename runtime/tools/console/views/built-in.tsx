@@ -1,6 +1,6 @@
 /** What the views of a schedule and of a batch share. Both are actors of built-in types. */
 import type { ComponentChildren } from 'preact'
-import type { ActorView } from '../../../../actors/contract/views.js'
+import type { ActorView } from '#actors/contract/views.js'
 import { useChanges, useQuery } from '../api/queries.js'
 import { href } from '../links.js'
 import { Empty, Loaded } from '../ui/states.js'

@@ -1,6 +1,6 @@
 /** Says whether a cancellation lets an actor, or the actors of a type, clean up. */
-import type { DefinitionView } from '../../../../actors/contract/definition.js'
-import type { ActorView } from '../../../../actors/contract/views.js'
+import type { DefinitionView } from '#actors/contract/definition.js'
+import type { ActorView } from '#actors/contract/views.js'
 import { useQuery } from '../api/queries.js'
 import { Loaded, Notice } from '../ui/states.js'
 import { Text } from '../ui/text.js'

@@ -1,6 +1,6 @@
 /** The dialogs that start an actor: of any type, or with the input of another. */
 import { useState } from 'preact/hooks'
-import { addressOf, isBuiltIn, parentOf, typeOf } from '../../../../actors/model/address.js'
+import { addressOf, isBuiltIn, parentOf, typeOf } from '#actors/model/address.js'
 import { useCommands } from '../api/commands.js'
 import { useStartOf } from '../api/first-command.js'
 import { useQuery } from '../api/queries.js'

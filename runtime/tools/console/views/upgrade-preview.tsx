@@ -1,6 +1,6 @@
 /** What an upgrade would do, shown before it is confirmed: to one actor, and to the first actors of a batch. */
-import type { Input } from '../../../../actors/contract/contract.js'
-import type { UpgradePreview } from '../../../../actors/contract/upgrade.js'
+import type { Input } from '#actors/contract/contract.js'
+import type { UpgradePreview } from '#actors/contract/upgrade.js'
 import { call } from '../api/client.js'
 import { useLoaded, useQuery } from '../api/queries.js'
 import { Loaded, messageOf, Notice } from '../ui/states.js'

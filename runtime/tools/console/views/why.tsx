@@ -1,13 +1,13 @@
 /** The sentence on why an actor waits, for the top of its view and for lists; and the queues without workers, for Problems. */
 
-import type { ActorView, ListedView } from '../../../../actors/contract/views.js'
+import type { ActorView, ListedView } from '#actors/contract/views.js'
 import {
   EXPLAINED_MAX,
   isStuck,
   timeInSentence,
   type UnservedQueue,
   type WhyView,
-} from '../../../../actors/contract/waits.js'
+} from '#actors/contract/waits.js'
 import { useQuery } from '../api/queries.js'
 import { messageOf } from '../ui/states.js'
 import { ActorLink, formatDuration, formatTime, plural, Text } from '../ui/text.js'

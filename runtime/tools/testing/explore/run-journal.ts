@@ -1,9 +1,9 @@
 /** The journal of a run. Creating and opening one costs more than most scenarios, so both are done as seldom as possible. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { Commit } from '../../../../actors/model/commit.js'
-import type { Journal } from '../../../../actors/ports/journal.js'
-import { journalFiles } from '../../../../journal/index.js'
+import type { Commit } from '#actors/model/commit.js'
+import type { Journal } from '#actors/ports/journal.js'
+import { journalFiles } from '#journal/index.js'
 import { withOverrides } from '../with-overrides.js'
 
 /** The file of a journal without commits. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import { run } from './programs.js'
 
 const VERSION = '2.15.0'

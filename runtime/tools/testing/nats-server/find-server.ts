@@ -7,7 +7,7 @@ import { chmod, mkdir, mkdtemp, open, readdir, readFile, rename, rm } from 'node
 import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import { fetchRelease, releasesUrl } from './download.js'
 import { run } from './programs.js'
 

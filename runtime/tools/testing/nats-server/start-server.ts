@@ -8,7 +8,7 @@ import { createServer } from 'node:net'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { UnavailableError } from '../../../../actors/errors/errors.js'
+import { UnavailableError } from '#actors/errors/errors.js'
 import { findNatsServer } from './find-server.js'
 import { cancelReaping, reapLater } from './reaper.js'
 

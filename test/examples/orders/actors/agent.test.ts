@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { createActor, toPromise } from 'xstate'
-import { createAgent, type Thought } from '../../../../examples/orders/actors/agent.js'
-import { activity } from '../../../../machines/invoke/activity.js'
+import { createAgent, type Thought } from '#examples/orders/actors/agent.js'
+import { activity } from '#machines/invoke/activity.js'
 
 interface Seen {
   readonly target: number

@@ -3,20 +3,16 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
-import { limits } from '../../../../actors/limits/limits.js'
-import {
-  riskProfileV1,
-  orderV1 as v1,
-  orderV2 as v2,
-} from '../../../../examples/orders/actors/earlier-versions.js'
-import { instantServices } from '../../../../examples/orders/harness/instant-services.js'
-import { openJournal } from '../../../../journal/index.js'
-import { type AnyDefinition, defineActor, defineMachine } from '../../../../machines/index.js'
-import { Bindings } from '../../../../runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '../../../../runtime/core/engine/verify/verify.js'
-import type { Runtime } from '../../../../runtime/index.js'
-import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
-import { createRuntime } from '../../../support/runtime-here.js'
+import { limits } from '#actors/limits/limits.js'
+import { riskProfileV1, orderV1 as v1, orderV2 as v2 } from '#examples/orders/actors/earlier-versions.js'
+import { instantServices } from '#examples/orders/harness/instant-services.js'
+import { openJournal } from '#journal/index.js'
+import { type AnyDefinition, defineActor, defineMachine } from '#machines/index.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import type { Runtime } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { createRuntime } from '#test/support/runtime-here.js'
 import { approved, delivered, handedOver, purchased } from './order-life.js'
 
 describe('a new fraud model, deployed as order@2 with orders in flight', () => {

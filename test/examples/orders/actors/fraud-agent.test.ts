@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { createActor, toPromise } from 'xstate'
-import { fraudAgent } from '../../../../examples/orders/actors/fraud-agent.js'
-import { model2 } from '../../../../examples/orders/actors/fraud-models.js'
-import { scoreFraud } from '../../../../examples/orders/actors/fraud-scoring.js'
-import type { FraudCase } from '../../../../examples/orders/actors/fraud-signals.js'
+import { fraudAgent } from '#examples/orders/actors/fraud-agent.js'
+import { model2 } from '#examples/orders/actors/fraud-models.js'
+import { scoreFraud } from '#examples/orders/actors/fraud-scoring.js'
+import type { FraudCase } from '#examples/orders/actors/fraud-signals.js'
 import { noon } from './order-life.js'
 
 const suspicious: FraudCase = {

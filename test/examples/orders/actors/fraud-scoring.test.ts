@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { model1, model2 } from '../../../../examples/orders/actors/fraud-models.js'
-import { scoreFraud } from '../../../../examples/orders/actors/fraud-scoring.js'
-import type { FraudCase } from '../../../../examples/orders/actors/fraud-signals.js'
+import { model1, model2 } from '#examples/orders/actors/fraud-models.js'
+import { scoreFraud } from '#examples/orders/actors/fraud-scoring.js'
+import type { FraudCase } from '#examples/orders/actors/fraud-signals.js'
 import { dayMs, noon } from './order-life.js'
 
 const ordinary: FraudCase = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
+import type { OrderEvent } from '#examples/orders/actors/order-events.js'
 import { approved, cancel, delivered, handedOver, OrderLife, purchased } from './order-life.js'
 
 const retry: OrderEvent = { type: 'RETRY_UNDO', by: 'bob' }

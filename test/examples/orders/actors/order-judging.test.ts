@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
+import type { OrderEvent } from '#examples/orders/actors/order-events.js'
 import { approved, cancel, dayMs, doubtful, hourMs, noon, OrderLife, purchased } from './order-life.js'
 
 const approve: OrderEvent = { type: 'APPROVE', by: 'ann', at: noon + 3 * hourMs }

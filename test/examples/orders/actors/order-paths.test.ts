@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
-import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
-import { isFull, slowTest } from '../../../support/effort.js'
+import { orderMachine } from '#examples/orders/actors/order.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { isFull, slowTest } from '#test/support/effort.js'
 import { PipelineFixture } from './pipeline-fixture.js'
 import { nameOf, type Path, pathsOf } from './pipeline-paths.js'
 import { drive, type Ended, optionsFor } from './pipeline-run.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { OrderEntry } from '../../../../examples/orders/actors/order-events.js'
-import { createTestRuntime, type TestRuntime } from '../../../../runtime/tools/testing/index.js'
+import type { OrderEntry } from '#examples/orders/actors/order-events.js'
+import { createTestRuntime, type TestRuntime } from '#runtime/tools/testing/index.js'
 import { approved, dayMs, delivered, handedOver, noon, purchased } from './order-life.js'
 import { PipelineFixture } from './pipeline-fixture.js'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { order, riskProfile } from '../../../../examples/orders/actors/definitions.js'
-import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
-import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
+import { order, riskProfile } from '#examples/orders/actors/definitions.js'
+import type { OrderEvent } from '#examples/orders/actors/order-events.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { approved, cancel, delivered, noon, purchased } from './order-life.js'
 
 const bad: readonly [object, RegExp][] = [

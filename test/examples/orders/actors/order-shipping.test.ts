@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
+import type { OrderEvent } from '#examples/orders/actors/order-events.js'
 import { approved, cancel, dayMs, handedOver, noon, OrderLife, purchased } from './order-life.js'
 
 const sellers = { 'm-1': 60, 'm-2': 30, 'm-3': 10 }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
-import { runs } from '../../../support/effort.js'
+import type { OrderEvent } from '#examples/orders/actors/order-events.js'
+import { runs } from '#test/support/effort.js'
 import {
   approved,
   cancel,

@@ -3,9 +3,9 @@
  * that may fire. Used to enumerate the paths of the pipeline.
  */
 import type { AnyMachineSnapshot } from 'xstate'
-import type { Stimulus } from '../../../../actors/model/logic.js'
-import type { OrderContext } from '../../../../examples/orders/actors/order-context.js'
-import type { OrderEvent } from '../../../../examples/orders/actors/order-events.js'
+import type { Stimulus } from '#actors/model/logic.js'
+import type { OrderContext } from '#examples/orders/actors/order-context.js'
+import type { OrderEvent } from '#examples/orders/actors/order-events.js'
 import { dayMs, noon } from './order-life.js'
 
 /** The outcomes that the simulated services can give. */

@@ -4,11 +4,11 @@
  * deviation from the happy path: a failure, a review, a cancellation, an out-of-order fact, a timer.
  */
 import type { AnyMachineSnapshot } from 'xstate'
-import { digest } from '../../../../actors/codec/digest.js'
-import type { ActorLogic, StepContext } from '../../../../actors/model/logic.js'
-import { orderMachine } from '../../../../examples/orders/actors/order.js'
-import type { OrderContext, OrderOutput } from '../../../../examples/orders/actors/order-context.js'
-import { machineLogic } from '../../../../machines/index.js'
+import { digest } from '#actors/codec/digest.js'
+import type { ActorLogic, StepContext } from '#actors/model/logic.js'
+import { orderMachine } from '#examples/orders/actors/order.js'
+import type { OrderContext, OrderOutput } from '#examples/orders/actors/order-context.js'
+import { machineLogic } from '#machines/index.js'
 import { noon } from './order-life.js'
 import { type Kind, type Move, movesOf } from './pipeline-moves.js'
 import { transitionsTaken } from './pipeline-transitions.js'

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
-import { compareWithTable } from '../../../../examples/orders/harness/agreement.js'
-import { isPaidFor, orderState } from '../../../../examples/orders/harness/order-state.js'
+import { compareWithTable } from '#examples/orders/harness/agreement.js'
+import { isPaidFor, orderState } from '#examples/orders/harness/order-state.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-agreement-'))
 after(() => rmSync(directory, { recursive: true }))

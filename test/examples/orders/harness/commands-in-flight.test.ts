@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { CommandsInFlight } from '../../../../examples/orders/harness/commands-in-flight.js'
-import type { OrderCommand } from '../../../../examples/orders/harness/order-record.js'
+import { CommandsInFlight } from '#examples/orders/harness/commands-in-flight.js'
+import type { OrderCommand } from '#examples/orders/harness/order-record.js'
 
 function command(nth: number): OrderCommand {
   return { id: `o-1:${nth}`, orderId: 'o-1', event: { type: 'DELIVERED', at: 0 } }

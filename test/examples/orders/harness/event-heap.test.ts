@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import fc from 'fast-check'
-import { EventHeap } from '../../../../examples/orders/harness/event-heap.js'
+import { EventHeap } from '#examples/orders/harness/event-heap.js'
 
 it('pops items by time, and by turn when times are equal', () => {
   fc.assert(

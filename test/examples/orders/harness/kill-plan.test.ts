@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { KillPlan } from '../../../../examples/orders/harness/kill-plan.js'
+import { KillPlan } from '#examples/orders/harness/kill-plan.js'
 
 it('kills as often as planned, also when there is nothing to kill for a while', async () => {
   let [asked, killed] = [0, 0]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { findMoney } from '../../../../examples/orders/harness/money.js'
+import { findMoney } from '#examples/orders/harness/money.js'
 
 const states = new Map([
   ['a', 'delivered'],

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { orderSchemas } from '../../../../examples/orders/actors/order-schemas.js'
-import { commandOf, recordOf, timeOf, writtenTime } from '../../../../examples/orders/harness/order-record.js'
+import { orderSchemas } from '#examples/orders/actors/order-schemas.js'
+import { commandOf, recordOf, timeOf, writtenTime } from '#examples/orders/harness/order-record.js'
 
 const fields = {
   ts: '2018-05-17 12:30:01',

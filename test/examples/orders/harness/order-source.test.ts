@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import type { OrderCommand } from '../../../../examples/orders/harness/order-record.js'
-import { FileSource } from '../../../../examples/orders/harness/order-source.js'
+import type { OrderCommand } from '#examples/orders/harness/order-record.js'
+import { FileSource } from '#examples/orders/harness/order-source.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'perdure-input-'))
 after(() => rmSync(folder, { recursive: true }))

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type DemoResult, isFaultless } from '../../../../examples/orders/harness/demo.js'
-import { demoJson, demoTable } from '../../../../examples/orders/harness/report.js'
-import { demoSummary } from '../../../../examples/orders/harness/summary.js'
+import { type DemoResult, isFaultless } from '#examples/orders/harness/demo.js'
+import { demoJson, demoTable } from '#examples/orders/harness/report.js'
+import { demoSummary } from '#examples/orders/harness/summary.js'
 
 const result: DemoResult = {
   title: '3 generated orders, seed 1',

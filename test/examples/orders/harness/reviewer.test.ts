@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { reviewAnswer } from '../../../../examples/orders/harness/reviewer.js'
+import { reviewAnswer } from '#examples/orders/harness/reviewer.js'
 
 it('the reviewer approves, refuses or never answers, deterministically and within a day', () => {
   const ids = Array.from({ length: 200 }, (_, nth) => `o-${nth}`)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readMessage } from '../../../../examples/orders/service/intake.js'
+import { readMessage } from '#examples/orders/service/intake.js'
 import { noon } from '../actors/order-life.js'
 
 const clean = { orderId: '7', customer: 'João', amount: 0.3, ts: noon }

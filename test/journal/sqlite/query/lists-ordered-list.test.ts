@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { Where } from '../../../../actors/model/attributes.js'
-import { positionOf } from '../../../../actors/model/list.js'
-import { CommitMaker } from '../../../support/journal-commits.js'
-import { openForTest } from '../../../support/journal-files.js'
+import type { Where } from '#actors/model/attributes.js'
+import { positionOf } from '#actors/model/list.js'
+import { CommitMaker } from '#test/support/journal-commits.js'
+import { openForTest } from '#test/support/journal-files.js'
 
 test('pages have each match once and in order, with ties and unmaterialized commits', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-ordered-'))

@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { queryJournal } from '../../../../journal/index.js'
-import { readingThreads } from '../../../../journal/threads/reading-threads.js'
-import { CommitMaker } from '../../../support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
-import { ended } from '../../../support/until.js'
+import { queryJournal } from '#journal/index.js'
+import { readingThreads } from '#journal/threads/reading-threads.js'
+import { CommitMaker } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { ended } from '#test/support/until.js'
 
 test('the views of a journal that is open can be queried in its process, and not changed', async t => {
   const { path, remove } = temporaryDirectory()

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import fc from 'fast-check'
-import { openJournal, type SqliteJournal } from '../../../../journal/index.js'
-import { ADDRESS_FILTER_BYTES_MAX, AddressFilter } from '../../../../journal/sqlite/query/records.js'
-import { runs } from '../../../support/effort.js'
-import { CommitMaker, remove as removeFrom } from '../../../support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
+import { openJournal, type SqliteJournal } from '#journal/index.js'
+import { ADDRESS_FILTER_BYTES_MAX, AddressFilter } from '#journal/sqlite/query/records.js'
+import { runs } from '#test/support/effort.js'
+import { CommitMaker, remove as removeFrom } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 
 const BYTES_MAX = ADDRESS_FILTER_BYTES_MAX
 const ROWS = 5_000

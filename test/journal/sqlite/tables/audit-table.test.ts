@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { auditKeyOf } from '../../../../actors/model/audit.js'
-import { connect } from '../../../../journal/files/database.js'
-import { AuditTable } from '../../../../journal/sqlite/tables/audit-table.js'
-import { CommitMaker, T0 } from '../../../support/journal-commits.js'
-import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
+import { auditKeyOf } from '#actors/model/audit.js'
+import { connect } from '#journal/files/database.js'
+import { AuditTable } from '#journal/sqlite/tables/audit-table.js'
+import { CommitMaker, T0 } from '#test/support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 
 const DAY_MS = 86_400_000
 

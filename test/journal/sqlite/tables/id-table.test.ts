@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import fc from 'fast-check'
-import type { Commit } from '../../../../actors/model/commit.js'
-import { CheckpointFiles, openJournal } from '../../../../journal/index.js'
-import { fewRuns } from '../../../support/effort.js'
-import { CommitMaker, T0 } from '../../../support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '../../../support/journal-files.js'
-import { MemoryJournal } from '../../../support/memory-journal.js'
+import type { Commit } from '#actors/model/commit.js'
+import { CheckpointFiles, openJournal } from '#journal/index.js'
+import { fewRuns } from '#test/support/effort.js'
+import { CommitMaker, T0 } from '#test/support/journal-commits.js'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
+import { MemoryJournal } from '#test/support/memory-journal.js'
 
 const HOUR = 3600_000
 const ADDRESSES = ['order/1', 'order/1/pay', 'order/10']

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { openDatabase } from '../../../../journal/files/database.js'
-import { CommitMaker, noise, remove } from '../../../support/journal-commits.js'
-import { copyJournal, openForTest, temporaryDirectory } from '../../../support/journal-files.js'
+import { openDatabase } from '#journal/files/database.js'
+import { CommitMaker, noise, remove } from '#test/support/journal-commits.js'
+import { copyJournal, openForTest, temporaryDirectory } from '#test/support/journal-files.js'
 
 const address = 'crawl/1'
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyMachineSnapshot, assign, createMachine, getNextSnapshot, raise, sendTo, setup } from 'xstate'
-import { limits } from '../../../../actors/limits/limits.js'
-import { machineLogic } from '../../../../machines/index.js'
-import { executorsOf, SideBySide } from '../../../contracts/executors/side-by-side.js'
-import { contextAt } from '../../../contracts/logic.contract.js'
+import { limits } from '#actors/limits/limits.js'
+import { machineLogic } from '#machines/index.js'
+import { executorsOf, SideBySide } from '#test/contracts/executors/side-by-side.js'
+import { contextAt } from '#test/contracts/logic.contract.js'
 import { Stepper } from '../../stepping.js'
 
 const lights = createMachine({

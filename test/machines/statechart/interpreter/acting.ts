@@ -1,6 +1,6 @@
 /** A machine that runs given actions, with one actor of each kind in its setup. */
 import { assign, fromPromise, fromTransition, setup } from 'xstate'
-import { activity, asks, each } from '../../../../machines/index.js'
+import { activity, asks, each } from '#machines/index.js'
 import { Stepper } from '../../stepping.js'
 
 export const kid = setup({}).createMachine({ id: 'kid' })

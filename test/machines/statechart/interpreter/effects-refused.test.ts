@@ -11,7 +11,7 @@ import {
   sendTo,
   stopChild,
 } from 'xstate'
-import { ref } from '../../../../machines/index.js'
+import { ref } from '#machines/index.js'
 import { Stepper, underEither } from '../../stepping.js'
 import { during, kid, on } from './acting.js'
 

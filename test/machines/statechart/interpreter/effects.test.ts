@@ -16,8 +16,8 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate'
-import type { Effect } from '../../../../actors/model/logic.js'
-import { activity, ref } from '../../../../machines/index.js'
+import type { Effect } from '#actors/model/logic.js'
+import { activity, ref } from '#machines/index.js'
 import { firstEffects, Stepper, underEither } from '../../stepping.js'
 import { during, kid, on, parts } from './acting.js'
 

@@ -22,10 +22,10 @@ import {
   defineActor,
   defineMachine,
   defineStore,
-} from '../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
-import { REASONS, readingOf } from '../../../contracts/beside-xstate/machines.js'
-import { assertRefolds, historyOf } from '../../../support/engine-fixture.js'
+} from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { REASONS, readingOf } from '#test/contracts/beside-xstate/machines.js'
+import { assertRefolds, historyOf } from '#test/support/engine-fixture.js'
 
 const logger = { warn() {}, error() {} }
 

@@ -10,9 +10,9 @@ import {
   setup,
   stopChild,
 } from 'xstate'
-import { activity } from '../../../../machines/index.js'
-import { ChildReference } from '../../../../machines/statechart/interpreter/references.js'
-import { contextAt } from '../../../contracts/logic.contract.js'
+import { activity } from '#machines/index.js'
+import { ChildReference } from '#machines/statechart/interpreter/references.js'
+import { contextAt } from '#test/contracts/logic.contract.js'
 import { logicOf, Stepper, underEither } from '../../stepping.js'
 import { unlawful } from '../../xstate-fixtures.js'
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
-import { limits } from '../../../../actors/limits/limits.js'
-import { messagesOf } from '../../../../runtime/addons/inspector/messages.js'
-import { Redactor } from '../../../../runtime/addons/inspector/redactor.js'
-import { inspectionOf } from '../../../../runtime/hosts/inspector-options.js'
-import { activity, defineMachine, ref } from '../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
+import { limits } from '#actors/limits/limits.js'
+import { messagesOf } from '#runtime/addons/inspector/messages.js'
+import { Redactor } from '#runtime/addons/inspector/redactor.js'
+import { inspectionOf } from '#runtime/hosts/inspector-options.js'
+import { activity, defineMachine, ref } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { lineOf } from './orders.js'
 
 const inspection = inspectionOf({ actors: ['job/j'] }, ['job'], limits)

@@ -4,12 +4,12 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { createClient } from '../../../../runtime/addons/web/client.js'
-import { add, counter } from '../../../contracts/client.contract.js'
-import { localFixture } from '../../../contracts/client-fixtures.js'
-import { note } from '../../../support/contract-requests.js'
-import { TIMEOUT_MS } from '../../../support/timeouts.js'
-import { account, webFixture } from '../../../support/web-fixture.js'
+import { createClient } from '#runtime/addons/web/client.js'
+import { add, counter } from '#test/contracts/client.contract.js'
+import { localFixture } from '#test/contracts/client-fixtures.js'
+import { note } from '#test/support/contract-requests.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { account, webFixture } from '#test/support/web-fixture.js'
 
 test('a handle over fetch', async t => {
   const { runtime, url, client, clientWith } = await webFixture(t)

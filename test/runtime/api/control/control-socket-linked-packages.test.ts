@@ -4,11 +4,11 @@ import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { limitsWith } from '../../../../actors/limits/limits.js'
-import { openControlSocket } from '../../../../runtime/api/control/control-socket.js'
-import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
-import { createRuntime, defineWorkflow } from '../../../../runtime/index.js'
-import { temporaryDirectory } from '../../../support/journal-files.js'
+import { limitsWith } from '#actors/limits/limits.js'
+import { openControlSocket } from '#runtime/api/control/control-socket.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { createRuntime, defineWorkflow } from '#runtime/index.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const idle = defineWorkflow({ type: 'idle', version: '1', *run() {} })
 

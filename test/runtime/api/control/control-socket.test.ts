@@ -16,11 +16,11 @@ import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
-import { type Limits, limitsWith } from '../../../../actors/limits/limits.js'
-import { openControlSocket } from '../../../../runtime/api/control/control-socket.js'
-import { findControl } from '../../../../runtime/api/control/socket-path.js'
-import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
-import { gate } from '../../../support/engine-fixture.js'
+import { type Limits, limitsWith } from '#actors/limits/limits.js'
+import { openControlSocket } from '#runtime/api/control/control-socket.js'
+import { findControl } from '#runtime/api/control/socket-path.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { gate } from '#test/support/engine-fixture.js'
 
 const made: string[] = []
 afterEach(() => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { decode, encode } from '../../../../actors/codec/codec.js'
-import { MSGPACK } from '../../../../runtime/api/http/paths.js'
-import { engineFixture } from '../../../support/engine-fixture.js'
-import { parcel, strict } from '../../../support/http-fixture.js'
+import { decode, encode } from '#actors/codec/codec.js'
+import { MSGPACK } from '#runtime/api/http/paths.js'
+import { engineFixture } from '#test/support/engine-fixture.js'
+import { parcel, strict } from '#test/support/http-fixture.js'
 
 const get = (path: string, init?: RequestInit) => new Request(`https://shop.test${path}`, init)
 const post = (path: string, body: unknown, headers = {}) =>

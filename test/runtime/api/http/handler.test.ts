@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { behavior } from '../../../../actors/model/definition.js'
-import { stateHashOf } from '../../../../machines/index.js'
-import { sendUnawaited } from '../../../support/engine-fixture.js'
-import { codeOf, HttpFixture, parcel, strict } from '../../../support/http-fixture.js'
+import { behavior } from '#actors/model/definition.js'
+import { stateHashOf } from '#machines/index.js'
+import { sendUnawaited } from '#test/support/engine-fixture.js'
+import { codeOf, HttpFixture, parcel, strict } from '#test/support/http-fixture.js'
 
 const P = '/actors/parcel/p-1'
 

@@ -4,9 +4,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { COMPENSATION_FAILED } from '../../../../actors/model/problem.js'
-import { requestStatuses } from '../../../../runtime/api/http/replies.js'
-import { sourceRoot } from '../../../support/source-root.js'
+import { COMPENSATION_FAILED } from '#actors/model/problem.js'
+import { requestStatuses } from '#runtime/api/http/replies.js'
+import { sourceRoot } from '#test/support/source-root.js'
 
 const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
 const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')

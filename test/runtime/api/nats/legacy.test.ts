@@ -1,13 +1,13 @@
 /** Requests to a cluster in which one shard's owner runs an earlier release. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encode } from '../../../../actors/codec/codec.js'
-import { PerdureError } from '../../../../actors/errors/errors.js'
-import { errorBody } from '../../../../actors/errors/wire-error.js'
-import { limits } from '../../../../actors/limits/limits.js'
-import type { ClusterClient } from '../../../../cluster/index.js'
-import { clusterApi } from '../../../../runtime/api/nats/cluster-api.js'
-import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
+import { encode } from '#actors/codec/codec.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { errorBody } from '#actors/errors/wire-error.js'
+import { limits } from '#actors/limits/limits.js'
+import type { ClusterClient } from '#cluster/index.js'
+import { clusterApi } from '#runtime/api/nats/cluster-api.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 
 /** The owner of shard 0 responds with `result`, and that of shard 1 knows no verb. */
 function upgrading(result: unknown) {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { shardOf } from '../../../../cluster/connection/names.js'
-import { mergedPage } from '../../../../runtime/api/nats/merged-page.js'
-import { runs } from '../../../support/effort.js'
+import { shardOf } from '#cluster/connection/names.js'
+import { mergedPage } from '#runtime/api/nats/merged-page.js'
+import { runs } from '#test/support/effort.js'
 
 interface Row {
   readonly value: number

@@ -1,14 +1,14 @@
 /** A workflow that runs on with a task whose error no code has seen is a problem, for as long as that is so. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { retrySummary } from '../../../../actors/contract/retry-summary.js'
-import { activity, createRuntime, defineWorkflow } from '../../../../runtime/index.js'
-import { directoryFindings } from '../../../../runtime/tools/cli/doctor/directory-findings.js'
-import { VirtualTimeRuntime } from '../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, retryFailed } from '../../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../../support/journal-files.js'
-import { testLimits } from '../../../support/timeouts.js'
-import { until } from '../../../support/until.js'
+import { retrySummary } from '#actors/contract/retry-summary.js'
+import { activity, createRuntime, defineWorkflow } from '#runtime/index.js'
+import { directoryFindings } from '#runtime/tools/cli/doctor/directory-findings.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, retryFailed } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const logger = { warn() {}, error() {} }
 

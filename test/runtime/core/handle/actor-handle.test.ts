@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor, defineMachine } from '../../../../runtime/index.js'
-import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
-import { alarmMachine } from '../../../support/engine-alarm.js'
-import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
-import { engineFixture, historyOf, listeningLogger } from '../../../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../support/names.js'
+import { defineActor, defineMachine } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { alarmMachine } from '#test/support/engine-alarm.js'
+import { type CounterEvent, counterMachine } from '#test/support/engine-counter.js'
+import { engineFixture, historyOf, listeningLogger } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const counterUnder = perNames(names =>
   names.defineMachine({

@@ -1,9 +1,9 @@
 /** A reader of one actor's events is told when it misses some. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '../../../../actors/limits/limits.js'
-import { engineFixture } from '../../../support/engine-fixture.js'
-import { noteTakerWith } from '../../../support/note-taker.js'
+import { limits } from '#actors/limits/limits.js'
+import { engineFixture } from '#test/support/engine-fixture.js'
+import { noteTakerWith } from '#test/support/note-taker.js'
 
 const person = noteTakerWith({ keep: { entries: 2 } })
 const note = { type: 'NOTE', text: 'hello' } as const

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { defineWorkflow } from '../../../../runtime/index.js'
-import { BOTH_NAMES, NEW_NAMES } from '../../../support/names.js'
-import { Outside, retryAll, runtimeFor } from '../../../support/retry-fixture.js'
+import { defineWorkflow } from '#runtime/index.js'
+import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 
 /** Has paid bob, and failed at cy. Then the list in its code is changed. */
 async function payoutWithList(

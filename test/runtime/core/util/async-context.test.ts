@@ -15,9 +15,9 @@ import {
   createWorker,
   defineMachine,
   defineWorkflow,
-} from '../../../../runtime/index.js'
-import { testLimits } from '../../../support/timeouts.js'
-import { until } from '../../../support/until.js'
+} from '#runtime/index.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const tenant = new AsyncLocalStorage<string>()
 const TENANTS = ['acme', 'globex', 'initech']

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
-import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
 
 // Node 20 warns that mock timers are experimental. Later versions have the same API without the warning.
 const { emitWarning } = process

@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { tool } from 'ai'
 import { pino } from 'pino'
 import { z } from 'zod'
-import { type VerbName, verbOf } from '../../../../actors/contract/contract.js'
-import { callsTools, modelAt, startModelServer } from '../../../../examples/agents/model-server.js'
-import { defineAgent } from '../../../../machines/agent/index.js'
-import { inStack, inText } from '../../../../runtime/core/util/redacted-value.js'
-import { activity, defineWorkflow } from '../../../../runtime/index.js'
-import { perdure } from '../../../scenarios/cli/terminal.js'
+import { type VerbName, verbOf } from '#actors/contract/contract.js'
+import { callsTools, modelAt, startModelServer } from '#examples/agents/model-server.js'
+import { defineAgent } from '#machines/agent/index.js'
+import { inStack, inText } from '#runtime/core/util/redacted-value.js'
+import { activity, defineWorkflow } from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/terminal.js'
 import {
   declined,
   payment,
@@ -19,7 +19,7 @@ import {
   SECRET,
   sampleInput,
   servedVerbs,
-} from '../../../support/contract-requests.js'
+} from '#test/support/contract-requests.js'
 
 /** The whole body; of a stream, the events up to the first with a user's value. */
 async function textOf(response: Response, isPacked: boolean): Promise<string> {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { applySync, leasesOf } from '../../../../runtime/features/consumer-groups/group-actor.js'
-import { PENDING_MAX } from '../../../../runtime/features/consumer-groups/group-offsets.js'
-import type { GroupState, Sync } from '../../../../runtime/features/consumer-groups/group-state.js'
+import { applySync, leasesOf } from '#runtime/features/consumer-groups/group-actor.js'
+import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
+import type { GroupState, Sync } from '#runtime/features/consumer-groups/group-state.js'
 
 const empty: GroupState = {
   source: { type: 't' },

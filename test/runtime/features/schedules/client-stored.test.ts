@@ -1,8 +1,8 @@
 /** Schedules that were stored in format 4 go on under the present rules, and their histories replay. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../machines/index.js'
-import { assertRefolds, deadLetters, releasedFixture } from '../../../support/engine-fixture.js'
+import { workflow } from '#machines/index.js'
+import { assertRefolds, deadLetters, releasedFixture } from '#test/support/engine-fixture.js'
 
 const HOUR = 3_600_000
 const job = workflow({

@@ -1,11 +1,11 @@
 /** Generated sequences of pause, downtime, trigger, backfill and change give the ticks of a reference table. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineWorkflow } from '../../../../machines/index.js'
-import { Random } from '../../../simulation/random.js'
-import { isSoak } from '../../../support/effort.js'
-import { assertRefolds, crashFor, deadLetters, engineFixture } from '../../../support/engine-fixture.js'
-import { type TablePlan, TickTable } from '../../../support/tick-table.js'
+import { defineWorkflow } from '#machines/index.js'
+import { Random } from '#test/simulation/random.js'
+import { isSoak } from '#test/support/effort.js'
+import { assertRefolds, crashFor, deadLetters, engineFixture } from '#test/support/engine-fixture.js'
+import { type TablePlan, TickTable } from '#test/support/tick-table.js'
 
 const job = defineWorkflow({
   type: 'job',

@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { z } from 'zod'
-import { activity, defineMachine, defineStore, defineWorkflow } from '../../../../machines/index.js'
-import { createTestRuntime } from '../../../../runtime/tools/testing/index.js'
-import { assertRefolds, crashFor, engineFixture, listeningLogger } from '../../../support/engine-fixture.js'
-import { until } from '../../../support/until.js'
+import { activity, defineMachine, defineStore, defineWorkflow } from '#machines/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { assertRefolds, crashFor, engineFixture, listeningLogger } from '#test/support/engine-fixture.js'
+import { until } from '#test/support/until.js'
 
 const HOUR = 3_600_000
 const report = defineMachine({

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { type AnyDefinition, defineMachine } from '../../../../runtime/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '../../../support/names.js'
-import { createRuntime } from '../../../support/runtime-here.js'
+import { type AnyDefinition, defineMachine } from '#runtime/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { createRuntime } from '#test/support/runtime-here.js'
 
 suite('versions', () => {
   let path: string

@@ -1,12 +1,12 @@
 /** Deadlines of external workers run in real time, because the actor's own time stands still. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { Command } from '../../../../actors/model/command.js'
-import { SystemClock } from '../../../../runtime/core/util/system-clock.js'
-import { RealWaits } from '../../../../runtime/hosts/embedded/event-time.js'
-import { VirtualClock } from '../../../../runtime/tools/testing/virtual-clock.js'
-import { engineFixture } from '../../../support/engine-fixture.js'
-import { workerOf } from '../../../support/engine-worker.js'
+import type { Command } from '#actors/model/command.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { RealWaits } from '#runtime/hosts/embedded/event-time.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { engineFixture } from '#test/support/engine-fixture.js'
+import { workerOf } from '#test/support/engine-worker.js'
 
 /** An actor whose attempt was handed to an external worker, and a separate clock for its deadlines. */
 async function waiting(t: TestContext) {

@@ -20,11 +20,11 @@ import {
   defineWorkflow,
   type Runtime,
   type RuntimeOptions,
-} from '../../../../runtime/index.js'
-import { counterMachine } from '../../../support/engine-counter.js'
-import { DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '../../../support/names.js'
-import { TIMEOUT_MS, testLimits } from '../../../support/timeouts.js'
-import { until } from '../../../support/until.js'
+} from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '#test/support/names.js'
+import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 const counterUnder = perNames(names =>
   names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),

@@ -1,5 +1,5 @@
 /** The way from an actor to Stately's inspector. */
-import { rootOf } from '../../../../../actors/model/address.js'
+import { rootOf } from '#actors/model/address.js'
 import { useDescription } from '../../api/runtime.js'
 import { Icon } from '../../ui/icon.js'
 

@@ -1,5 +1,5 @@
 /** How rows of a timeline are named and colored, which entry a row stands for, and where a time is on the axis. */
-import type { TimelineAttempt, TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
 import type { Tone } from '../../ui/controls.js'
 import type { IconName } from '../../ui/icon.js'
 import { formatDuration } from '../../ui/text.js'

@@ -1,7 +1,7 @@
 /** Which events an actor takes now, and the form that sends one. */
 import { useId, useState } from 'preact/hooks'
-import type { ChartState, DefinitionView } from '../../../../../actors/contract/definition.js'
-import type { ActorView } from '../../../../../actors/contract/views.js'
+import type { ChartState, DefinitionView } from '#actors/contract/definition.js'
+import type { ActorView } from '#actors/contract/views.js'
 import { assertSame, type Commands } from '../../api/commands.js'
 import { statePaths } from '../../chart/chart.js'
 import { SchemaForm } from '../../form/schema-form.js'

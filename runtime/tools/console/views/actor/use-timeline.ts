@@ -1,7 +1,7 @@
 /** The loaded part of an actor's timeline: windows of the verb `timeline`, joined. It grows with the actor, and earlier on demand. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Input } from '../../../../../actors/contract/contract.js'
-import type { Timeline, TimelineAttempt, TimelineRow } from '../../../../../actors/contract/timeline.js'
+import type { Input } from '#actors/contract/contract.js'
+import type { Timeline, TimelineAttempt, TimelineRow } from '#actors/contract/timeline.js'
 import { call } from '../../api/client.js'
 
 const WINDOW_ENTRIES = 500

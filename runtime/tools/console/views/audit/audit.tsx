@@ -1,7 +1,7 @@
 /** The view Audit: who asked for which operation, when and why. */
 import './audit.css'
-import type { AuditView as AuditRecord } from '../../../../../actors/contract/audit.js'
-import { WHOLE_RUNTIME } from '../../../../../actors/contract/audit.js'
+import type { AuditView as AuditRecord } from '#actors/contract/audit.js'
+import { WHOLE_RUNTIME } from '#actors/contract/audit.js'
 import { useQuery } from '../../api/queries.js'
 import { href, parameters, setParameters } from '../../links.js'
 import { Badge, Button, type Tone } from '../../ui/controls.js'

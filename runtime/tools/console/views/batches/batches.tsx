@@ -1,7 +1,7 @@
 /** The views of all batches and of one: what it does to which actors, and how far it is. */
-import type { ActorView, ListedView } from '../../../../../actors/contract/views.js'
-import { idOf } from '../../../../../actors/model/address.js'
-import type { BatchInput, StoredCounts } from '../../../../features/batches/batch-workflow.js'
+import type { ActorView, ListedView } from '#actors/contract/views.js'
+import { idOf } from '#actors/model/address.js'
+import type { BatchInput, StoredCounts } from '#runtime/features/batches/batch-workflow.js'
 import { call, newId } from '../../api/client.js'
 import { useStartOf } from '../../api/first-command.js'
 import { useQuery } from '../../api/queries.js'

@@ -1,5 +1,5 @@
 /** Says so if a search finds nothing because no actor has one of its attributes, and offers the name that was probably meant. */
-import { nearMiss } from '../../../../../actors/util/similar-names.js'
+import { nearMiss } from '#actors/util/similar-names.js'
 import { call } from '../../api/client.js'
 import { useLoaded } from '../../api/queries.js'
 import { href, parameters } from '../../links.js'

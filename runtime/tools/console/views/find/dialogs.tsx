@@ -1,7 +1,7 @@
 /** The dialog that starts a batch on the actors that were found. */
 import { useSignal } from '@preact/signals'
 import { useState } from 'preact/hooks'
-import type { BatchOperation } from '../../../../../actors/model/command.js'
+import type { BatchOperation } from '#actors/model/command.js'
 import { call } from '../../api/client.js'
 import { useQuery } from '../../api/queries.js'
 import { batchStarter } from '../../batches/batches.js'

@@ -1,8 +1,8 @@
 /** Finds actors by key, attributes, state and tag. Everything that it shows follows from its link. */
 import './find.css'
 import { useState } from 'preact/hooks'
-import type { ListedView } from '../../../../../actors/contract/views.js'
-import { isBuiltIn, typeOf } from '../../../../../actors/model/address.js'
+import type { ListedView } from '#actors/contract/views.js'
+import { isBuiltIn, typeOf } from '#actors/model/address.js'
 import { useQuery } from '../../api/queries.js'
 import { useDescription } from '../../api/runtime.js'
 import { Batches } from '../../batches/batches.js'

@@ -1,9 +1,9 @@
 /** The table of found actors, with why each waits, and the error of each that is retrying or has failed. */
 
 import type { ComponentChildren } from 'preact'
-import type { ListedView } from '../../../../../actors/contract/views.js'
-import { isStuck, type WhyView } from '../../../../../actors/contract/waits.js'
-import { isBuiltIn, typeOf } from '../../../../../actors/model/address.js'
+import type { ListedView } from '#actors/contract/views.js'
+import { isStuck, type WhyView } from '#actors/contract/waits.js'
+import { isBuiltIn, typeOf } from '#actors/model/address.js'
 import { useQuery } from '../../api/queries.js'
 import { Badge, StatusBadge } from '../../ui/controls.js'
 import { ActorLink, Ago, formatDuration, now, stateText, Text } from '../../ui/text.js'

@@ -1,6 +1,6 @@
 /** The box for a key's beginning and conditions on attributes. It completes the word that is being typed. */
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { addressOf } from '../../../../../actors/model/address.js'
+import { addressOf } from '#actors/model/address.js'
 import { call } from '../../api/client.js'
 import { useLoaded } from '../../api/queries.js'
 import { href, navigate, parameters, setParameters } from '../../links.js'

@@ -1,8 +1,8 @@
 /** Retries or cancels the actors whose rows are selected, or sends them an event. Each gets a command of its own. */
 import { useState } from 'preact/hooks'
-import type { ListedView } from '../../../../../actors/contract/views.js'
-import { typeOf } from '../../../../../actors/model/address.js'
-import type { BatchOperation } from '../../../../../actors/model/command.js'
+import type { ListedView } from '#actors/contract/views.js'
+import { typeOf } from '#actors/model/address.js'
+import type { BatchOperation } from '#actors/model/command.js'
 import { assertSame, type Commands, useCommands } from '../../api/commands.js'
 import { useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'

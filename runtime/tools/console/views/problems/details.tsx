@@ -1,8 +1,8 @@
 /** One group of problems, opened: an example with its stack, and the members, a page at a time. */
 
 import { useState } from 'preact/hooks'
-import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
-import { SOURCE_PREFIX } from '../../../../../actors/model/source.js'
+import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
+import { SOURCE_PREFIX } from '#actors/model/source.js'
 import { call } from '../../api/client.js'
 import { useCommands } from '../../api/commands.js'
 import { positionOf } from '../../api/pages.js'

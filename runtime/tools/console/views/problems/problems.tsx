@@ -1,9 +1,9 @@
 /** What needs an operator: retrying activities, failed actors and dead letters, in groups with one cause each. */
 import './problems.css'
 import { useRef } from 'preact/hooks'
-import type { ProblemView } from '../../../../../actors/contract/problems.js'
-import { sourceAdvice, sourceText } from '../../../../core/views/source-text.js'
-import { stuckGroupText } from '../../../../core/views/stuck-group.js'
+import type { ProblemView } from '#actors/contract/problems.js'
+import { sourceAdvice, sourceText } from '#runtime/core/views/source-text.js'
+import { stuckGroupText } from '#runtime/core/views/stuck-group.js'
 import { useQuery } from '../../api/queries.js'
 import { Batches } from '../../batches/batches.js'
 import { href, parameters, setParameters } from '../../links.js'

@@ -1,6 +1,6 @@
 /** "Retry all" of a problem: what it would do, and its button. */
 import { signal } from '@preact/signals'
-import type { ProblemMember, ProblemView } from '../../../../../actors/contract/problems.js'
+import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
 import { call, newId } from '../../api/client.js'
 import { positionOf } from '../../api/pages.js'
 import { useOwnTypes } from '../../api/runtime.js'

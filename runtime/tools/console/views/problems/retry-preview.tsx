@@ -2,8 +2,8 @@
 
 import type { Signal } from '@preact/signals'
 import { useState } from 'preact/hooks'
-import { retrySummary } from '../../../../../actors/contract/retry-summary.js'
-import type { BatchOperation } from '../../../../../actors/model/command.js'
+import { retrySummary } from '#actors/contract/retry-summary.js'
+import type { BatchOperation } from '#actors/model/command.js'
 import { call } from '../../api/client.js'
 import { useLoaded } from '../../api/queries.js'
 import { Loaded } from '../../ui/states.js'

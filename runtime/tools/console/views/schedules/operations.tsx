@@ -1,7 +1,7 @@
 /** The buttons of a schedule, and their dialogs. */
 import { useState } from 'preact/hooks'
-import { idOf } from '../../../../../actors/model/address.js'
-import type { ScheduleEvent, SchedulePlan } from '../../../../features/schedules/types.js'
+import { idOf } from '#actors/model/address.js'
+import type { ScheduleEvent, SchedulePlan } from '#runtime/features/schedules/types.js'
 import { useCommands } from '../../api/commands.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Button } from '../../ui/controls.js'

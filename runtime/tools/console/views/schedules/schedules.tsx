@@ -1,7 +1,7 @@
 /** The views of all schedules and of one: its plan, its next tick, and the actors that it has started. */
-import type { ActorView } from '../../../../../actors/contract/views.js'
-import { addressOf, idOf } from '../../../../../actors/model/address.js'
-import type { RunsContext, ScheduleContext } from '../../../../features/schedules/types.js'
+import type { ActorView } from '#actors/contract/views.js'
+import { addressOf, idOf } from '#actors/model/address.js'
+import type { RunsContext, ScheduleContext } from '#runtime/features/schedules/types.js'
 import { useQuery } from '../../api/queries.js'
 import { useOwnTypes } from '../../api/runtime.js'
 import { href, parameters } from '../../links.js'

@@ -1,10 +1,10 @@
 /** The view System: load over time, the findings of `doctor`, and the tables of tables.tsx. */
 
-import { STORED_NAME } from '../../../../../actors/model/stored-names.js'
+import { STORED_NAME } from '#actors/model/stored-names.js'
 import { serverTime } from '../../api/clock.js'
 import './system.css'
 import { useState } from 'preact/hooks'
-import type { Finding, LoadView, SystemView as System } from '../../../../../actors/contract/system.js'
+import type { Finding, LoadView, SystemView as System } from '#actors/contract/system.js'
 import { call } from '../../api/client.js'
 import { useLoaded, useQuery } from '../../api/queries.js'
 import { Badge, Button } from '../../ui/controls.js'

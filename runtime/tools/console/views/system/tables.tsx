@@ -8,8 +8,8 @@ import type {
   ScheduleView,
   ShardView,
   SourceView,
-} from '../../../../../actors/contract/system.js'
-import { visible } from '../../../../core/util/visible-text.js'
+} from '#actors/contract/system.js'
+import { visible } from '#runtime/core/util/visible-text.js'
 import { href } from '../../links.js'
 import { Badge } from '../../ui/controls.js'
 import { isUtc } from '../../ui/preferences.js'

@@ -1,7 +1,7 @@
 /** One type: where its actors are and for how long, its versions, and what it takes and invokes. */
 import './type.css'
-import type { ChartState, DefinitionView, SourceView } from '../../../../../actors/contract/definition.js'
-import { visible } from '../../../../core/util/visible-text.js'
+import type { ChartState, DefinitionView, SourceView } from '#actors/contract/definition.js'
+import { visible } from '#runtime/core/util/visible-text.js'
 import type { Output } from '../../api/client.js'
 import { type Query, useQuery } from '../../api/queries.js'
 import { Chart } from '../../chart/chart.js'

@@ -1,5 +1,5 @@
 /** The overview of types, with their numbers of actors. */
-import type { Stats } from '../../../../../actors/contract/views.js'
+import type { Stats } from '#actors/contract/views.js'
 import { useQuery } from '../../api/queries.js'
 import { useDescription, useOwnTypes } from '../../api/runtime.js'
 import { href } from '../../links.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { fateOf } from '../../../../../examples/orders/harness/gateway/fate.js'
-import { faultsWith, noFaults, parseFaults } from '../../../../../examples/orders/harness/gateway/faults.js'
+import { fateOf } from '#examples/orders/harness/gateway/fate.js'
+import { faultsWith, noFaults, parseFaults } from '#examples/orders/harness/gateway/faults.js'
 
 const keys = Array.from({ length: 4_000 }, (_, nth) => `o-${nth}:charge:1`)
 

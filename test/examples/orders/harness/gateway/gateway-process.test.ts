@@ -3,14 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, afterEach, before, describe, it } from 'node:test'
-import type { GatewayFaults } from '../../../../../examples/orders/harness/gateway/faults.js'
-import { GatewayClient } from '../../../../../examples/orders/harness/gateway/gateway-client.js'
-import { countLedger, LedgerFile } from '../../../../../examples/orders/harness/gateway/ledger.js'
-import {
-  type RunningGateway,
-  startGateway,
-} from '../../../../../examples/orders/harness/gateway/start-gateway.js'
-import { until } from '../../../../support/until.js'
+import type { GatewayFaults } from '#examples/orders/harness/gateway/faults.js'
+import { GatewayClient } from '#examples/orders/harness/gateway/gateway-client.js'
+import { countLedger, LedgerFile } from '#examples/orders/harness/gateway/ledger.js'
+import { type RunningGateway, startGateway } from '#examples/orders/harness/gateway/start-gateway.js'
+import { until } from '#test/support/until.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-gateway-'))
 const ledger = join(directory, 'ledger.ndjson')

@@ -1,13 +1,13 @@
 /** The rules of catching up, in virtual time. The test plays the input; test/integration/downtime has real ones. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { Delivery } from '../../../../../actors/ports/inbox.js'
-import { Arrivals } from '../../../../../cluster/inbox/stream-inbox.js'
-import { MemoryInbox } from '../../../../../runtime/core/engine/index.js'
-import { MemberInbox } from '../../../../../runtime/hosts/member/shards/inbox.js'
-import { type AnyDefinition, activity, defineWorkflow, ref, workflow } from '../../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, crashFor, listeningLogger } from '../../../../support/engine-fixture.js'
+import type { Delivery } from '#actors/ports/inbox.js'
+import { Arrivals } from '#cluster/inbox/stream-inbox.js'
+import { MemoryInbox } from '#runtime/core/engine/index.js'
+import { MemberInbox } from '#runtime/hosts/member/shards/inbox.js'
+import { type AnyDefinition, activity, defineWorkflow, ref, workflow } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, crashFor, listeningLogger } from '#test/support/engine-fixture.js'
 
 const HOUR_MS = 3_600_000
 const types = { events: {} as { type: 'PAID' } }

@@ -2,22 +2,18 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
-import {
-  DeadLetterNotFoundError,
-  NotStartedError,
-  StepFailedError,
-} from '../../../../../actors/errors/errors.js'
-import type { DeadLetterOperation } from '../../../../../actors/model/command.js'
-import { asks, ref } from '../../../../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { DeadLetterNotFoundError, NotStartedError, StepFailedError } from '#actors/errors/errors.js'
+import type { DeadLetterOperation } from '#actors/model/command.js'
+import { asks, ref } from '#runtime/index.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
   crashFor,
   deadLetters,
   engineFixture,
   entriesAt,
-} from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, type Names, NEW_NAMES, perNames } from '#test/support/names.js'
 
 /** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
 let fixed = false

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type AnyEventObject, setup } from 'xstate'
-import type { AuditView } from '../../../../../actors/contract/audit.js'
-import { DROPPED } from '../../../../../actors/model/debt.js'
+import type { AuditView } from '#actors/contract/audit.js'
+import { DROPPED } from '#actors/model/debt.js'
 import {
   activity,
   type Debt,
@@ -16,9 +16,9 @@ import {
   starts,
   step,
   undo,
-} from '../../../../../runtime/index.js'
-import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
-import { inShort, keptLines, refusedRefund, requestsTo } from '../../../../support/debtors.js'
+} from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { inShort, keptLines, refusedRefund, requestsTo } from '#test/support/debtors.js'
 
 const retry = { pauseAfterMs: '1h' } as const
 const gatewayTimeout = (): never => {
@@ -119,10 +119,7 @@ test('a suspended run counts its compensations, and a quarantined one runs no co
   const suspended = runtime.actor(buggy, 'b')
   await suspended.start()
   for (const type of ['GO', 'CREDIT']) await suspended.send({ type })
-  assert.deepEqual(inShort((await suspended.terminate('r')).dropped), [
-    'undo 1',
-    'event CREDIT 1 may return',
-  ])
+  assert.deepEqual(inShort((await suspended.terminate('r')).dropped), ['undo 1', 'event CREDIT 1 may return'])
   const quarantined = await payoutOf('paused')
   const letters = []
   for await (const { error } of runtime.deadLetters.list()) letters.push(/'(\w+)'$/.exec(error.message)?.[1])

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { type AnyDefinition, activity, defineMachine } from '../../../../../runtime/index.js'
-import { assertRefolds, engineFixture, entriesAt } from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '../../../../support/names.js'
+import { type AnyDefinition, activity, defineMachine } from '#runtime/index.js'
+import { assertRefolds, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const ENDED = 'an actor ended with an error'
 const FAILED = 'an activity failed'

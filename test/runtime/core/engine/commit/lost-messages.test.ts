@@ -15,15 +15,10 @@ import {
   step,
   undo,
   workflow,
-} from '../../../../../runtime/index.js'
-import {
-  assertRefolds,
-  deadLetters,
-  listeningLogger,
-  sendUnawaited,
-} from '../../../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../../../support/journal-files.js'
-import { creditOf, wallet, withWallets } from '../../../../support/wallets.js'
+} from '#runtime/index.js'
+import { assertRefolds, deadLetters, listeningLogger, sendUnawaited } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
 
 /** Sends events to the actors of that type by `sends`, or else by `sendTo`. */
 const senderTo = (type: string, isStep = true) =>

@@ -9,9 +9,9 @@ import {
   defineWorkflow,
   each,
   ref,
-} from '../../../../../runtime/index.js'
-import { assertRefolds, crashFor } from '../../../../support/engine-fixture.js'
-import { creditOf, wallet, withWallets } from '../../../../support/wallets.js'
+} from '#runtime/index.js'
+import { assertRefolds, crashFor } from '#test/support/engine-fixture.js'
+import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
 
 const TAKE = { type: 'TAKE' }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { defineMachine, defineWorkflow } from '../../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, entriesAt } from '../../../../support/engine-fixture.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture, entriesAt } from '#test/support/engine-fixture.js'
 
 const machine = createMachine({
   id: 'order',

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type AnyActorRef, assign, setup, spawnChild, stopChild } from 'xstate'
-import { behavior } from '../../../../../actors/model/definition.js'
-import { FORMAT_OF } from '../../../../../actors/model/formats.js'
-import { defineMachine, defineWorkflow, ref } from '../../../../../runtime/index.js'
-import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
-import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds } from '../../../../support/engine-fixture.js'
-import { outside, senderWith, WAYS } from '../../../../support/sending-actions.js'
+import { behavior } from '#actors/model/definition.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { defineMachine, defineWorkflow, ref } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds } from '#test/support/engine-fixture.js'
+import { outside, senderWith, WAYS } from '#test/support/sending-actions.js'
 
 async function runtimeWith(...actors: Parameters<typeof createTestRuntime>[0]['actors']) {
   const errors: string[] = []

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, defineMachine } from '../../../../../runtime/index.js'
-import { assertRefolds, engineFixture, gate, historyOf } from '../../../../support/engine-fixture.js'
-import { workerOf } from '../../../../support/engine-worker.js'
+import { activity, defineMachine } from '#runtime/index.js'
+import { assertRefolds, engineFixture, gate, historyOf } from '#test/support/engine-fixture.js'
+import { workerOf } from '#test/support/engine-worker.js'
 
 const hang = () => new Promise<never>(() => {})
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HeartbeatStore } from '../../../../../runtime/core/engine/dispatch/attempt.js'
-import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
-import { VirtualClock } from '../../../../../runtime/tools/testing/virtual-clock.js'
+import { HeartbeatStore } from '#runtime/core/engine/dispatch/attempt.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
 
 const limits = { heartbeatStoreMs: 5_000, heartbeatStoreBytes: 1_000 }
 

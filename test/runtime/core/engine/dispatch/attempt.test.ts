@@ -1,14 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import {
-  assertRefolds,
-  engineFixture,
-  gate,
-  historyOf,
-  suspendedBy,
-} from '../../../../support/engine-fixture.js'
-import { type RecordedError, workerOf } from '../../../../support/engine-worker.js'
-import { BOTH_NAMES } from '../../../../support/names.js'
+import { assertRefolds, engineFixture, gate, historyOf, suspendedBy } from '#test/support/engine-fixture.js'
+import { type RecordedError, workerOf } from '#test/support/engine-worker.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 type Worker = ReturnType<typeof workerOf>
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createMachine, fromPromise } from 'xstate'
-import { activity, defineMachine, workflow } from '../../../../../runtime/index.js'
-import { assertRefolds, engineFixture, gate } from '../../../../support/engine-fixture.js'
+import { activity, defineMachine, workflow } from '#runtime/index.js'
+import { assertRefolds, engineFixture, gate } from '#test/support/engine-fixture.js'
 
 const hang = activity(() => new Promise<never>(() => {}))
 /** Its addresses come before those of built-in actors, so that a scan in address order finds its backlog first. */

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { activity, defineActor, each } from '../../../../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, engineFixture, suspendedBy } from '../../../../support/engine-fixture.js'
-import { workerOf } from '../../../../support/engine-worker.js'
-import { BOTH_NAMES } from '../../../../support/names.js'
+import { activity, defineActor, each } from '#runtime/index.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
+import { workerOf } from '#test/support/engine-worker.js'
+import { BOTH_NAMES } from '#test/support/names.js'
 
 const hang = () => new Promise<never>(() => {})
 

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { enqueueActions, setup } from 'xstate'
-import { OverloadedError, StepFailedError } from '../../../../../actors/errors/errors.js'
-import { defineMachine, ref } from '../../../../../runtime/index.js'
-import { counterMachine } from '../../../../support/engine-counter.js'
+import { OverloadedError, StepFailedError } from '#actors/errors/errors.js'
+import { defineMachine, ref } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
 import {
   assertNoFailedSteps,
   assertRefolds,
   deadLetters,
   engineFixture,
-} from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const counterUnder = perNames(names =>
   names.defineMachine({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) }),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, cancel, raise, sendTo, setup } from 'xstate'
-import { ref } from '../../../../../runtime/index.js'
-import { counterMachine } from '../../../../support/engine-counter.js'
+import { ref } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
 import {
   assertRefolds,
   crashFor,
@@ -10,8 +10,8 @@ import {
   engineFixture,
   historyOf,
   suspendedBy,
-} from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type Rung = { type: 'RING'; what: string }
 type BellEvent =

@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
-import { type AnyDefinition, defineMachine, type Runtime } from '../../../../../runtime/index.js'
-import { counterMachine } from '../../../../support/engine-counter.js'
-import { createRuntime } from '../../../../support/runtime-here.js'
-import { until } from '../../../../support/until.js'
+import { type AnyDefinition, defineMachine, type Runtime } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { createRuntime } from '#test/support/runtime-here.js'
+import { until } from '#test/support/until.js'
 
 const ACTORS = 150
 const plain = defineMachine({ machine: counterMachine, version: '1' })

@@ -4,19 +4,19 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { assign, createMachine } from 'xstate'
-import type { Limits } from '../../../../../actors/limits/limits.js'
-import { IS_RARE_LETTER } from '../../../../../journal/sqlite/tables/schema.js'
-import { lettersExpireAt } from '../../../../../runtime/core/engine/maintenance/dead-letter-ages.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { IS_RARE_LETTER } from '#journal/sqlite/tables/schema.js'
+import { lettersExpireAt } from '#runtime/core/engine/maintenance/dead-letter-ages.js'
 
-import { slowTest } from '../../../../support/effort.js'
+import { slowTest } from '#test/support/effort.js'
 import {
   assertRefolds,
   crashFor,
   deadLetters,
   engineFixture,
   sendUnawaited,
-} from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const DAY_MS = 86_400_000
 const fail = {

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import type { EmbeddedRuntime } from '../../../../../runtime/hosts/embedded/embedded-runtime.js'
-import { createRuntime, defineMachine } from '../../../../../runtime/index.js'
-import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
-import { engineFixture } from '../../../../support/engine-fixture.js'
-import { filesWith } from '../../../../support/stored-text.js'
-import { until } from '../../../../support/until.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
+import { createRuntime, defineMachine } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { engineFixture } from '#test/support/engine-fixture.js'
+import { filesWith } from '#test/support/stored-text.js'
+import { until } from '#test/support/until.js'
 
 const machine = setup({ types: { events: {} as { type: 'END' } } }).createMachine({
   id: 'task',

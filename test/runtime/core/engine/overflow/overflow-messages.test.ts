@@ -1,26 +1,17 @@
 /** The messages, asks and calls of other actors for a workflow whose mailbox is full. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  asks,
-  calls,
-  createRuntime,
-  defineWorkflow,
-  ref,
-  sends,
-  sleep,
-  step,
-} from '../../../../../runtime/index.js'
-import { perdure } from '../../../../scenarios/cli/terminal.js'
+import { asks, calls, createRuntime, defineWorkflow, ref, sends, sleep, step } from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/terminal.js'
 import {
   assertNoFailedSteps,
   assertRefolds,
   deadLetters,
   listeningLogger,
-} from '../../../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../../../support/journal-files.js'
-import { ended, until } from '../../../../support/until.js'
-import { withWallets } from '../../../../support/wallets.js'
+} from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { ended, until } from '#test/support/until.js'
+import { withWallets } from '#test/support/wallets.js'
 
 const range = (length: number) => Array.from({ length }, (_, n) => n)
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { z } from 'zod'
-import type { Limits } from '../../../../../actors/limits/limits.js'
-import type { ActorEvent } from '../../../../../actors/model/command.js'
+import type { Limits } from '#actors/limits/limits.js'
+import type { ActorEvent } from '#actors/model/command.js'
 import {
   type AnyDefinition,
   defineActor,
@@ -13,9 +13,9 @@ import {
   saga,
   step,
   undo,
-} from '../../../../../runtime/index.js'
-import { assertRefolds, engineFixture } from '../../../../support/engine-fixture.js'
-import { until } from '../../../../support/until.js'
+} from '#runtime/index.js'
+import { assertRefolds, engineFixture } from '#test/support/engine-fixture.js'
+import { until } from '#test/support/until.js'
 
 type Event = { type: 'SALE'; n: number; text?: string } | { type: 'STOP'; n: number }
 const types = { events: {} as Event }

@@ -10,15 +10,12 @@ import {
   defineWorkflow,
   type RuntimeOptions,
   ref,
-} from '../../../../../runtime/index.js'
-import {
-  type VirtualTimeOptions,
-  VirtualTimeRuntime,
-} from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, gate, listeningLogger } from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
-import { ownServices } from '../../../../support/own-services.js'
-import { queuedJob, startJobs } from '../../../../support/queued-job.js'
+} from '#runtime/index.js'
+import { type VirtualTimeOptions, VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
+import { ownServices } from '#test/support/own-services.js'
+import { queuedJob, startJobs } from '#test/support/queued-job.js'
 
 function fixture(t: TestContext, options: VirtualTimeOptions) {
   const rt = new VirtualTimeRuntime({ patienceMs: 0, logger: listeningLogger(), ...options })

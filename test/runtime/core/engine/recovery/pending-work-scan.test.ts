@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineMachine, each } from '../../../../../runtime/index.js'
-import { counterMachine } from '../../../../support/engine-counter.js'
-import { assertRefolds, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
-import { workerOf } from '../../../../support/engine-worker.js'
+import { activity, asks, defineMachine, each } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { workerOf } from '#test/support/engine-worker.js'
 
 const hang = () => new Promise<never>(() => {})
 

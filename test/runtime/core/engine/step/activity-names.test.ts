@@ -15,9 +15,9 @@ import {
   defineWorkflow,
   each,
   type RuntimeOptions,
-} from '../../../../../runtime/index.js'
-import { createTestRuntime } from '../../../../../runtime/tools/testing/index.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const nothing = async () => {}
 const chargeCard = activity(nothing, { queue: 'payments' })

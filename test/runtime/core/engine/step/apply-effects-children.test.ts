@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, enqueueActions, sendParent, sendTo, setup, stopChild } from 'xstate'
-import { activity, defineMachine } from '../../../../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { activity, defineMachine } from '#runtime/index.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
   deadLetters,
@@ -11,9 +11,9 @@ import {
   gate,
   historyOf,
   suspendedBy,
-} from '../../../../support/engine-fixture.js'
-import type { RecordedError } from '../../../../support/engine-worker.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import type { RecordedError } from '#test/support/engine-worker.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type KidEvent =
   | { type: 'TELL'; what: string }

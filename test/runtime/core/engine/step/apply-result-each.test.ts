@@ -1,16 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, type PromiseActorLogic, setup } from 'xstate'
-import {
-  type ActivityArguments,
-  type ActivityOptions,
-  activity,
-  asks,
-  each,
-} from '../../../../../machines/index.js'
-import { defineMachine } from '../../../../../runtime/index.js'
-import { counterMachine } from '../../../../support/engine-counter.js'
-import { assertRefolds, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
+import { type ActivityArguments, type ActivityOptions, activity, asks, each } from '#machines/index.js'
+import { defineMachine } from '#runtime/index.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { assertRefolds, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 type Results = PromiseSettledResult<unknown>[]

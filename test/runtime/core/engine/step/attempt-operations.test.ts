@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import type { Limits } from '../../../../../actors/limits/limits.js'
-import { type ActivityOptions, activity } from '../../../../../machines/index.js'
-import { assertRefolds, crashFor, engineFixture, suspendedBy } from '../../../../support/engine-fixture.js'
-import { workerOf } from '../../../../support/engine-worker.js'
-import { BOTH_NAMES, NEW_NAMES } from '../../../../support/names.js'
+import type { Limits } from '#actors/limits/limits.js'
+import { type ActivityOptions, activity } from '#machines/index.js'
+import { assertRefolds, crashFor, engineFixture, suspendedBy } from '#test/support/engine-fixture.js'
+import { workerOf } from '#test/support/engine-worker.js'
+import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 /** A worker that hands every attempt to an external party, and records its token and `lastHeartbeat`. */
 async function fixture(options: ActivityOptions = {}, limits: Partial<Limits> = {}, names = NEW_NAMES) {

@@ -3,21 +3,14 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createMachine, setup } from 'xstate'
 import { z } from 'zod'
-import { limits } from '../../../../../actors/limits/limits.js'
-import { FORMAT_OF } from '../../../../../actors/model/formats.js'
-import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
-import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { builtInDefinitions } from '../../../../../runtime/features/built-in.js'
-import {
-  calls,
-  defineClass,
-  defineMachine,
-  defineWorkflow,
-  each,
-  type PerdureError,
-} from '../../../../../runtime/index.js'
-import { assertNoFailedSteps } from '../../../../support/engine-fixture.js'
-import { Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
+import { limits } from '#actors/limits/limits.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { builtInDefinitions } from '#runtime/features/built-in.js'
+import { calls, defineClass, defineMachine, defineWorkflow, each, type PerdureError } from '#runtime/index.js'
+import { assertNoFailedSteps } from '#test/support/engine-fixture.js'
+import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }
 

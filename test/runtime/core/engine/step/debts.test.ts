@@ -2,26 +2,13 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { AnyEventObject } from 'xstate'
-import {
-  connect,
-  createRuntime,
-  defineWorkflow,
-  NonRetryableError,
-  step,
-  undo,
-} from '../../../../../runtime/index.js'
-import { DEBTORS, debtsContract } from '../../../../contracts/debts.contract.js'
-import {
-  inShort,
-  keptLines,
-  owingWithdrawal,
-  refusedRefund,
-  withdrawal,
-} from '../../../../support/debtors.js'
-import { temporaryDirectory } from '../../../../support/journal-files.js'
-import { filesWith } from '../../../../support/stored-text.js'
-import { testLimits } from '../../../../support/timeouts.js'
-import { until } from '../../../../support/until.js'
+import { connect, createRuntime, defineWorkflow, NonRetryableError, step, undo } from '#runtime/index.js'
+import { DEBTORS, debtsContract } from '#test/contracts/debts.contract.js'
+import { inShort, keptLines, owingWithdrawal, refusedRefund, withdrawal } from '#test/support/debtors.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { filesWith } from '#test/support/stored-text.js'
+import { testLimits } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
 
 function optionsFor(t: TestContext) {
   const { path, remove } = temporaryDirectory()

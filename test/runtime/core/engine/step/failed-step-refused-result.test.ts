@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { activity, asks, defineWorkflow, each, workflow } from '../../../../../runtime/index.js'
+import { activity, asks, defineWorkflow, each, workflow } from '#runtime/index.js'
 import {
   assertRefolds,
   crashFor,
@@ -10,8 +10,8 @@ import {
   engineFixture,
   historyOf,
   suspendedBy,
-} from '../../../../support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const counterUnder = perNames(names =>
   names.defineMachine({

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, emit, raise, setup } from 'xstate'
-import { PerdureError, StepFailedError } from '../../../../../actors/errors/errors.js'
-import { activity, defineMachine } from '../../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
-import { BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+import { PerdureError, StepFailedError } from '#actors/errors/errors.js'
+import { activity, defineMachine } from '#runtime/index.js'
+import { assertRefolds, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 type Bad =
   | { type: 'THROW_ASSIGN' }

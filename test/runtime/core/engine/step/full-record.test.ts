@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { activity, defineWorkflow, ref, type Step, workflow } from '../../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
+import { activity, defineWorkflow, ref, type Step, workflow } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import {
   assertRefolds,
   deadLetters,
   engineFixture,
   listeningLogger,
   retryFailed,
-} from '../../../../support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES } from '../../../../support/names.js'
+} from '#test/support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES } from '#test/support/names.js'
 
 const LIMIT = 20_000
 const PAGE = 'x'.repeat(3_000)

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ref } from '../../../../../runtime/index.js'
-import { assertTooLate, BOTH_NAMES, NEW_NAMES } from '../../../../support/names.js'
-import { Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
+import { ref } from '#runtime/index.js'
+import { assertTooLate, BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
+import { Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
 
 /** A subscription that has failed, and returns the first two events that it gets when it continues. */
 async function failedSubscription(

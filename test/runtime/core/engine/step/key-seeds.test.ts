@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, each, starts, step } from '../../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, listeningLogger } from '../../../../support/engine-fixture.js'
+import { activity, defineWorkflow, each, starts, step } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
 
 let keys: string[] = []
 let results = 0

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { limits } from '../../../../../actors/limits/limits.js'
-import { FORMAT_OF } from '../../../../../actors/model/formats.js'
-import { dueRetries } from '../../../../../runtime/core/engine/inbox/due-actors.js'
-import { applyCommand, Bindings } from '../../../../../runtime/core/engine/index.js'
+import { limits } from '#actors/limits/limits.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import { dueRetries } from '#runtime/core/engine/inbox/due-actors.js'
+import { applyCommand, Bindings } from '#runtime/core/engine/index.js'
 import {
   asks,
   defineMachine,
@@ -16,9 +16,9 @@ import {
   sleep,
   step,
   undo,
-} from '../../../../../runtime/index.js'
-import { assertNoFailedSteps, assertRefolds, suspendedBy } from '../../../../support/engine-fixture.js'
-import { creditOf, wallet, withWallets } from '../../../../support/wallets.js'
+} from '#runtime/index.js'
+import { assertNoFailedSteps, assertRefolds, suspendedBy } from '#test/support/engine-fixture.js'
+import { creditOf, wallet, withWallets } from '#test/support/wallets.js'
 
 const actors = { credit: sends(wallet) }
 

@@ -1,25 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { limits } from '../../../../../actors/limits/limits.js'
-import { behavior } from '../../../../../actors/model/definition.js'
-import { itemsOf } from '../../../../../actors/util/shared-list.js'
-import { applyCommand } from '../../../../../runtime/core/engine/step/apply-command.js'
-import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import {
-  activity,
-  defineMachine,
-  defineWorkflow,
-  each,
-  type Start,
-  starts,
-} from '../../../../../runtime/index.js'
-import {
-  assertNoFailedSteps,
-  assertRefolds,
-  crashFor,
-  engineFixture,
-} from '../../../../support/engine-fixture.js'
+import { limits } from '#actors/limits/limits.js'
+import { behavior } from '#actors/model/definition.js'
+import { itemsOf } from '#actors/util/shared-list.js'
+import { applyCommand } from '#runtime/core/engine/step/apply-command.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { activity, defineMachine, defineWorkflow, each, type Start, starts } from '#runtime/index.js'
+import { assertNoFailedSteps, assertRefolds, crashFor, engineFixture } from '#test/support/engine-fixture.js'
 
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)

@@ -7,9 +7,9 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { fromStore } from '@xstate/store'
 import { type AnyActorLogic, createActor, SimulatedClock } from 'xstate'
-import { type AnyDefinition, defineMachine, defineStore } from '../../../../../runtime/index.js'
-import { Deploys, HOUR_MS } from '../../../../support/edited-code.js'
-import { fewRuns, isFull, runs } from '../../../../support/effort.js'
+import { type AnyDefinition, defineMachine, defineStore } from '#runtime/index.js'
+import { Deploys, HOUR_MS } from '#test/support/edited-code.js'
+import { fewRuns, isFull, runs } from '#test/support/effort.js'
 import {
   drawEdit,
   type Edit,
@@ -20,7 +20,7 @@ import {
   type Parts,
   REMINDER_MS,
   storeOf,
-} from '../../../../support/generated-edits.js'
+} from '#test/support/generated-edits.js'
 
 const END_MS = 20 * HOUR_MS
 

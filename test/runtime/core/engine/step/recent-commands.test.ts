@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { digest } from '../../../../../actors/codec/digest.js'
-import { IdConflictError, StepFailedError } from '../../../../../actors/errors/errors.js'
-import type { ActorEvent } from '../../../../../actors/model/command.js'
-import { commandHash } from '../../../../../runtime/core/engine/step/recent-commands.js'
+import { digest } from '#actors/codec/digest.js'
+import { IdConflictError, StepFailedError } from '#actors/errors/errors.js'
+import type { ActorEvent } from '#actors/model/command.js'
+import { commandHash } from '#runtime/core/engine/step/recent-commands.js'
 
-import { counterMachine } from '../../../../support/engine-counter.js'
-import { deadLetters, engineFixture, historyOf } from '../../../../support/engine-fixture.js'
-import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
+import { counterMachine } from '#test/support/engine-counter.js'
+import { deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const counterUnder = perNames(names =>
   names.defineMachine({

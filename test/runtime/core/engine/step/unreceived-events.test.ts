@@ -4,21 +4,21 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits } from '../../../../../actors/limits/limits.js'
-import { timelineOf } from '../../../../../runtime/core/views/timeline.js'
-import { defineWorkflow } from '../../../../../runtime/index.js'
-import { entryLine, historyLine } from '../../../../../runtime/tools/cli/output/history.js'
+import { limits } from '#actors/limits/limits.js'
+import { timelineOf } from '#runtime/core/views/timeline.js'
+import { defineWorkflow } from '#runtime/index.js'
+import { entryLine, historyLine } from '#runtime/tools/cli/output/history.js'
 import {
   assertRefolds,
   engineFixture,
   entriesAt,
   historyOf,
   listeningLogger,
-} from '../../../../support/engine-fixture.js'
-import { assertTooLate, BOTH_NAMES, NEW_NAMES, perNames } from '../../../../support/names.js'
-import { Scrape } from '../../../../support/prometheus-text.js'
-import { createRuntime } from '../../../../support/runtime-here.js'
-import { startOld } from '../../../../support/versioned-orders.js'
+} from '#test/support/engine-fixture.js'
+import { assertTooLate, BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
+import { Scrape } from '#test/support/prometheus-text.js'
+import { createRuntime } from '#test/support/runtime-here.js'
+import { startOld } from '#test/support/versioned-orders.js'
 
 type Event = { type: 'EDIT'; text: string } | { type: 'CLOSE' } | { type: 'FAIL' }
 const types = { events: {} as Event }

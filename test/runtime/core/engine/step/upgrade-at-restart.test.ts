@@ -2,17 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '../../../../../runtime/core/engine/verify/verify.js'
-import {
-  type ActivityArguments,
-  type AnyDefinition,
-  activity,
-  defineWorkflow,
-} from '../../../../../runtime/index.js'
-import type { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { assertRefolds, engineFixture, gate, listeningLogger } from '../../../../support/engine-fixture.js'
-import { HOUR, startOld } from '../../../../support/versioned-orders.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { type ActivityArguments, type AnyDefinition, activity, defineWorkflow } from '#runtime/index.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { assertRefolds, engineFixture, gate, listeningLogger } from '#test/support/engine-fixture.js'
+import { HOUR, startOld } from '#test/support/versioned-orders.js'
 
 const charge = activity(async (_: ActivityArguments<string>) => {})
 const shared = { type: 'plan', actors: { charge } }

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
-import { PerdureError } from '../../../../../actors/errors/errors.js'
-import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { assertRunsReplay, type RunOwner } from '../../../../../runtime/core/engine/verify/code-trial.js'
-import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
-import type { EmbeddedRuntime } from '../../../../../runtime/hosts/embedded/embedded-runtime.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { assertRunsReplay, type RunOwner } from '#runtime/core/engine/verify/code-trial.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import {
   type AnyDefinition,
   activity,
@@ -18,10 +18,10 @@ import {
   each,
   type Runtime,
   type RuntimeOptions,
-} from '../../../../../runtime/index.js'
-import { parcelWith, shipped, startParcels } from '../../../../support/parcels.js'
-import { createRuntime as createRuntimeHere } from '../../../../support/runtime-here.js'
-import { until } from '../../../../support/until.js'
+} from '#runtime/index.js'
+import { parcelWith, shipped, startParcels } from '#test/support/parcels.js'
+import { createRuntime as createRuntimeHere } from '#test/support/runtime-here.js'
+import { until } from '#test/support/until.js'
 
 /** Runtimes on one directory, and what they log. */
 function directory(t: TestContext) {

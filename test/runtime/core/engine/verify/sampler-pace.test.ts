@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '../../../../../actors/limits/limits.js'
-import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { Sampler } from '../../../../../runtime/core/engine/verify/sampler.js'
-import { SystemClock } from '../../../../../runtime/core/util/system-clock.js'
-import { VirtualClock } from '../../../../../runtime/tools/testing/virtual-clock.js'
-import { order } from '../../../../bench/order-machine.js'
-import { CommitMaker, T0 } from '../../../../support/journal-commits.js'
-import { MemoryJournal } from '../../../../support/memory-journal.js'
+import { limitsWith } from '#actors/limits/limits.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { Sampler } from '#runtime/core/engine/verify/sampler.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { VirtualClock } from '#runtime/tools/testing/virtual-clock.js'
+import { order } from '#test/bench/order-machine.js'
+import { CommitMaker, T0 } from '#test/support/journal-commits.js'
+import { MemoryJournal } from '#test/support/memory-journal.js'
 
 const SECONDS = 60
 

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { defineMachine, type RuntimeOptions } from '../../../../../runtime/index.js'
-import { fickleDice } from '../../../../support/faulty-machines.js'
-import { createRuntime } from '../../../../support/runtime-here.js'
-import { until } from '../../../../support/until.js'
+import { defineMachine, type RuntimeOptions } from '#runtime/index.js'
+import { fickleDice } from '#test/support/faulty-machines.js'
+import { createRuntime } from '#test/support/runtime-here.js'
+import { until } from '#test/support/until.js'
 
 let outside = 0
 const dice = defineMachine({

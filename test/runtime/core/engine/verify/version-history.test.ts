@@ -6,11 +6,11 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { fromPromise, setup } from 'xstate'
-import { limits } from '../../../../../actors/limits/limits.js'
-import { openJournal } from '../../../../../journal/index.js'
-import { Bindings } from '../../../../../runtime/core/engine/step/bindings.js'
-import { verifyJournal } from '../../../../../runtime/core/engine/verify/verify.js'
-import { checkDefinitions } from '../../../../../runtime/core/engine/verify/versions.js'
+import { limits } from '#actors/limits/limits.js'
+import { openJournal } from '#journal/index.js'
+import { Bindings } from '#runtime/core/engine/step/bindings.js'
+import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
+import { checkDefinitions } from '#runtime/core/engine/verify/versions.js'
 import {
   type AnyDefinition,
   activity,
@@ -21,9 +21,9 @@ import {
   defineWorkflow,
   each,
   type Runtime,
-} from '../../../../../runtime/index.js'
-import { attempts, doorEndingIn, paymentWith } from '../../../../support/changing-code.js'
-import { assertTooLate, BOTH_NAMES, DEPRECATED_NAMES } from '../../../../support/names.js'
+} from '#runtime/index.js'
+import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.js'
+import { assertTooLate, BOTH_NAMES, DEPRECATED_NAMES } from '#test/support/names.js'
 
 let path: string
 const logger = { warn() {}, error() {} }

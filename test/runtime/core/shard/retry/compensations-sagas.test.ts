@@ -8,11 +8,11 @@ import {
   saga,
   sleep,
   undo,
-} from '../../../../../runtime/index.js'
-import { assertRefolds, gate } from '../../../../support/engine-fixture.js'
-import { temporaryDirectory } from '../../../../support/journal-files.js'
-import { retryAll } from '../../../../support/retry-fixture.js'
-import { caught, type ShopTools, sagaShop } from '../../../../support/saga-shop.js'
+} from '#runtime/index.js'
+import { assertRefolds, gate } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { retryAll } from '#test/support/retry-fixture.js'
+import { caught, type ShopTools, sagaShop } from '#test/support/saga-shop.js'
 
 const REFUND_FAILS = { refuses: ['undo money'] }
 

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { each, ref, starts } from '../../../../../runtime/index.js'
-import { VirtualTimeRuntime } from '../../../../../runtime/tools/testing/test-runtime.js'
-import { Random } from '../../../../simulation/random.js'
-import { fewRuns } from '../../../../support/effort.js'
-import { type Names, namesOfSeed } from '../../../../support/names.js'
-import { Outside, retryAll } from '../../../../support/retry-fixture.js'
+import { each, ref, starts } from '#runtime/index.js'
+import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { Random } from '#test/simulation/random.js'
+import { fewRuns } from '#test/support/effort.js'
+import { type Names, namesOfSeed } from '#test/support/names.js'
+import { Outside, retryAll } from '#test/support/retry-fixture.js'
 
 const LEAVES = ['act', 'act', 'act', 'sleep', 'emit', 'send', 'bug', 'bug', 'each'] as const
 const HANDLERS = ['act', 'sleep', 'sleep', 'emit', 'send'] as const

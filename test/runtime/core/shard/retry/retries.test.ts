@@ -2,18 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { z } from 'zod'
-import {
-  defineActor,
-  defineMachine,
-  defineStore,
-  defineWorkflow,
-  each,
-  ref,
-  starts,
-} from '../../../../../runtime/index.js'
-import { BOTH_NAMES } from '../../../../support/names.js'
-import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
-import { until } from '../../../../support/until.js'
+import { defineActor, defineMachine, defineStore, defineWorkflow, each, ref, starts } from '#runtime/index.js'
+import { BOTH_NAMES } from '#test/support/names.js'
+import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
+import { until } from '#test/support/until.js'
 
 const RESUMED = { applied: 1, left: 0, reason: undefined }
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { defineActor, defineWorkflow, each, ref, starts, workflow } from '../../../../../runtime/index.js'
-import { getJson, Outside, retryAll, runtimeFor } from '../../../../support/retry-fixture.js'
-import { until } from '../../../../support/until.js'
+import { defineActor, defineWorkflow, each, ref, starts, workflow } from '#runtime/index.js'
+import { getJson, Outside, retryAll, runtimeFor } from '#test/support/retry-fixture.js'
+import { until } from '#test/support/until.js'
 
 const CHANGED = { isCodeChanged: true }
 

@@ -1,12 +1,7 @@
 /** Help for JSON that a shell has mangled: the intended text, quoted for that shell. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import {
-  cutJsonHelp,
-  jsonHelp,
-  type Shell,
-  shellOf,
-} from '../../../../../runtime/tools/cli/output/json-help.js'
+import { cutJsonHelp, jsonHelp, type Shell, shellOf } from '#runtime/tools/cli/output/json-help.js'
 
 describe('JSON on a command line', () => {
   const meant = '{"by":"ann","n":1}'

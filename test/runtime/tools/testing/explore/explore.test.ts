@@ -10,14 +10,9 @@ import {
   type PerdureError,
   starts,
   workflow,
-} from '../../../../../runtime/index.js'
-import {
-  type Disturbance,
-  type Exploration,
-  ExploreError,
-  explore,
-} from '../../../../../runtime/tools/testing/index.js'
-import { BOTH_NAMES, NEW_NAMES } from '../../../../support/names.js'
+} from '#runtime/index.js'
+import { type Disturbance, type Exploration, ExploreError, explore } from '#runtime/tools/testing/index.js'
+import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { type Bug, shipping } from './planted-bugs.js'
 
 const logger = { warn() {}, error() {} }
