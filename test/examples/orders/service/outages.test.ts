@@ -26,7 +26,7 @@ async function shop(t: TestContext, own: Partial<Services> = {}) {
     services,
     async send(orderId: string, fields: object = {}): Promise<void> {
       const bytes = Buffer.from(JSON.stringify({ orderId, customer: orderId, amount: 900, ...fields }))
-      const { event, check } = readMessage(bytes, noon, services.score && 'provider')
+      const { event, check } = readMessage(bytes, noon, { scorer: services.score && 'provider' })
       await runtime.actor(order, orderId).send(event)
       if (check) await runtime.actor(order, orderId).send(check, checkOptions)
       await runtime.advance('1s')
