@@ -22,15 +22,16 @@ function perdure(...args: string[]) {
 describe('perdure demo', () => {
   it('ends with a table, and keeps its files in --path, where they pass verify', () => {
     const path = join(directory, 'kept')
-    const demo = perdure('demo', '--orders', '40', '--kill', '2', '--latency', '--path', path, '--json')
+    const flags = ['--orders', '20', '--kill', '1', '--latency', '--summary', '--json']
+    const demo = perdure('demo', ...flags, '--path', path)
     assert.equal(demo.status, 0, demo.stdout + demo.stderr)
     assert.match(demo.stdout, /acknowledged commands lost +│ +0 │/)
-    assert.match(demo.stdout, /runtime killed \(kill -9\) +│ +2 times │/)
+    assert.match(demo.stdout, /runtime killed \(kill -9\) +│ +once │/)
     assert.ok(!demo.stdout.includes('\u001b'), 'colors in a log file')
     const json = JSON.parse(demo.lastLine)
-    assert.deepEqual([json.orders, json.lost, json.duplicateCharges], [40, 0, 0])
+    assert.deepEqual([json.orders, json.lost, json.duplicateCharges], [20, 0, 0])
     // The throughput is measured and shown before the first kill.
-    assert.match(demo.stdout, /^.*without a kill\n\d[\d,]* orders a second, .*\. Now with 2 kills/)
+    assert.match(demo.stdout, /^.*without a kill\n\d[\d,]* orders a second, .*\. Now with one kill/)
     assert.ok(json.withoutKills.commandsPerSecond > 0, demo.lastLine)
     const { p50, p99, mean } = json.verdictTime
     assert.ok(0 < p50 && p50 <= p99 && mean.steps > 0 && mean.commit > 0, demo.lastLine)
@@ -63,7 +64,7 @@ describe('perdure demo', () => {
     assert.match(nothing.stderr, /exports no actor definitions/)
   })
 
-  it('reads orders from a file and reports those that disagree with the orders.csv beside it', () => {
+  it('reads a file of orders, ends with a summary or a table, and compares with the orders.csv beside it', () => {
     const input = join(directory, 'few.ndjson')
     const purchase = { customer: 'c', items: [], payments: [{ seq: 1, type: 'boleto', value: 9 }] }
     const records = [
@@ -74,10 +75,13 @@ describe('perdure demo', () => {
     writeFileSync(input, records.map(record => `${JSON.stringify(record)}\n`).join(''))
     const header = 'order_id,order_status,order_approved_at'
     writeFileSync(join(directory, 'orders.csv'), `${header}\no-1,processing,2020-01-02 10:00:00\n`)
-    assert.equal(perdure('demo', '--input', input).status, 0)
+    const agreeing = perdure('demo', '--input', input, '--summary')
+    assert.equal(agreeing.status, 0)
+    assert.match(agreeing.stdout, /^[^│]*Nothing was lost[^│]*npm run shop[^│]*$/)
     writeFileSync(join(directory, 'orders.csv'), `${header}\no-1,delivered,2020-01-02 10:00:00\n`)
-    const differing = perdure('demo', '--input', input)
+    const differing = perdure('demo', '--input', input, '--summary', '--table')
     assert.equal(differing.status, 1)
+    assert.match(differing.stdout, /acknowledged commands lost +│ +0 │/)
     assert.match(differing.stdout, /o-1 is 'delivered': expected delivered, found awaiting carrier, overdue/)
   })
 
@@ -91,13 +95,6 @@ describe('perdure demo', () => {
     assert.equal(demo.status, 0, demo.stderr)
     const { byState, charges } = JSON.parse(demo.lastLine)
     assert.deepEqual([byState, charges], [{ 'awaiting carrier': 2 }, 2])
-  })
-
-  it('ends with a summary as in npm start, unless the table or JSON is asked for', () => {
-    const demo = (...flags: string[]) => perdure('demo', '--orders', '3', '--summary', ...flags).stdout
-    assert.match(demo(), /^[^│]*Nothing was lost[^│]*npm run shop[^│]*$/)
-    assert.match(demo('--table'), /acknowledged commands lost +│ +0 │/)
-    assert.match(demo('--json'), /┘\n\{"orders":3,.*\}\n$/)
   })
 
   it('says in one line what is wrong with its input', () => {

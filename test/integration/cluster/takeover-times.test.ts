@@ -17,8 +17,7 @@ import { connect, defineMachine } from '#runtime/index.js'
 import { CounterLoad, counterMembers } from '#test/support/counter-load.js'
 import { isSoak } from '#test/support/effort.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { connectionTo, jetstreamOf, serverFor } from '#test/support/nats/nats-fixture.js'
-import { startNatsCluster } from '#test/support/nats/start-cluster.js'
+import { connectionTo, jetstreamOf, serversFor } from '#test/support/nats/nats-fixture.js'
 import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
@@ -33,13 +32,6 @@ const NAME = 'takers'
 const MEMBERS = ['a', 'b', 'c']
 
 const counter = defineMachine({ machine: counterMachine, version: '1' })
-
-async function serversFor(t: TestContext): Promise<string[]> {
-  if (SERVERS === 1) return [(await serverFor(t)).url]
-  const servers = await startNatsCluster({ servers: SERVERS })
-  t.after(() => servers.stop())
-  return [...servers.urls]
-}
 
 interface Written {
   readonly kind: string
@@ -202,7 +194,7 @@ function lengthOf({ firstMs, lastMs }: Pause): number {
 test('owners killed under load: others commit to their shards, and every ask is applied once', async t => {
   const shape = { name: NAME, shards: SHARDS, ...(SERVERS > 1 ? { replicas: SERVERS } : {}) }
   const members = counterMembers(t, shape)
-  const servers = await serversFor(t)
+  const servers = await serversFor(t, SERVERS)
   for (const member of MEMBERS) await members.start(member, servers)
   const observed = await Observed.open(t, await connectionTo(t, servers))
   await observed.settled()

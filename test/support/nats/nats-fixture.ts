@@ -17,6 +17,7 @@ import {
 } from '#runtime/tools/testing/nats-server/start-server.js'
 import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
 import { until } from '../until.js'
+import { startNatsCluster } from './start-cluster.js'
 
 export async function serverFor(
   t: Pick<TestContext, 'after'>,
@@ -25,6 +26,14 @@ export async function serverFor(
   const server = await startNatsServer(options)
   t.after(() => server.stop())
   return server
+}
+
+/** The URLs of one server, or of a cluster of several. */
+export async function serversFor(t: Pick<TestContext, 'after'>, count: number): Promise<string[]> {
+  if (count === 1) return [(await serverFor(t)).url]
+  const cluster = await startNatsCluster({ servers: count })
+  t.after(() => cluster.stop())
+  return cluster.urls
 }
 
 export async function connectionTo(
