@@ -6,7 +6,15 @@ import { isDeepStrictEqual } from 'node:util'
 import { InputError } from './errors.js'
 import { eventTypes, namesEvent, typeIn } from './input/event-types.js'
 import type { Row } from './input/input-rows.js'
-import { hasUnrelatedType, isThere, type PlainOrder, plainOrderIn } from './input/plain-orders.js'
+import {
+  hasUnrelatedType,
+  isCustomerField,
+  isGuest,
+  isThere,
+  type PlainOrder,
+  plainOrderIn,
+  withoutFurtherItems,
+} from './input/plain-orders.js'
 import { learnNumber, learnTime, numberIn, type Spelling, timeIn } from './input/spellings.js'
 
 /** One row of the input. `ts` is in UTC, `YYYY-MM-DD hh:mm:ss`. */
@@ -38,16 +46,21 @@ const UNDATED = '2026-01-01 12:00:00'
  * @throws InputError with the position of the first row that is wrong or ambiguous.
  */
 export function recordsOf(given: readonly Row[]): OrderRecord[] {
-  const rows = withoutUnrelatedTypes(given)
+  const rows = withoutFurtherItems(withoutUnrelatedTypes(given))
   const spelling: Spelling = {}
   for (const row of rows) learn(row, spelling)
   const ts = rows.some(mayHaveTime) ? undefined : UNDATED
+  // Otherwise the customers may be under an unknown name.
+  const mayHaveGuests = rows.some(({ fields, columns }) =>
+    (columns ?? Object.keys(fields)).some(isCustomerField),
+  )
   const firsts = new Map<string, { place: string; purchase: OrderRecord }>()
   return rows.flatMap(row => {
     const { place, fields } = row
     const order = plainOrderIn(fields)
     if (order === undefined) return recordOf(row, spelling)
-    const purchase = purchaseOf(order, place, spelling, ts)
+    const guest = mayHaveGuests ? guestOf(order.id) : undefined
+    const purchase = purchaseOf({ ...order, customer: order.customer ?? guest }, place, spelling, ts)
     const { order_id } = purchase
     const first = firsts.get(order_id)
     if (isDeepStrictEqual(first?.purchase, purchase)) return []
@@ -118,23 +131,29 @@ export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecor
     throw new InputError(place, "a customer's id in 'customer'", shown(customer))
   return {
     ...record,
-    customer: String(customer),
+    customer: isGuest(customer) ? guestOf(orderId) : String(customer),
     items: parts('items', fields.items, place, spelling),
     payments: parts('payments', fields.payments, place, spelling),
     ...(isThere(estimated) && { estimated: time('estimated', estimated, place, spelling) }),
   }
 }
 
+/** Guests must not count as one customer, whose orders would be a burst. */
+function guestOf(orderId: unknown): string {
+  return `guest:${String(orderId).trim()}`
+}
+
 /** The purchase of a plain order. @param ts the time, if it has none */
 function purchaseOf(order: PlainOrder, place: string, spelling: Spelling, ts?: string): OrderRecord {
-  const value = number("'amount'", order.amount, place, spelling)
-  if (value <= 0) throw new InputError(place, "more than 0 in 'amount'", shown(order.amount))
+  const value = number("'amount'", order.amount, place, spelling) / order.divisor
+  if (value < 0) throw new InputError(place, "0 or more in 'amount'", shown(order.amount))
   return {
     order_id: id("an order's id in 'id'", order.id, place),
     ts: time('time', order.time ?? ts, place, spelling),
     type: 'PURCHASED',
     customer: id("a customer's id in 'customer'", order.customer, place),
-    items: [],
+    // Without items that cost nothing, an order that pays nothing is rejected as unpaid.
+    items: value === 0 ? [{ sku: 'free', seller: 'shop', price: 0, freight: 0 }] : [],
     payments: [{ type: 'card', installments: 1, value }],
   }
 }

@@ -5,13 +5,15 @@
 import { parse } from 'csv-parse/sync'
 import { type ParseError, parse as parseJson, printParseErrorCode } from 'jsonc-parser'
 import { InputError } from '../errors.js'
-import { hasUnrelatedType, isHeaderOfPlainOrders, plainOrderIn } from './plain-orders.js'
+import { hasUnrelatedType, missingColumns, plainOrderIn } from './plain-orders.js'
 
 export interface Row {
   /** Position, such as `orders.csv:7`. */
   readonly place: string
   /** Fields by normalised name: `order_id` for `Order ID` and `orderId`. */
   readonly fields: Readonly<Record<string, unknown>>
+  /** The names of a table's columns, with those that are empty in this row. */
+  readonly columns?: readonly string[]
 }
 
 /** Columns that identify the header of a table of events. */
@@ -98,11 +100,7 @@ function rowOf(item: unknown, place: string): Row {
 function tableRows(text: string, path: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/, TITLE_LINES_MAX)
   const separator = SEPARATORS.find(separator => lines.some(line => isHeader(line.split(separator))))
-  if (separator === undefined) {
-    const [first = ''] = lines.filter(line => line.trim() !== '')
-    const expected = `JSON records, or a table with the columns id, customer, amount, time, or with the columns ${REQUIRED.join(', ')}`
-    throw new InputError(path, expected, `'${first.trim().slice(0, 80)}'`)
-  }
+  if (separator === undefined) throw withoutHeader(lines, path)
   let parsed: { record: string[]; info: { lines: number } }[]
   try {
     parsed = parse(text, {
@@ -126,13 +124,37 @@ function tableRows(text: string, path: string): Row[] {
     .filter(({ record }) => record.some(cell => cell !== '') && !isHeader(record))
     .map(({ record, info }) => ({
       place: `${path}:${info.lines}`,
+      columns: names,
       fields: cellsOf(names, record, `${path}:${info.lines}`),
     }))
 }
 
 function isHeader(cells: readonly string[]): boolean {
+  return missingIn(cells).length === 0
+}
+
+/** The columns that a header lacks, for the kind of table to which it is closer. */
+function missingIn(cells: readonly string[]): string[] {
   const names = cells.map(plainName)
-  return REQUIRED.every(name => names.includes(name)) || isHeaderOfPlainOrders(names)
+  const ofOrders = missingColumns(names)
+  const ofEvents = REQUIRED.filter(name => !names.includes(name)).map(name => `the event's ${name}`)
+  const isOfEvents = names.includes('type') && ofEvents.length < ofOrders.length
+  return ofEvents.length === 0 || isOfEvents ? ofEvents : ofOrders
+}
+
+/** Names what is missing in the line that is closest to a header. */
+function withoutHeader(lines: readonly string[], path: string): InputError {
+  const candidates = lines.flatMap((line, index) =>
+    SEPARATORS.map(separator => ({ line, index, missing: missingIn(line.split(separator)) })),
+  )
+  const { line, index, missing } = candidates.sort((a, b) => a.missing.length - b.missing.length)[0]!
+  if (missing.length < 3) {
+    const found = `none in the header '${line.trim().slice(0, 80)}'`
+    return new InputError(`${path}:${index + 1}`, `a column for ${missing.join(', and one for ')}`, found)
+  }
+  const [first = ''] = lines.filter(line => line.trim() !== '')
+  const expected = `JSON records, or a table with the columns id, customer, amount, time, or with the columns ${REQUIRED.join(', ')}`
+  return new InputError(path, expected, `'${first.trim().slice(0, 80)}'`)
 }
 
 /** Empty cells are left out. Lists are JSON in their cells. */

@@ -1,34 +1,120 @@
-/** The fields of a plain order, which is one row with an id, a customer, an amount and a time, under the names that exports give them. */
+/**
+ * The fields of a plain order, which is one row with an id, a customer, an amount and a time, under the names that
+ * exports give them, among them those of Shopify, Stripe and WooCommerce.
+ */
 import { isOrderCreated, namesEvent } from './event-types.js'
+
+type Fields = Readonly<Record<string, unknown>>
+
+const EMAILS = ['customer_email', 'email', 'billing_email', 'email_(billing)', 'receipt_email']
+const CENTS = ['amount_cents', 'amount_in_cents', 'total_cents']
 
 /** Of several names in one row, the first in its list counts. */
 const NAMES = {
-  id: ['order_id', 'orderid', 'order_number', 'order_no', 'id'],
-  customer: ['customer_id', 'customerid', 'customer', 'user_id', 'customer_name'],
-  amount: ['amount', 'total', 'total_amount', 'order_total'],
-  time: ['ts', 'at', 'created_at', 'order_date', 'date'],
+  id: ['order_id', 'orderid', 'order_number', 'order_no', 'id', 'order_#'],
+  customer: ['customer_id', 'customerid', 'customer', 'user_id', 'customer_name', 'customer_user', ...EMAILS],
+  amount: [
+    'amount',
+    'total',
+    'total_amount',
+    'order_total',
+    'order_total_amount',
+    'total_price',
+    'amount_total',
+    'net_sales',
+    ...CENTS,
+  ],
+  time: [
+    'ts',
+    'at',
+    'created_at',
+    'order_date',
+    'date',
+    'created_date_(utc)',
+    'created_(utc)',
+    'created',
+    'date_created_gmt',
+    'date_created',
+    'paid_at',
+  ],
 } as const
 
-export type PlainOrder = Readonly<Record<keyof typeof NAMES, unknown>>
+/** With one of these columns, `Name` is the order's number, as Shopify has it. */
+const SHOPIFY = ['financial_status', 'lineitem_name', 'lineitem_quantity']
 
-export function isHeaderOfPlainOrders(names: readonly string[]): boolean {
-  return [NAMES.id, NAMES.customer, NAMES.amount].every(known => known.some(name => names.includes(name)))
+/** The objects of Stripe's API have amounts in the smallest unit. Its CSV exports do not. */
+const STRIPE_OBJECTS = ['charge', 'payment_intent', 'checkout.session']
+const WITHOUT_DECIMALS = /^(bif|clp|djf|gnf|jpy|kmf|krw|mga|pyg|rwf|vnd|vuv|xaf|xof|xpf)$/i
+const WITH_THREE_DECIMALS = /^(bhd|jod|kwd|omr|tnd)$/i
+
+export interface PlainOrder extends Readonly<Record<keyof typeof NAMES, unknown>> {
+  /** What `amount` is divided by: 100 if it is in cents. */
+  readonly divisor: number
 }
 
-/** Undefined if the row is another event than `OrderCreated`. That one may leave out its type. */
-export function plainOrderIn(fields: Readonly<Record<string, unknown>>): PlainOrder | undefined {
+/** The columns of a plain order that a header lacks, each with its usual names. The time may be missing. */
+export function missingColumns(names: readonly string[]): string[] {
+  const lacks = (known: readonly string[]): boolean => !known.some(name => names.includes(name))
+  return [
+    ...(lacks(NAMES.id) && (lacks(['name']) || lacks(SHOPIFY)) ? ["the order's id (id or order_id)"] : []),
+    ...(lacks(NAMES.customer) ? ['the customer (customer, customer_id or email)'] : []),
+    ...(lacks(NAMES.amount) ? ['the amount (amount, total or amount_cents)'] : []),
+  ]
+}
+
+/** Undefined if the row is another event than `OrderCreated`. That one may leave out its type. A guest has no `customer`. */
+export function plainOrderIn(fields: Fields): PlainOrder | undefined {
   const { type, items, payments } = fields
   if (type !== undefined && !isOrderCreated(type)) return undefined
   const first = (names: readonly string[]): unknown => names.map(name => fields[name]).find(isThere)
-  const [id, customer, amount, time] = [NAMES.id, NAMES.customer, NAMES.amount, NAMES.time].map(first)
+  const id = first(first(SHOPIFY) === undefined ? NAMES.id : ['order_id', 'name', ...NAMES.id])
+  const [customer, amount, time] = [customerIn(fields), first(NAMES.amount), first(NAMES.time)]
   const isOtherEvent = amount === undefined && (customer === undefined || isThere(items ?? payments))
   if (type === undefined && isOtherEvent) return undefined
   const day = /^\d\d?:/.test(String(time)) ? first(['order_date', 'date']) : undefined
-  return { id, customer, amount, time: day === undefined ? time : `${day} ${time}` }
+  return {
+    id,
+    customer,
+    amount,
+    time: day === undefined ? time : `${day} ${time}`,
+    divisor: divisorOf(fields),
+  }
+}
+
+function customerIn(fields: Fields): unknown {
+  for (const name of NAMES.customer) {
+    const value = Object(fields[name]).id ?? fields[name]
+    if (isThere(value) && !isGuest(value)) return EMAILS.includes(name) ? String(value).toLowerCase() : value
+  }
+  return undefined
+}
+
+/** What exports write for every buyer without an account. */
+export function isGuest(customer: unknown): boolean {
+  return /^\s*(0|-|guest|anonymous|null|n\/a)\s*$/i.test(String(customer))
+}
+
+export function isCustomerField(name: string): boolean {
+  return (NAMES.customer as readonly string[]).includes(name)
+}
+
+function divisorOf(fields: Fields): number {
+  if (CENTS.includes(NAMES.amount.find(name => isThere(fields[name])) ?? '')) return 100
+  if (!STRIPE_OBJECTS.includes(String(fields.object))) return 1
+  const currency = String(fields.currency)
+  return WITHOUT_DECIMALS.test(currency) ? 1 : WITH_THREE_DECIMALS.test(currency) ? 1_000 : 100
+}
+
+/** Shopify gives each item of an order a row, and only one of them has the total. */
+export function withoutFurtherItems<Row extends { readonly fields: Fields }>(rows: readonly Row[]): Row[] {
+  const isItem = ({ fields }: Row): boolean => SHOPIFY.some(name => isThere(fields[name]))
+  const hasTotal = ({ fields }: Row): boolean => plainOrderIn(fields)?.amount !== undefined
+  const orders = new Set(rows.filter(row => isItem(row) && hasTotal(row)).map(({ fields }) => fields.name))
+  return rows.filter(row => !(isThere(row.fields.name) && orders.has(row.fields.name) && !hasTotal(row)))
 }
 
 /** Whether a row is a plain order but for a `type` that names no event, such as `online`. */
-export function hasUnrelatedType({ type, ...others }: Readonly<Record<string, unknown>>): boolean {
+export function hasUnrelatedType({ type, ...others }: Fields): boolean {
   return type !== undefined && !namesEvent(type) && plainOrderIn(others)?.amount !== undefined
 }
 

@@ -129,6 +129,42 @@ const PLAIN: Readonly<Record<string, string | Buffer>> = {
   ]),
 }
 
+/** Each has an order of ann for 12.50, and one of a guest for 80. */
+const EXPORTS: Readonly<Record<string, string>> = {
+  Shopify: `Name,Email,Financial Status,Paid at,Subtotal,Total,Created at,Lineitem quantity,Lineitem name,Id
+#1,Ann@example.com,paid,2026-03-21 11:00:00 +0100,10.00,12.50,2026-03-20 11:00:00 +0100,1,"Tea, green",501
+#1,Ann@example.com,,,,,2026-03-20 11:00:00 +0100,2,Cup,
+#2,,paid,,80.00,80.00,2026-03-20 11:05:00 +0100,1,Pot,502
+#2,,,,,,2026-03-20 11:05:00 +0100,1,Lid,`,
+  Stripe: `id,Created date (UTC),Amount,Amount Refunded,Currency,Status,Customer ID,Customer Email
+#1,2026-03-20 10:00:00,"12,50","0,00",eur,Paid,,ann@example.com
+#2,2026-03-20 10:05:00,"80,00","0,00",eur,Paid,,`,
+  "Stripe's API": JSON.stringify({
+    object: 'list',
+    data: [
+      {
+        id: '#1',
+        object: 'charge',
+        amount: 1250,
+        currency: 'eur',
+        created: 1774000800,
+        customer: 'ann@example.com',
+      },
+      { id: '#2', object: 'charge', amount: 80, currency: 'jpy', created: 1774001100, customer: null },
+    ],
+  }),
+  WooCommerce: `order_id,order_date,order_total,customer_id,billing_email
+#1,2026-03-20 10:00:00,12.50,0,ann@example.com
+#2,2026-03-20 10:05:00,80.00,0,`,
+  'WooCommerce, with a row for each item': `Order Number,Order Date,Email (Billing),Order Total Amount,Item Name
+#1,2026-03-20 10:00,ann@example.com,12.50,Tea
+#1,2026-03-20 10:00,ann@example.com,12.50,Cup
+#2,2026-03-20 10:05,,80,Pot`,
+  'amounts in cents': `id,customer,amount_cents,time
+#1,ann@example.com,1250,2026-03-20 10:00
+#2,Guest,8000,2026-03-20 10:05`,
+}
+
 const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
   ['an empty file', ' \n', /orders: expected orders, found an empty file/],
   ['a header alone', table(',').split('\r\n')[0]!, /expected orders, found none/],
@@ -141,7 +177,26 @@ const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
   ],
   ['a workbook', Buffer.from('PK\x03\x04\x14\x00\xe9 xl/workbook.xml', 'latin1'), /binary .* save it as CSV/],
   ['an order without an amount', `${HEADER}a,ann,,2026-03-01`, /orders:2: .*'amount', found nothing/],
-  ['an order without a customer', `${HEADER}a,,5,2026-03-01`, /orders:2: .*'customer', found nothing/],
+  [
+    'customers under an unknown name',
+    lines([{ id: 'a', buyer: 'ann', total: 5 }]),
+    /orders:1: .*'customer', found nothing/,
+  ],
+  [
+    'no column of customers',
+    'Orders\nid;buyer;total\na;ann;5',
+    /orders:2: expected a column for the customer \([^)]*\), found/,
+  ],
+  [
+    'events without times',
+    'order_id,type\na,DELIVERED',
+    /orders:1: expected a column for the event's ts, found/,
+  ],
+  [
+    'an item of an order without a total',
+    'Name,Email,Total,Lineitem name\n#1,a@b.c,,Tea',
+    /orders:2: .*'amount'/,
+  ],
   ['one order without a time', `${HEADER}a,ann,5,2026-03-01\nb,ann,5,`, /orders:3: .*'time', found nothing/],
   ['times under an unknown name', 'id,customer,amount,when\na,ann,5,2026-03-01', /'time', found nothing/],
   [
@@ -154,7 +209,7 @@ const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
     'id,customer,type,amount\na,ann,online,1,250.00',
     /expected 4 cells, found 5/,
   ],
-  ['a negative amount', `${HEADER}a,ann,-5,2026-03-01`, /more than 0 in 'amount', found '-5'/],
+  ['a negative amount', `${HEADER}a,ann,-5,2026-03-01`, /0 or more in 'amount', found '-5'/],
   ['an ambiguous amount', `${HEADER}a,ann,1.250,2026-03-01`, /'amount' that can be read in one way/],
   [
     'an unquoted comma',
@@ -200,6 +255,13 @@ suite('a file of orders', () => {
     for (const [form, bytes] of Object.entries(PLAIN))
       assert.deepEqual(await read(bytes), expected(Date.UTC(2026, 2, 20, 10)), form)
     assert.deepEqual(await read(lines([created])), expected(Date.UTC(2026, 0, 1, 12)))
+  })
+
+  test("may be a shop's export, in which each guest is a customer of its own", async () => {
+    const expected = await read(
+      `${HEADER}#1,ann@example.com,12.50,2026-03-20 10:00\n#2,guest:#2,80,2026-03-20 10:05`,
+    )
+    for (const [shop, text] of Object.entries(EXPORTS)) assert.deepEqual(await read(text), expected, shop)
   })
 
   for (const [what, bytes, says] of REFUSED)
