@@ -25,6 +25,7 @@ jobs:
           node-version: ${{ matrix.node }}
       - run: npm ci && npm start
       - run: npm test
+      - run: npm test -- fast --rest --no-build
       # Missing programs are installed with apt and conda.
       - if: matrix.node != 20
         run: sudo apt-get update && npm run test:install
@@ -44,4 +45,4 @@ jobs:
         with:
           node-version: 24
       - run: npm ci
-      - run: npm test
+      - run: npm test -- fast

@@ -1,4 +1,4 @@
-/** The table of how long each file takes. The longest start first, and `npm test` leaves them out. `--record` writes the times of a run into it. */
+/** The table of how long each file takes. The longest start first, and the suite `fast` leaves them out. `--record` writes the times of a run into it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 
 const TABLE = new URL('times.json', import.meta.url)
