@@ -1,11 +1,12 @@
 /** The test runner reports every way in which a test file can fail, and still runs the other files. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { parse } from 'yaml'
 import { sourceRoot } from '#test/support/source-root.js'
 
 interface Result {
@@ -107,15 +108,55 @@ test('a file can be named from its folder, and a pattern that matches none of it
   assert.equal(status, 1)
 })
 
-test('`npm test` and `all --rest` together run every file, and none twice with short effort', () => {
-  const program = `
-    import { listTests, restOf, SUITES } from './test/runner/suites.mjs'
-    const stages = [...SUITES.fast, ...SUITES.all.map(restOf)]
-    const efforts = path => stages.filter(stage => stage.takes(path)).map(stage => stage.effort).join('+')
-    console.log([...new Set(listTests().map(efforts))].sort().join())`
+/** Evaluates a module in the project's root, and returns what it prints. */
+function printedBy(program: string): string {
   const args = ['--input-type=module', '-e', program]
   const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' })
-  assert.equal(stdout.trim(), 'full,short,short+full', stderr)
+  assert.equal(stderr, '')
+  return stdout.trim()
+}
+
+test('`npm test`, `fast --rest` and `all --rest` together run every file, and none twice with short effort', () => {
+  const efforts = printedBy(`
+    import { listTests, restOf, SUITES } from './test/runner/suites.mjs'
+    const stages = [...SUITES.quick, ...restOf('fast'), ...restOf('all')]
+    const efforts = path => stages.filter(stage => stage.takes(path)).map(stage => stage.effort).join('+')
+    console.log([...new Set(listTests().map(efforts))].sort().join())`)
+  assert.equal(efforts, 'full,short,short+full')
+})
+
+test('the parts of the soak reach every test file, and the scheduled workflow names each part', () => {
+  const { names, missed } = JSON.parse(
+    printedBy(`
+      import { PARTS } from './test/runner/soak-parts.mjs'
+      import { listTests } from './test/runner/suites.mjs'
+      const all = listTests()
+      const words = Object.values(PARTS).flatMap(({ round }) => all.flatMap((_, seed) => round(seed).args))
+      console.log(JSON.stringify({ names: Object.keys(PARTS), missed: all.filter(path => !words.includes(path)) }))`),
+  )
+  assert.deepEqual(missed, [])
+  const workflow = parse(readFileSync(join(root, '.github/workflows/soak.yml'), 'utf8'))
+  assert.deepEqual(workflow.jobs.soak.strategy.matrix.part, names)
+})
+
+test('a part of the soak ends with its budget, and says how to repeat a failed round', t => {
+  const folder = mkdtempSync(join(tmpdir(), 'perdure-soak-'))
+  t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
+  cpSync(join(root, 'test/soak.mjs'), join(folder, 'test/soak.mjs'))
+  mkdirSync(join(folder, 'test/runner'))
+  writeFileSync(
+    join(folder, 'test/runner/soak-parts.mjs'),
+    `const round = () => ({ args: ['-e', 'process.exit(Number(process.env.PERDURE_TEST_SEED === "7"))'] })
+    export const PARTS = { coin: { minutes: 0.02, seeds: 10, round } }`,
+  )
+  const soak = (...args: string[]) =>
+    spawnSync(process.execPath, [join(folder, 'test/soak.mjs'), ...args], { encoding: 'utf8' })
+  const first = soak('coin', '--seed', '7')
+  assert.equal(first.status, 1)
+  const again = soak(...first.stdout.trimEnd().split(' -- ').at(-1)!.split(' '))
+  assert.match(again.stdout, /^FAILED: coin, seed 7:.*^coin: 0 of 1 rounds passed/ms)
+  assert.equal(soak('coin', '--seed', '8', '--minutes', '0').status, 0)
+  assert.match(soak('dice').stderr, /expected one of the parts coin, found 'dice'/)
 })
 
 test('a test file that is in no suite fails the run', t => {

@@ -1,4 +1,7 @@
-/** The table of troubles in docs/operate/cluster.md, with default limits. A soak runs all of them; PERDURE_TROUBLE selects some by a pattern. */
+/**
+ * The table of troubles in docs/operate/cluster.md, with default limits. `npm run soak -- troubles` runs all of them.
+ * PERDURE_TROUBLE selects some by a pattern, or one by a number, which counts around the list.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -149,9 +152,10 @@ const TROUBLES: readonly Trouble[] = [
   { name: 'a member joins', isOnlyInSoak: true, cause: cluster => cluster.join('d') },
 ]
 
-function isSelected({ name, isOnlyInSoak }: Trouble): boolean {
+function isSelected({ name, isOnlyInSoak }: Trouble, index: number): boolean {
   const pattern = process.env.PERDURE_TROUBLE
-  return pattern === undefined ? isSoak || !isOnlyInSoak : new RegExp(pattern).test(name)
+  if (pattern === undefined) return isSoak || !isOnlyInSoak
+  return /^\d+$/.test(pattern) ? Number(pattern) % TROUBLES.length === index : new RegExp(pattern).test(name)
 }
 
 test('routine trouble repeats no step, and leaves none in doubt', async t => {

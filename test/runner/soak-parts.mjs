@@ -1,0 +1,60 @@
+/**
+ * The parts of the soak. A part is a series of rounds, and a round follows from its seed alone. `.github/workflows/soak.yml` names each part.
+ *
+ * - `minutes`: its default budget.
+ * - `seeds`: how many seeds a round takes, beginning with its own.
+ * - `isAlone`: load would disturb it, so one round runs at a time.
+ * - `round`: the arguments of `node` for a seed, and further environment variables.
+ */
+import { listTests, SUITES } from './suites.mjs'
+
+const TROUBLES = 'test/integration/cluster/routine-trouble.test.ts'
+const inSuite = name => path => SUITES[name].some(({ takes }) => takes(path))
+const inServers = pattern => path => inSuite('servers')(path) && pattern.test(path)
+
+export const PARTS = {
+  layers: files(60, inSuite('layers')),
+  integration: files(60, inServers(/^test\/integration\/(?!cluster\/)/)),
+  cluster: files(60, inServers(/^test\/integration\/cluster\//)),
+  scenarios: files(90, inServers(/^test\/scenarios\//)),
+  takeovers: files(60, inSuite('takeovers')),
+  leases: { ...files(30, path => inSuite('leases')(path) && path !== TROUBLES), isAlone: true },
+  troubles: {
+    minutes: 45,
+    seeds: 1,
+    isAlone: true,
+    round: seed => ({ args: runnerOf(TROUBLES), env: { PERDURE_TROUBLE: String(seed) } }),
+  },
+  families: program(15, 100, (from, count) => `contracts/families/run.js --seeds ${count} --from ${from}`),
+  workflows: program(30, 50, (from, count) => `contracts/workflow-model/compare.js ${count} ${from}`),
+  fuzz: program(15, 10_000, (from, count) => `fuzz/run.js --inputs ${count} --from ${from}`),
+  ledger: program(60, 30, (from, count) => `ledger/run.js --seeds ${count} --from ${from}`),
+  simulation: program(
+    60,
+    20,
+    (from, count) => `simulation/run.js --workers 1 --seeds ${count} --from ${from}`,
+  ),
+  'cluster-simulation': program(
+    30,
+    10,
+    (from, count) => `simulation/run.js --cluster --workers 1 --seeds ${count} --from ${from}`,
+  ),
+}
+
+/** A round runs one test file with the soak's effort. Consecutive seeds take the files in turn. */
+function files(minutes, takes) {
+  let paths
+  const round = seed => {
+    paths ??= listTests().filter(takes)
+    return { args: runnerOf(paths[seed % paths.length]) }
+  }
+  return { minutes, seeds: 1, round }
+}
+
+function program(minutes, seeds, commandOf) {
+  return { minutes, seeds, round: seed => ({ args: `dist/test/${commandOf(seed, seeds)}`.split(' ') }) }
+}
+
+function runnerOf(path) {
+  return ['test/run.mjs', '--no-build', path]
+}
