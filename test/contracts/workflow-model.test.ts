@@ -10,7 +10,7 @@ import { met } from './workflow-model/interpreter.js'
 import { generateProgram } from './workflow-model/programs.js'
 
 const ALL_SEEDS = 500
-const SEEDS = isSoak ? ALL_SEEDS : 40
+const SEEDS = isSoak ? ALL_SEEDS : 20
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', async t => {
   const tally = { runs: 0, again: 0, input: 0, bug: 0 }

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { type AnyDefinition, type Client, createRuntime } from 'perdure'
 import { createTestRuntime, explore } from 'perdure/testing'
 import { Random } from '#test/simulation/random.js'
-import { slowTest } from '#test/support/effort.js'
+import { isSoak, slowTest } from '#test/support/effort.js'
 import { importPage, type PageWorkflow } from '#test/support/import-page.js'
 import { root } from '#test/support/manual.js'
 import { testLimits } from '#test/support/timeouts.js'
@@ -108,7 +108,7 @@ test('two payouts pay a sale at most once, with a crash, repeat, failure or canc
 })
 
 slowTest(
-  '100 owners get what they have earned and never more, through guesses of an operator and three restores',
+  'owners get what they have earned and never more, through guesses of an operator and three restores',
   async t => {
     const [bank, random] = [openBank(), new Random(1)]
     const folder = mkdtempSync(join(tmpdir(), 'perdure-balances-'))
@@ -116,7 +116,7 @@ slowTest(
       createRuntime({ ...options, limits: testLimits, path: join(folder, `data-${week}`) })
     let runtime = await open(0)
     t.after(() => runtime.stop().then(() => rmSync(folder, { recursive: true })))
-    const owners = Array.from({ length: 100 }, (_, number) => `o${number}`)
+    const owners = Array.from({ length: isSoak ? 100 : 30 }, (_, number) => `o${number}`)
     const sales: Amount[] = []
     const excessOf = (owner: string) => sumOf(bank.transfers, owner) - sumOf(sales, owner)
     let guesses = 0
@@ -187,6 +187,6 @@ slowTest(
       owners.filter(owner => excessOf(owner) !== 0),
       [],
     )
-    assert.ok(guesses > 50, `only ${guesses} guesses took effect`)
+    assert.ok(guesses > owners.length / 2, `only ${guesses} guesses took effect`)
   },
 )

@@ -6,13 +6,20 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { bundled } from '#test/support/bundled.js'
+import { isSoak } from '#test/support/effort.js'
 import { BOTH_NAMES } from '#test/support/names.js'
 
 const program = bundled(new URL('../support/deadly-program.js', import.meta.url))
 
+/** The deprecated names give up after half as many deaths, so outside a soak they take the costly ways. */
+function waysOf(isDeprecated: boolean): string[] {
+  if (isSoak) return ['exit', 'abort', 'memory']
+  return isDeprecated ? ['abort', 'memory'] : ['exit']
+}
+
 for (const { label, isDeprecated } of BOTH_NAMES)
   suite(`an activity that kills its process: ${label}`, () => {
-    for (const how of ['exit', 'abort', 'memory'])
+    for (const how of waysOf(isDeprecated))
       test(`by ${how} is given up, and no other activity is`, t => {
         const path = mkdtempSync(join(tmpdir(), 'perdure-deadly-'))
         t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))

@@ -7,7 +7,7 @@ import { drawPlan, type Move } from './plan.js'
 import { playSeed } from './seeds.js'
 
 const ALL_SEEDS = 300
-const SEEDS = isSoak ? ALL_SEEDS : 30
+const SEEDS = isSoak ? ALL_SEEDS : 20
 
 // No fault of the ledger concerns the disk, so it need not wait for one.
 if (existsSync('/dev/shm')) process.env.TMPDIR = '/dev/shm'

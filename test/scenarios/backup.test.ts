@@ -19,10 +19,10 @@ import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '#runtime/index.js'
 import { order } from '#test/bench/order-machine.js'
+import { isSoak } from '#test/support/effort.js'
 
 const IN_FLIGHT = 100
-const ORDERS_BEFORE = 1_500
-const ORDERS_AFTER = 300
+const [ORDERS_BEFORE, ORDERS_AFTER] = isSoak ? [1_500, 300] : [400, 100]
 
 test('a backup under load restores to the same digests, and its orders continue', async t => {
   const root = mkdtempSync(join(tmpdir(), 'perdure-backup-'))

@@ -9,6 +9,7 @@ import { HASH_CHARS } from '#runtime/core/engine/step/key-hashes.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { activity, createRuntime, each } from '#runtime/index.js'
+import { isSoak } from '#test/support/effort.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { MemoryJournal } from '#test/support/memory-journal.js'
 import { BOTH_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
@@ -79,7 +80,7 @@ async function logBytes(commits: readonly Commit[]): Promise<number[]> {
 }
 
 for (const names of BOTH_NAMES)
-  for (const kind of KINDS)
+  for (const kind of isSoak || !names.isDeprecated ? KINDS : (['all'] as const))
     test(`${kind}: a commit of one result writes and dispatches only what has changed: ${names.label}`, async t => {
       const job = jobUnder(names)
       const runtime = await runtimeIn(t, join(directory.path, `commits-${kind}-${names.label}`), 1, names)

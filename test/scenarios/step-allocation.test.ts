@@ -72,7 +72,7 @@ async function allocated(task: () => Promise<void>): Promise<number> {
 
 // A mailbox and an `each` are at their limits.
 const LARGE = {
-  all: 10_000,
+  all: isSoak ? 10_000 : 3_000,
   children: isSoak ? 10_000 : 3_000,
   mailbox: 999,
   each: 1_000,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isFull, isSoak, slow, slowTest } from '#test/support/effort.js'
+import { isSoak, slow, slowTest } from '#test/support/effort.js'
 import { namesOfSeed } from '#test/support/names.js'
 import { EXPECTED } from './checks/coverage.js'
 import { simulations } from './kinds.js'
@@ -52,14 +52,14 @@ suite('the simulation', () => {
     test(`the same seed gives the same run: ${kind}`, kind === 'embedded' ? {} : slow, async () => {
       const simulate = simulations[kind]
       const traces = new Set<string>()
-      for (const seed of isFull ? [3, 4] : [4]) {
+      for (const seed of isSoak ? [3, 4] : [4]) {
         const [first, second] = [await simulate({ seed }), await simulate({ seed })]
         assert.equal(first.failure, undefined, replayCommand(seed, kind))
         assert.equal(first.trace, second.trace, `seed ${seed}`)
         assert.deepEqual(first, second)
         traces.add(first.trace)
       }
-      assert.equal(traces.size, isFull ? 2 : 1)
+      assert.equal(traces.size, isSoak ? 2 : 1)
     })
 
   test('a run under the deprecated names violates no guarantee', async () => {

@@ -10,7 +10,7 @@ import { clientBlobsContract } from '#test/contracts/client-blobs.contract.js'
 import { bytesOf, gone, report, sha256, shelf } from '#test/support/blob-actors.js'
 import { ChildMembers } from '#test/support/child-members.js'
 import { clusterFixture } from '#test/support/cluster-fixture.js'
-import { isFull } from '#test/support/effort.js'
+import { isSoak } from '#test/support/effort.js'
 import { connectionTo, jetstreamOf, managerOf } from '#test/support/nats/nats-fixture.js'
 import { RepairFixture } from '#test/support/repair-fixture.js'
 import { filesWith } from '#test/support/stored-text.js'
@@ -34,8 +34,8 @@ async function storeOf(t: TestContext, fixture: RepairFixture) {
   return { js: jetstreamOf(connection), state: async () => (await streams.info('OBJ_perdure_blobs')).state }
 }
 
-test('a 50 MB file passes three steps and a failover, is stored once, and is erased from all files', async t => {
-  const size = isFull ? 50_000_000 : 5_000_000
+test('a large file passes three steps and a failover, is stored once, and is erased from all files', async t => {
+  const size = isSoak ? 50_000_000 : 5_000_000
   const fixture = await RepairFixture.open(t, [report])
   const children = new ChildMembers(t, new URL('../../support/blob-member.js', import.meta.url))
   const servers = fixture.server.url

@@ -4,9 +4,10 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { VerifyReport } from '#runtime/core/engine/verify/verify.js'
+import { isSoak } from '#test/support/effort.js'
 import { counter, dice } from '#test/support/faulty-actors.js'
 import { FaultyMembers } from '#test/support/faulty-members.js'
-import { BOTH_NAMES } from '#test/support/names.js'
+import { BOTH_NAMES, NEW_NAMES } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 
 const CLI = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
@@ -30,7 +31,7 @@ function verify(
   )
 }
 
-for (const names of BOTH_NAMES)
+for (const names of isSoak ? BOTH_NAMES : [NEW_NAMES])
   test(`a value that a step read from outside survives failover; verify names actor and entry: ${names.label}`, async t => {
     // The members and verify inherit it.
     process.env.FAULT_NAMES = names.label

@@ -3,12 +3,13 @@
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '#actors/limits/limits.js'
+import { isSoak } from '#test/support/effort.js'
 import { between } from '#test/support/faults/link.js'
 import { startPartitionableCluster } from '#test/support/faults/partitionable-cluster.js'
 import { kill } from '#test/support/faults/processes.js'
 import { TillFixture } from '#test/support/faults/till-fixture.js'
 
-test('servers isolated, killed and restarted: nothing acknowledged is lost; service recovers', async t => {
+test('servers killed and restarted: nothing acknowledged is lost; service recovers', async t => {
   const partitionable = await startPartitionableCluster({ servers: 3 })
   t.after(() => partitionable.stop())
   const { cluster } = partitionable
@@ -23,13 +24,16 @@ test('servers isolated, killed and restarted: nothing acknowledged is lost; serv
     t.diagnostic(`${what}: every till served after ${servedMs} ms`)
   }
 
-  await partitionable.isolate(0)
-  await told('one of three servers is cut off from the others')
-  await delay(limits.leaseMs)
-  await partitionable.rejoin(0)
-  await cluster.ready()
-  await told('it is joined again')
-  t.diagnostic(`every member has a share ${await fixture.settled()} ms after`)
+  // The next test isolates a server too.
+  if (isSoak) {
+    await partitionable.isolate(0)
+    await told('one of three servers is cut off from the others')
+    await delay(limits.leaseMs)
+    await partitionable.rejoin(0)
+    await cluster.ready()
+    await told('it is joined again')
+    t.diagnostic(`every member has a share ${await fixture.settled()} ms after`)
+  }
 
   await kill(servers[1]!)
   await told('one of three servers is killed')

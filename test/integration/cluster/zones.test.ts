@@ -22,6 +22,7 @@ import { copiesOf } from '#runtime/hosts/member/api/member-replies.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { clusterFindings } from '#runtime/hosts/member/doctor/cluster-findings.js'
 import { extentOf } from '#runtime/hosts/member/shards/journal-extent.js'
+import { isSoak } from '#test/support/effort.js'
 import { strict } from '#test/support/http-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { UNTIL_DRAINED } from '#test/support/members.js'
@@ -191,7 +192,7 @@ class Hosts {
   }
 }
 
-for (const host of ['a', 'b'])
+for (const host of isSoak ? ['a', 'b'] : ['a'])
   test(`every history is whole when host ${host} is lost with its disks, after a move and during one`, async t => {
     const lost = MEMBERS.filter(id => id[0] === host)
     const hosts = await Hosts.open(t, ['a1', 'b1'])

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { verbNames, verbOf } from '#actors/contract/contract.js'
 import { ROLES } from '#actors/contract/schema.js'
 import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { isSoak } from '#test/support/effort.js'
 import { until } from '#test/support/until.js'
 import { type Case, casesOf, type Fields } from './cases.js'
 import { type Answer, type Door, openDoors } from './doors.js'
@@ -25,6 +26,10 @@ const VARYING =
   /^(at|\w+At|since|until|from|to|now|position|incarnation|durability|commandId|digest|stack|keySeed|keyHashes|worker|message|sentence|trace|machine|_nodes)$/
 const CASES_AT_ONCE = 8
 
+/** Outside a soak, only every second of the cases that vary a field's value. */
+const isTried = ({ isValid, isSentTwice, role }: Case, index: number) =>
+  isSoak || isValid || isSentTwice || role !== undefined || index % 2 === 0
+
 const doors: Door[] = []
 const closers: (() => Promise<void>)[] = []
 before(async () => {
@@ -42,7 +47,7 @@ after(async () => {
 
 for (const verb of verbNames.filter(name => verbOf(name).http.open === undefined))
   test(`every door gives the same answers to '${verb}'`, async () => {
-    const cases = [...casesOf(verb)].values()
+    const cases = [...casesOf(verb)].filter(isTried).values()
     const differences: string[] = []
     const { isRead, input } = verbOf(verb)
     // A request that changes a whole runtime would disturb the others.
@@ -124,7 +129,7 @@ async function through(door: Door, one: Case): Promise<Result> {
   const address = await addressFor(door, one)
   const input: Record<string, unknown> = { ...one.input, ...(address && { address }) }
   if (typeof input.key === 'string' && address) input.key = input.key.replace('KEY', address.split('/')[1]!)
-  if (door.kind === 'http' && !role && (one.isValid || !door.name.includes('client')))
+  if (door.kind === 'http' && !role && (one.isValid || (isSoak && !door.name.includes('client'))))
     await assertOthersRefused(door, one, input)
   if (one.isSentTwice) await door.request(verb, input, role)
   return { door, address, answer: await door.request(verb, input, role) }

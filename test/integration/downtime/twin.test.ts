@@ -231,9 +231,14 @@ const CASES = [
   ...([...OF_BOTH, 'moved', 'restored to a directory'] as const).map(absence => [true, absence] as const),
 ]
 
+/** Outside a soak, each absence runs on one kind of host, and a restore on both. */
+const ONLY_IN_SOAK = ['runtime stopped', 'runtime paused', 'cluster killed']
+
 for (let seed = 0; seed < CASES.length * (isSoak ? 10 : 1); seed++) {
   const [isCluster, absence] = CASES[seed % CASES.length]!
-  test(`orders end as their twins do in a ${isCluster ? 'cluster' : 'runtime'} that is ${absence} (seed ${seed})`, t =>
+  const host = isCluster ? 'cluster' : 'runtime'
+  if (!isSoak && ONLY_IN_SOAK.includes(`${host} ${absence}`)) continue
+  test(`orders end as their twins do in a ${host} that is ${absence} (seed ${seed})`, t =>
     compare(t, isCluster, absence, seed))
 }
 

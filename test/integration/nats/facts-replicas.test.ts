@@ -7,13 +7,14 @@ import { suite, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { nuid } from '@nats-io/transport-node'
 import type { NatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
+import { isSoak } from '#test/support/effort.js'
 import { type BatchReply, commitBatch } from '#test/support/nats/atomic-batch.js'
 import { connectionTo, managerOf, streamFor } from '#test/support/nats/nats-fixture.js'
 import { type NatsCluster, startNatsCluster } from '#test/support/nats/start-cluster.js'
 import { until } from '#test/support/until.js'
 
 const BATCH = 20
-const KILLS = 3
+const KILLS = isSoak ? 3 : 1
 
 const stream = { name: 'J', subjects: ['j.>'], allow_atomic: true, num_replicas: 3 }
 

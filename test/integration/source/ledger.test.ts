@@ -9,7 +9,7 @@ import { isSoak } from '#test/support/effort.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { rawStream } from '#test/support/source-fixture.js'
 
-for (let seed = 1; seed <= (isSoak ? 60 : 3); seed++)
+for (let seed = isSoak ? 1 : 2; seed <= (isSoak ? 60 : 3); seed++)
   test(`the six promises hold with a source for the seed ${seed}`, async t => {
     const { url: servers } = await serverFor(t)
     const drawn = drawPlan(seed, seed % 3 === 0 ? 'cluster' : 'directory')

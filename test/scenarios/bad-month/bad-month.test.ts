@@ -148,10 +148,11 @@ async function badMonth(t: TestContext, servers?: string): Promise<void> {
   }
 }
 
-test('after a bad month each order is shipped and charged once, or refunded and released', t => badMonth(t))
-
-test('also in a cluster', async t => {
+test('after a bad month in a cluster each order is shipped and charged once, or refunded and released', async t => {
   const server = await startNatsServer()
   t.after(() => server.stop())
   await badMonth(t, server.url)
 })
+
+// Outside a soak, the month of on-call.test.ts is the embedded one.
+if (isSoak) test('also in an embedded runtime', t => badMonth(t))

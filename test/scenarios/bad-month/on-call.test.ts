@@ -187,8 +187,10 @@ async function onCall(t: TestContext, servers?: string): Promise<void> {
 test('with an operator on call, each order is shipped and charged once, or refunded and released', t =>
   onCall(t))
 
-test('also in a cluster', async t => {
-  const server = await startNatsServer()
-  t.after(() => server.stop())
-  await onCall(t, server.url)
-})
+// Outside a soak, the month of bad-month.test.ts is the one in a cluster.
+if (isSoak)
+  test('also in a cluster', async t => {
+    const server = await startNatsServer()
+    t.after(() => server.stop())
+    await onCall(t, server.url)
+  })

@@ -6,6 +6,7 @@
 import { after, type TestContext, test } from 'node:test'
 import { type Fixture, startFixture } from '#test/support/console/fixture.js'
 import { launchBrowser } from '#test/support/console/tab.js'
+import { isSoak } from '#test/support/effort.js'
 import { actorTasks } from './actor.js'
 import { auditTasks } from './audit.js'
 import { builtInTasks } from './built-ins.js'
@@ -23,7 +24,7 @@ import { typeTasks } from './types.js'
 import { upgradeTasks } from './upgrade.js'
 import { valueTasks } from './values.js'
 
-/** Each runs on a cluster too, where it leaves out what `fixture.isCluster` makes no difference to. */
+/** On a cluster, each leaves out what `fixture.isCluster` makes no difference to. */
 const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>> = {
   serving: servingTasks,
   problems: problemTasks,
@@ -47,6 +48,9 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   connection: connectionTasks,
 }
 
+/** Outside a soak, a cluster gets only these parts, which merge the answers of shards, change an actor and show the members. */
+const OF_CLUSTER = isSoak ? Object.keys(PARTS) : ['problems', 'actor', 'system']
+
 const only = process.env.PERDURE_CONSOLE?.split(',')
 const browser = await launchBrowser()
 after(() => browser.close())
@@ -56,5 +60,5 @@ for (const isCluster of [false, true])
     test(isCluster ? 'the console of a cluster' : 'the console of an embedded runtime', async t => {
       const fixture = await startFixture(t, browser, isCluster)
       for (const [name, tasks] of Object.entries(PARTS))
-        if (only?.includes(name) ?? true) await tasks(t, fixture)
+        if (only?.includes(name) ?? (!isCluster || OF_CLUSTER.includes(name))) await tasks(t, fixture)
     })

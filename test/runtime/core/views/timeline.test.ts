@@ -27,7 +27,7 @@ import {
   starts,
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { isFull } from '#test/support/effort.js'
+import { isSoak } from '#test/support/effort.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { until } from '#test/support/until.js'
 
@@ -291,7 +291,7 @@ async function filled(definition: typeof tally, key: string, entries: number): P
 }
 
 test('a long history opens at its end, and reads no more than a short one', async () => {
-  const entries = isFull ? 100_050 : 5_050
+  const entries = isSoak ? 100_050 : 5_050
   const address = await filled(tally, 'long', entries)
   const { journal } = runtime.engine.shard
   let read = 0
