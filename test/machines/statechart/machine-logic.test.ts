@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { and, assign, createMachine, setup } from 'xstate'
 import { behavior } from '#actors/model/definition.js'
 import { defineMachine, defineStore, machineLogic, referenceLogic } from '#machines/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { contextAt } from '#test/contracts/logic.contract.js'
 
 /** Simulate a future XState: a built-in guard and a built-in action that the compiler does not know. */
@@ -95,3 +96,21 @@ test("logic is cached per machine, and each executor continues from the other's 
   }
   assert.deepEqual(logics[0].snapshot(logics[0].decode(bytes)).context, { n: 6 })
 })
+
+for (const executor of ['compiled', 'reference'] as const)
+  test(`a machine and its child read their key as self.key (${executor})`, async () => {
+    const seen: (string | undefined)[] = []
+    const part = createMachine({ entry: ({ self }) => void seen.push(self.key) })
+    const machine = createMachine({
+      id: 'customer',
+      context: ({ self }) => ({ first: self.key, second: '' as string | undefined }),
+      entry: [assign({ second: ({ self }) => self.key }), ({ self }) => void seen.push(self.key)],
+      invoke: { src: part },
+    })
+    const customer = defineMachine({ machine, version: '1', ...(executor === 'reference' && { executor }) })
+    await using runtime = await createTestRuntime({ actors: [customer] })
+    const key = 'ann+shop@example.com/1'
+    const { snapshot } = await runtime.actor(customer, key).start(undefined)
+    await runtime.advance(0)
+    assert.deepEqual([snapshot.context, seen], [{ first: key, second: key }, [key, key]])
+  })
