@@ -58,6 +58,18 @@ export interface Inspection {
   readonly sanitizeEvent: (event: ActorEvent, address: Address) => ActorEvent
 }
 
+/** XState's option of that name takes an observer. @throws SetupError `InvalidDefinition` */
+export function assertInspectOptions(inspect: unknown): void {
+  if (!inspect || Array.isArray(Object(inspect).actors)) return
+  const isObserver = typeof inspect === 'function' || 'next' in Object(inspect)
+  if (!isObserver) throw refused('actors', "a list such as ['order/o-1']", typeof Object(inspect).actors)
+  throw new SetupError(
+    'InvalidDefinition',
+    "option inspect: expected the actors to show, such as { actors: ['order/o-1'] }, found an observer. " +
+      "Unlike XState's createActor, the runtime serves Stately's inspector itself",
+  )
+}
+
 /** @throws SetupError `InvalidDefinition` for actors of an unknown type, or more than are allowed. */
 export function inspectionOf(options: InspectOptions, types: readonly string[], limits: Limits): Inspection {
   const { actors, history = 20, redact = [] } = options

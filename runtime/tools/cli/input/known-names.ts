@@ -7,16 +7,21 @@ import type { TypeView } from '#actors/contract/views.js'
 import { InvalidEventError } from '#actors/errors/errors.js'
 import { type Address, parentOf, typeOf } from '#actors/model/address.js'
 import { nearestFirst } from '#actors/util/similar-names.js'
+import { statePaths } from '#journal/index.js'
 
 const SUGGESTIONS_MAX = 8
 
-/** Explains why an event changed nothing: no state handles it, or only other states do. */
+/** Explains why an event changed nothing: no state handles it, only other states do, or a guard has refused it. */
 export async function whyUnhandled(api: Api, actor: Address, event: string): Promise<string> {
   const plain = `its state has no transition for ${event}`
   const events = await eventsOf(api, actor)
   if (events === undefined) return plain
   if (!Object.hasOwn(events, event)) return noSuchEvent(actor, event, Object.keys(events))
   const states = events[event]!
+  const view = await api.get({ address: actor })
+  const active = view?.status === 'active' ? statePaths(view.value) : []
+  if (active.some(state => states.length === 0 || states.includes(state)))
+    return `a guard has refused ${event}, or its transition does nothing`
   return states.length === 0 ? plain : `${plain} (states that have one: ${nearestNames('', states)})`
 }
 

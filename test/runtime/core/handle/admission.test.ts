@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { setup } from 'xstate'
 import {
   InvalidEventError,
   InvalidKeyError,
@@ -258,6 +259,32 @@ suite('an event that the state does not handle', () => {
     assert.equal(handled, false)
     assert.equal(snapshot.context.n, 1)
     assert.deepEqual((await historyOf(c)).at(-1)?.outcome, 'unhandled')
+  })
+
+  test('is blamed on the guards of its state, if there are any', async () => {
+    const never = { guard: () => false }
+    const machine = setup({ guards: { isPaid: () => false } }).createMachine({
+      id: 'order',
+      initial: 'placed',
+      on: { 'return.*': never },
+      states: {
+        placed: { on: { SHIP: { guard: 'isPaid', target: 'shipped' } } },
+        shipped: { on: { LOSE: never } },
+      },
+    })
+    const order = defineMachine({ version: '1', unhandled: 'refuse', machine })
+    await using rt = await engineFixture([order])
+    const handle = rt.actor(order, 'o')
+    await handle.start(undefined)
+    await assert.rejects(handle.send({ type: 'SHIP' }), {
+      message: `order/o: a guard has refused 'SHIP' in state "placed" (isPaid)`,
+      details: { event: 'SHIP', value: 'placed', guards: ['isPaid'] },
+    })
+    await assert.rejects(
+      handle.send({ type: 'return.all' }),
+      /a guard has refused 'return.all' in state "placed"$/,
+    )
+    await assert.rejects(handle.send({ type: 'LOSE' }), /does not handle 'LOSE'/)
   })
 
   test('is refused with `unhandled: refuse`', async () => {
