@@ -90,6 +90,10 @@ const TimelineRow = object(
       typed<true>({ const: true }),
       'The page was too large for its input or result. A window of that one entry has it.',
     ),
+    inferred: described(
+      typed<true>({ const: true }),
+      'For an end: changed code has computed its result, which the journal does not have.',
+    ),
     attempts: array(TimelineAttempt),
   },
 )

@@ -91,9 +91,10 @@ export async function upgradeAll(scene: Scene, { type }: Actor): Promise<string>
 /** It asks for everything after that entry to happen again, and undoes the events that the actor took after it. */
 export async function reset(scene: Scene, actor: Actor, toSeq: number): Promise<string> {
   const handle = scene.handle(actor)
-  const { receipts, booked } = (await scene.stateOf(actor, toSeq))!.context
+  const then = (await scene.stateOf(actor, toSeq))!
+  const { receipts, booked } = then.context
   const outcome = await outcomeOf(scene, handle.reset({ toSeq, reason: 'by the plan', rerun: true }))
-  if (outcome === 'NotHandled') return outcome
+  if (outcome === 'NotHandled' || (outcome === 'Unavailable' && Object(then).inferred)) return outcome
   const isAfter = (step: string) =>
     isPartOf(step, actor.key) ? !(step in receipts) : requested.some(({ name }) => name === step)
   const requested = scene.requests.filter(one => one.actor === actor && !booked.includes(one.name))

@@ -19,6 +19,7 @@ import { messageRows } from './messages.js'
 import { moveIn } from './moving-in.js'
 import * as operator from './operator.js'
 import type { Fault } from './outside.js'
+import { keepsPast } from './past-states.js'
 import { overflow, QUEUE_FATES } from './queued-events.js'
 import { chargeCard } from './redaction.js'
 import { sagaRows } from './saga-trouble.js'
@@ -442,7 +443,8 @@ const deploys = {
     needsNewNames: true,
     run(scene) {
       const isEdited = !scene.host.code.isEdited
-      return deploy(scene, isEdited ? 'an edited machine' : 'the machine before its edit', { isEdited })
+      const what = isEdited ? 'an edited machine' : 'the machine before its edit'
+      return keepsPast(scene, () => deploy(scene, what, { isEdited }))
     },
   },
   takeoverWithGrace: {

@@ -13,6 +13,7 @@ export class Snapshot {
   readonly output: unknown
   readonly error: unknown
   readonly tags: Set<string>
+  declare readonly inferred?: true
 
   constructor(view: ActorView) {
     this.seq = view.seq
@@ -23,6 +24,7 @@ export class Snapshot {
     this.output = view.output
     this.error = view.error
     this.tags = new Set(view.tags)
+    if (view.inferred) this.inferred = true
   }
 
   /** A getter, so that it can be destructured. */

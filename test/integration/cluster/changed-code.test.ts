@@ -1,6 +1,7 @@
 /** Members whose definitions have changed within their version. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { assign } from 'xstate'
 import { namesOf } from '#cluster/connection/names.js'
 import { OperatorSettings, WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
 import { holdFormat } from '#cluster/members/written-format.js'
@@ -108,4 +109,37 @@ test('an edit is refused while the cluster is held at a format that lacks edits'
   await assert.rejects(deploy('new', [edited]), /held at format 6/)
   await holdFormat(cluster, false, 3)
   await deploy('new', [edited])
+})
+
+test('after an edit, a former standby infers the past, and a batch finds the actors in their new substate', async t => {
+  const deploy = await deployments(t)
+  const orderIn = (inside: object, total: () => number) =>
+    orderWith({
+      open: { initial: 'new', states: { new: inside } },
+      on: { ADD: { actions: assign({ total }) } },
+      options: { snapshotEvery: 1000 },
+    })
+  const options = { own: { digestEvery: 1000 } }
+  const before = orderIn({}, () => 6)
+  const old = await deploy('a', [before], options)
+  const other = await deploy('b', [before], options)
+  await owningAll(old, other)
+  const key = keyOn(old, 'order')
+  const keys = [key, keyOn(other, 'order')]
+  for (const key of keys) await old.actor(before, key).send({ type: 'ADD' }, { start: undefined })
+  await Promise.all([old.stop(), other.stop()])
+
+  const reworded = orderIn({}, () => 3 + 3)
+  const first = await deploy('b', [reworded], options)
+  await owningAll(first)
+  assert.equal((await first.actor(reworded, key).getSnapshot({ atSeq: 1 }))?.inferred, true)
+  await assert.rejects(first.actor(reworded, key).fork('copy', { atSeq: 1 }), /only inferred/)
+  await first.stop()
+
+  const after = orderIn({ initial: 'valid', states: { valid: {} } }, () => 6)
+  const member = await deploy('b', [after], options)
+  const batch = await member.batch('pay', after, { state: 'open.new.valid' }, { send: { type: 'PAY' } })
+  assert.equal((await batch.output()).applied, keys.length)
+  const then = (await member.actor(after, key).getSnapshot({ atSeq: 1 }))!
+  assert.deepEqual([then.value, then.context.total, then.inferred], [{ open: 'new' }, 5, true])
 })

@@ -99,6 +99,7 @@ function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
     actor,
     formatValue(shown),
     output === undefined ? '' : `-> ${formatValue(output)}`,
+    row.inferred ? '(inferred by changed code)' : '',
     dueAt === undefined || endSeq !== undefined ? '' : `due at ${formatTime(dueAt)}`,
     hasAttempts && row.attempts?.at(-1)?.error !== undefined ? '' : errorText(row),
   ]

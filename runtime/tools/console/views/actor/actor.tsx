@@ -107,7 +107,13 @@ function Existing({ actor }: { actor: Actor }) {
         </div>
         <div class="actor-side">
           {seq !== undefined && (
-            <EntryCard actor={actor} seq={seq} row={rows[selected]} isAgent={agent !== undefined} />
+            <EntryCard
+              actor={actor}
+              seq={seq}
+              row={rows[selected]}
+              isAgent={agent !== undefined}
+              isWorkflow={agent !== undefined || definition?.kind === 'workflow'}
+            />
           )}
           {seq === undefined && agent && <Usage agent={agent} />}
           {seq === undefined && <StateCard actor={actor} rows={rows} depth={agent ? 0 : 1} />}

@@ -60,9 +60,11 @@ interface EntryProps {
   readonly seq: number
   readonly row: TimelineRow | undefined
   readonly isAgent: boolean
+  /** It is reset to its recorded steps, also where its context is inferred. */
+  readonly isWorkflow: boolean
 }
 
-export function EntryCard({ actor, seq, row, isAgent }: EntryProps) {
+export function EntryCard({ actor, seq, row, isAgent, isWorkflow }: EntryProps) {
   const { id: address } = actor
   const then = usePast(address, seq)
   const before = usePast(address, seq - 1)
@@ -75,7 +77,7 @@ export function EntryCard({ actor, seq, row, isAgent }: EntryProps) {
       <div ref={element} class="entry-section">
         {row !== undefined && <RowHeading row={row} />}
         {then.data && <p class="small muted">{formatTime(then.data.at)}</p>}
-        {then.data && parentOf(address) === undefined && (
+        {then.data && (isWorkflow || !then.data.inferred) && parentOf(address) === undefined && (
           <div class="row">
             {seq < actor.seq && (
               <Button isSmall verb="reset" icon="undo" onClick={() => setRevision('reset')}>
@@ -91,7 +93,9 @@ export function EntryCard({ actor, seq, row, isAgent }: EntryProps) {
       {row === undefined || row.isShortened ? <Command address={address} seq={seq} /> : null}
       {row !== undefined && <RowDetails key={row.key} address={address} row={row} seq={seq} />}
       {then.data && before.data && (
-        <Section title="What changed">
+        <Section
+          title={then.data.inferred || before.data.inferred ? 'What changed (inferred)' : 'What changed'}
+        >
           <Changes before={before.data} after={then.data} isAgent={isAgent} />
         </Section>
       )}
@@ -118,6 +122,11 @@ function StateThen({ then }: { then: Query<ActorView | undefined> }) {
           ) : (
             <>
               {stateText(view.value) !== '' && <Text>{stateText(view.value)}</Text>}
+              {view.inferred && (
+                <p class="notice" data-tone="warning" role="status">
+                  Inferred: the code has changed since, and the journal does not prove this context.
+                </p>
+              )}
               <StateOf actor={view} depth={1} />
             </>
           )
@@ -202,7 +211,7 @@ function RowDetails({ address, row, seq }: { address: string; row: TimelineRow; 
         </Section>
       )}
       {row.output !== undefined && (
-        <Section title="Result">
+        <Section title={row.inferred ? 'Result, as inferred by changed code' : 'Result'}>
           <Json value={row.output} />
         </Section>
       )}

@@ -4,7 +4,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
+import { assign } from 'xstate'
+import { limits } from '#actors/limits/limits.js'
+import { openJournal } from '#journal/index.js'
+import { offlineView } from '#runtime/core/views/offline-view.js'
 import { type AnyDefinition, defineMachine, type Runtime } from '#runtime/index.js'
+import { orderWith } from '#test/support/edited-code.js'
 import { counterMachine } from '#test/support/engine-counter.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { until } from '#test/support/until.js'
@@ -113,3 +118,35 @@ async function listed<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
   for await (const row of rows) found.push(row)
   return found
 }
+
+test('after an edit and its rollback, lists and batches agree with the snapshots of idle actors', async t => {
+  const before = orderWith({ on: { TOUCH: { actions: assign({ total: 6 }) } } })
+  const after = orderWith({
+    on: { TOUCH: { actions: assign({ total: 6 }) } },
+    open: { tags: ['unpaid'], initial: 'valid', states: { valid: {} } },
+  })
+  const first = await start(before)
+  await Promise.all(Array.from({ length: ACTORS }, (_, n) => first.actor(before, `o-${n}`).start(undefined)))
+  await first.stop()
+  {
+    await using runtime = await start(after)
+    const batch = await runtime.batch(
+      'begin',
+      after,
+      { state: 'open.valid', prefix: 'o-9' },
+      { send: { type: 'TOUCH' } },
+    )
+    assert.deepEqual(await batch.output(), { matched: 11, applied: 11, skipped: 0, failed: 0 })
+    for (const query of [{ state: 'open.valid' }, { tag: 'unpaid' }])
+      assert.equal(await runtime.count(after, query), ACTORS)
+    for await (const { key, value } of runtime.list(after, { order: 'newest', state: 'open.valid' }))
+      assert.deepEqual(value, (await runtime.actor(after, key).getSnapshot())!.value)
+    const journal = openJournal({ path, readOnly: true })
+    t.after(() => journal.close())
+    const view = offlineView('order/o-1', undefined, { journal, limits, bindings: undefined })!
+    assert.equal(Object(view.context).total, 5, 'the record is still read as that of a machine')
+  }
+  await using runtime = await start(before)
+  const batch = await runtime.batch('none', before, { tag: 'unpaid', prefix: 'o-1' }, { terminate: 'a test' })
+  assert.equal((await batch.output()).matched, 0)
+})

@@ -1,6 +1,7 @@
 /**
  * Generated edits, judged by a twin: plain XState runs the last build from the start, with the same input and events. The actor must end
  * as its twin, or be suspended or named, as `verify --waiting` has predicted. If `begin` is the advice, it must then end as its twin.
+ * Its past must read as it did before the edit, or be marked as inferred, or be unavailable.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -122,7 +123,59 @@ async function play(site: Deploys, ...moves: readonly (string | number)[]): Prom
   }
 }
 
-async function judge(t: TestContext, edit: Edit, past: Past): Promise<string> {
+/** The states and timelines of the actor and its child, up to the entries of an earlier reading. */
+async function readPast(site: Deploys, edit: Edit, lastSeqs?: readonly number[]) {
+  const { api } = site.runtime.engine
+  const addresses = edit.shape === 'child' ? ['order/k', 'order/k/part'] : ['order/k']
+  const read = async (address: string, index: number) => {
+    const lastSeq = lastSeqs?.[index] ?? (await api.get({ address }))!.seq
+    const states = []
+    for (let atSeq = 1; atSeq <= lastSeq; atSeq++) {
+      const view = await api.get({ address, atSeq }).catch(error => assert.equal(error.code, 'Unavailable'))
+      states.push(view ? { value: view.value, context: view.context, inferred: view.inferred } : undefined)
+    }
+    return { lastSeq, states, timeline: await api.timeline({ address, before: lastSeq + 1 }) }
+  }
+  return Promise.all(addresses.map(read))
+}
+
+/** Whether the edit only adds fields, and transitions for events that the actor has not had. */
+function onlyAdds({ before, after }: Edit): boolean {
+  return Object.keys(before).every(
+    place =>
+      before[place] === after[place] ||
+      (before[place] === '' && (FIELDS.includes(place) || after[place] === 'on')),
+  )
+}
+
+async function assertSamePast(
+  site: Deploys,
+  edit: Edit,
+  was: Awaited<ReturnType<typeof readPast>>,
+): Promise<void> {
+  const now = await readPast(
+    site,
+    edit,
+    was.map(({ lastSeq }) => lastSeq),
+  )
+  const isWhole = onlyAdds(edit) && !site.suspension('order/k') && !site.suspension('order/k/part')
+  for (const [index, { states, timeline }] of now.entries()) {
+    for (const [at, state] of states.entries()) {
+      const then = was[index]!.states[at]!
+      if (state === undefined) assert.ok(!isWhole, `entry ${at + 1} is unavailable`)
+      else if (state.inferred && !isWhole) assert.deepEqual(state.value, then.value)
+      else assert.deepEqual({ ...state, inferred: undefined }, then)
+    }
+    const rowsOf = ({ rows }: typeof timeline) =>
+      timeline.incomplete === undefined
+        ? rows
+        : rows.filter(({ kind }) => kind === 'state' || kind === 'event')
+    assert.deepEqual(rowsOf(timeline), rowsOf(was[index]!.timeline))
+    if (isWhole) assert.equal(timeline.incomplete, undefined)
+  }
+}
+
+async function judge(t: TestContext, edit: Edit, past: Past, digestEvery: number): Promise<string> {
   const site = new Deploys(t)
   const calls: string[] = []
   const build = (parts: Parts): AnyDefinition =>
@@ -132,15 +185,17 @@ async function judge(t: TestContext, edit: Edit, past: Past): Promise<string> {
   const last = edit.isRolledBack ? edit.before : edit.after
   const meanwhile = edit.isRolledBack ? ['ADD'] : []
   const ending = [REMINDER_MS, ...edit.events[1], END_MS]
-  await site.deploy(build(edit.before))
+  await site.deploy(build(edit.before), digestEvery)
   await start(site, edit, past, calls)
   await play(site, REMINDER_MS)
+  const history = await readPast(site, edit)
   if (edit.isRolledBack) await site.deploy(build(edit.after))
   await play(site, ...meanwhile)
 
   const { differences, missed } = site.waiting(build(last))
   await site.deploy(build(last))
   await play(site, 'TOUCH')
+  await assertSamePast(site, edit, history)
   const reason = site.suspension('order/k') || site.suspension('order/k/part')
   assert.deepEqual(
     differences.map(({ what }) => what),
@@ -192,7 +247,7 @@ test('an edit fits, suspends the actor, or is named', async t => {
     const past = await pastOf(edit)
     if (past.isEdited) continue
     await t.test(`seed ${seed}`, async t => {
-      const verdict = await judge(t, edit, past).catch(error => {
+      const verdict = await judge(t, edit, past, seed % 2 === 0 ? 1 : 16).catch(error => {
         t.diagnostic(JSON.stringify(edit))
         throw error
       })

@@ -241,7 +241,9 @@ for (const [how, version] of [
           for await (const { seq } of door.history()) seqs.push(seq)
           assert.deepEqual(seqs.slice(0, 3), names.isDeprecated ? [1, 2, 3] : [1, 2])
           assert.equal(await reader.count(next, { tag: 'over' }), 1)
-          await assert.rejects(door.getSnapshot({ atSeq: 1 }), { code: 'Unavailable' })
+          const first = door.getSnapshot({ atSeq: 1 })
+          if (names.isDeprecated) await assert.rejects(first, { code: 'Unavailable' })
+          else assert.equal((await first)?.value, 'open')
           await assert.rejects(door.reset({ toSeq: 2, reason: 'test' }), { code: 'Unavailable' })
         }
       }
