@@ -2,9 +2,10 @@
  * Generates orders from a seed, as the records of a shop, in order of time. Customers return, some in bursts that look like
  * fraud. Memory is limited: only open orders (a few weeks) and the latest customers are kept.
  */
+
+import type { OrderRecord } from '../input/records.js'
 import { EventHeap } from './event-heap.js'
 import { planOrder } from './order-plan.js'
-import type { OrderRecord } from './order-record.js'
 import { Random } from './random.js'
 
 const minuteMs = 60_000

@@ -3,7 +3,7 @@
  * Problems (events in an impossible order, cancellations, unpaid orders) are more frequent, so that a small run contains
  * them.
  */
-import { type OrderRecord, writtenTime } from './order-record.js'
+import { type OrderRecord, writtenTime } from '../input/records.js'
 import type { Random } from './random.js'
 
 const minuteMs = 60_000

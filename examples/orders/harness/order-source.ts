@@ -2,11 +2,12 @@
  * The source of a demo's commands: a file of records, or the generator. Command ids contain the number of the record within
  * its order, so the same source always gives the same commands.
  */
-import { InputError } from './errors.js'
-import { rowsOf } from './input/input-rows.js'
-import { inputText, STANDARD_INPUT } from './input/input-text.js'
+import { InputError } from '../input/input-error.js'
+import { rowsOf } from '../input/input-rows.js'
+import { inputText, STANDARD_INPUT } from '../input/input-text.js'
+import { type OrderRecord, recordsOf } from '../input/records.js'
 import { generateOrders } from './order-generator.js'
-import { commandOf, type OrderCommand, type OrderRecord, recordsOf } from './order-record.js'
+import { commandOf, type OrderCommand } from './order-record.js'
 
 export interface OrderSource {
   /** In order of time. @throws InputError with the line of an invalid record. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { generateOrders } from '#examples/orders/harness/order-generator.js'
-import { type OrderRecord, recordOf } from '#examples/orders/harness/order-record.js'
+import { type OrderRecord, recordOf } from '#examples/orders/input/records.js'
 
 const records = [...generateOrders(3_000, 7)]
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { orderSchemas } from '#examples/orders/actors/order-schemas.js'
-import { commandOf, recordOf, timeOf, writtenTime } from '#examples/orders/harness/order-record.js'
+import { commandOf } from '#examples/orders/harness/order-record.js'
+import { recordOf, timeOf, writtenTime } from '#examples/orders/input/records.js'
 
 const fields = {
   ts: '2018-05-17 12:30:01',

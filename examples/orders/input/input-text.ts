@@ -4,7 +4,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import { buffer } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
-import { InputError } from '../errors.js'
+import { InputError } from './input-error.js'
 
 /** The path that means standard input. */
 export const STANDARD_INPUT = '-'

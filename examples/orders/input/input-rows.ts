@@ -4,7 +4,7 @@
  */
 import { parse } from 'csv-parse/sync'
 import { type ParseError, parse as parseJson, printParseErrorCode } from 'jsonc-parser'
-import { InputError } from '../errors.js'
+import { InputError } from './input-error.js'
 import { hasUnrelatedType, missingColumns, plainOrderIn } from './plain-orders.js'
 
 export interface Row {
@@ -101,32 +101,37 @@ function tableRows(text: string, path: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/, TITLE_LINES_MAX)
   const separator = SEPARATORS.find(separator => lines.some(line => isHeader(line.split(separator))))
   if (separator === undefined) throw withoutHeader(lines, path)
-  let parsed: { record: string[]; info: { lines: number } }[]
+  const rows: Row[] = []
+  let columns: string[] | undefined
+  /** Keeps nothing else of a record, which halves the memory for a large file. */
+  const take = (record: string[], { lines }: { lines: number }): null => {
+    const place = `${path}:${lines}`
+    if (columns === undefined) columns = isHeader(record) ? record.map(plainName) : undefined
+    else if (record.some(cell => cell !== '') && !repeatsHeader(record))
+      rows.push({ place, columns, fields: cellsOf(columns, record, place) })
+    return null
+  }
   try {
-    parsed = parse(text, {
+    parse(text, {
       bom: true,
       delimiter: separator,
-      info: true,
+      on_record: take,
       // All line endings, since a file made from several others may have more than one kind.
       record_delimiter: ['\r\n', '\n', '\r'],
       relax_column_count: true,
       relax_quotes: true,
       skip_empty_lines: true,
       trim: true,
-    }) as unknown as typeof parsed
+    })
   } catch (error) {
-    throw new InputError(path, 'a table', (error as Error).message)
+    throw error instanceof InputError ? error : new InputError(path, 'a table', (error as Error).message)
   }
-  const at = parsed.findIndex(({ record }) => isHeader(record))
-  const names = parsed[at]!.record.map(plainName)
-  return parsed
-    .slice(at + 1)
-    .filter(({ record }) => record.some(cell => cell !== '') && !isHeader(record))
-    .map(({ record, info }) => ({
-      place: `${path}:${info.lines}`,
-      columns: names,
-      fields: cellsOf(names, record, `${path}:${info.lines}`),
-    }))
+  return rows
+}
+
+/** The names that make a header have no digits, so most rows need no closer look. */
+function repeatsHeader(cells: readonly string[]): boolean {
+  return cells.filter(cell => !/\d/.test(cell)).length >= 3 && isHeader(cells)
 }
 
 function isHeader(cells: readonly string[]): boolean {
@@ -194,7 +199,7 @@ const ALIASES: Readonly<Record<string, string>> = {
 }
 
 /** Normalises a name: `Order ID`, `orderId` and `ORDER-ID` become `order_id`. */
-function plainName(name: string): string {
+export function plainName(name: string): string {
   if (/^[a-z_]+$/.test(name)) return ALIASES[name] ?? name
   const plain = name
     .trim()

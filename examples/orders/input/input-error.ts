@@ -1,0 +1,9 @@
+import { PerdureError } from 'perdure'
+
+/** Input that does not contain valid orders. */
+export class InputError extends PerdureError {
+  /** @param place file and line */
+  constructor(place: string, expected: string, found: string) {
+    super('InvalidEvent', `${place}: expected ${expected}, found ${found}`, { details: { expected, found } })
+  }
+}

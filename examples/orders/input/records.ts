@@ -1,0 +1,231 @@
+/** Converts the rows of a file into records of order events, in one form. */
+import { isDeepStrictEqual } from 'node:util'
+import { eventTypes, namesEvent, typeIn } from './event-types.js'
+import { InputError } from './input-error.js'
+import type { Row } from './input-rows.js'
+import {
+  hasUnrelatedType,
+  isCustomerField,
+  isGuest,
+  isThere,
+  type PlainOrder,
+  plainOrderIn,
+  withoutFurtherItems,
+} from './plain-orders.js'
+import { learnNumber, learnTime, numberIn, type Spelling, timeIn } from './spellings.js'
+
+/** One row of the input. `ts` is in UTC, `YYYY-MM-DD hh:mm:ss`. */
+export interface OrderRecord {
+  readonly ts: string
+  readonly order_id: string
+  readonly type: string
+  readonly [field: string]: unknown
+}
+
+const written = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)$/
+
+/** Fields of items and payments that contain numbers. */
+const AMOUNTS = { items: ['price', 'freight'], payments: ['value'] } as const
+
+/** When the orders of a file without any times arrive. It is fixed, so that each run has the same result. */
+const UNDATED = '2026-01-01 12:00:00'
+
+/**
+ * Converts all rows of the input. A plain order becomes a purchase and the approval of its payment.
+ * @throws InputError with the position of the first row that is wrong or ambiguous.
+ */
+export function recordsOf(rows: readonly Row[]): OrderRecord[] {
+  return Array.from(recordsWithRows(rows), ([record]) => record)
+}
+
+/** As `recordsOf`, one at a time, for a reader that wants further columns of a record's row. */
+export function* recordsWithRows(given: readonly Row[]): Generator<[OrderRecord, Row]> {
+  const rows = withoutFurtherItems(withoutUnrelatedTypes(given))
+  const spelling: Spelling = {}
+  for (const row of rows) learn(row, spelling)
+  const ts = rows.some(mayHaveTime) ? undefined : UNDATED
+  // Otherwise the customers may be under an unknown name.
+  const mayHaveGuests = rows.some(({ fields, columns }) =>
+    (columns ?? Object.keys(fields)).some(isCustomerField),
+  )
+  const purchaseIn = (order: PlainOrder, place: string): OrderRecord => {
+    const guest = mayHaveGuests ? guestOf(order.id) : undefined
+    return purchaseOf({ ...order, customer: order.customer ?? guest }, place, spelling, ts)
+  }
+  const firsts = new Map<string, Row>()
+  for (const row of rows) {
+    const order = plainOrderIn(row.fields)
+    if (order === undefined) {
+      yield [recordOf(row, spelling), row]
+      continue
+    }
+    const purchase = purchaseIn(order, row.place)
+    const { order_id } = purchase
+    const first = firsts.get(order_id)
+    if (first === undefined) {
+      firsts.set(order_id, row)
+      yield [purchase, row]
+      yield [{ ts: purchase.ts, order_id, type: 'PAYMENT_APPROVED' }, row]
+    } else if (!isDeepStrictEqual(purchaseIn(plainOrderIn(first.fields)!, first.place), purchase))
+      throw new InputError(
+        row.place,
+        'one row for each order',
+        `${shown(order_id)} again, with other values than at ${first.place}`,
+      )
+  }
+}
+
+/** In a file that names any event, an unknown type is a mistake, and must not become a purchase. */
+function withoutUnrelatedTypes(rows: readonly Row[]): readonly Row[] {
+  if (
+    rows.some(({ fields }) => namesEvent(fields.type)) ||
+    !rows.some(({ fields }) => hasUnrelatedType(fields))
+  )
+    return rows
+  return rows.map(row => ({ ...row, fields: { ...row.fields, type: undefined } }))
+}
+
+/** A time under an unknown name counts too: to ignore it would make a burst of each customer's orders. */
+function mayHaveTime({ fields }: Row): boolean {
+  const order = plainOrderIn(fields)
+  if (order === undefined || order.time !== undefined) return true
+  const known = Object.values(order)
+  return Object.values(fields).some(value => !known.includes(value) && timeIn(value, {}) !== 'none')
+}
+
+/** Learns the formats of times and numbers from a row, to interpret ambiguous ones. */
+function learn({ fields }: Row, spelling: Spelling): void {
+  const order = plainOrderIn(fields)
+  learnNumber(order?.amount, spelling)
+  learnTime(order?.time ?? fields.ts, spelling)
+  learnTime(fields.estimated, spelling)
+  for (const [list, names] of Object.entries(AMOUNTS))
+    for (const part of [fields[list] ?? []].flat() as Record<string, unknown>[])
+      for (const name of names) learnNumber(part?.[name], spelling)
+}
+
+/**
+ * Converts a row that is an event.
+ * @throws InputError with the position, when it is not a record of an order or is ambiguous.
+ */
+export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecord {
+  const { order_id, estimated, customer, reason, shipment } = fields
+  const orderId = id("an order's id in 'order_id'", order_id, place)
+  const type = typeIn(fields.type)
+  if (!eventTypes.has(type))
+    throw new InputError(
+      place,
+      `a type, one of OrderCreated, ${[...eventTypes].join(', ')}, in 'type'`,
+      shown(fields.type),
+    )
+  const record = {
+    ...fields,
+    ts: time('ts', fields.ts, place, spelling),
+    order_id: orderId,
+    type,
+    ...(typeof shipment === 'number' && { shipment: String(shipment) }),
+  }
+  if (type === 'CANCEL') return { ...record, reason: isThere(reason) ? String(reason) : 'not given' }
+  if (type !== 'PURCHASED') return record
+  if (customer === undefined || customer === null || customer === '')
+    throw new InputError(place, "a customer's id in 'customer'", shown(customer))
+  return {
+    ...record,
+    customer: isGuest(customer) ? guestOf(orderId) : String(customer),
+    items: parts('items', fields.items, place, spelling),
+    payments: parts('payments', fields.payments, place, spelling),
+    ...(isThere(estimated) && { estimated: time('estimated', estimated, place, spelling) }),
+  }
+}
+
+/** Guests must not count as one customer, whose orders would be a burst. */
+function guestOf(orderId: unknown): string {
+  return `guest:${String(orderId).trim()}`
+}
+
+/** The purchase of a plain order. @param ts the time, if it has none */
+function purchaseOf(order: PlainOrder, place: string, spelling: Spelling, ts?: string): OrderRecord {
+  const value = number("'amount'", order.amount, place, spelling) / order.divisor
+  if (value < 0) throw new InputError(place, "0 or more in 'amount'", shown(order.amount))
+  return {
+    order_id: id("an order's id in 'id'", order.id, place),
+    ts: time('time', order.time ?? ts, place, spelling),
+    type: 'PURCHASED',
+    customer: id("a customer's id in 'customer'", order.customer, place),
+    // Without items that cost nothing, an order that pays nothing is rejected as unpaid.
+    items: value === 0 ? [{ sku: 'free', seller: 'shop', price: 0, freight: 0 }] : [],
+    payments: [{ type: 'card', installments: 1, value }],
+  }
+}
+
+function id(expected: string, given: unknown, place: string): string {
+  const text = typeof given === 'string' || typeof given === 'number' ? String(given).trim() : ''
+  if (text === '') throw new InputError(place, expected, shown(given))
+  return text
+}
+
+/** @throws InputError */
+export function time(name: string, given: unknown, place: string, spelling: Spelling): string {
+  const at = timeIn(given, spelling)
+  if (typeof at === 'number') return writtenTime(at)
+  if (at === 'ambiguous')
+    throw new InputError(
+      place,
+      `a date in '${name}' that can be read in one way, like 2018-05-17`,
+      `${shown(given)}, which may have the day or the month first`,
+    )
+  throw new InputError(place, `a time like '2018-05-17 12:00:00' in '${name}'`, shown(given))
+}
+
+function parts(name: keyof typeof AMOUNTS, given: unknown, place: string, spelling: Spelling): object[] {
+  if (typeof given !== 'object' || given === null)
+    throw new InputError(place, `a purchase with a list of '${name}'`, shown(given))
+  return [given].flat().map((part: unknown, index) => {
+    const at = `${name}[${index}]`
+    if (typeof part !== 'object' || part === null)
+      throw new InputError(place, `an object in ${at}`, shown(part))
+    const fields = part as Record<string, unknown>
+    const amounts = AMOUNTS[name].map(amount => [
+      amount,
+      number(`${at}.${amount}`, fields[amount], place, spelling),
+    ])
+    return { ...fields, ...countsIn(fields), ...Object.fromEntries(amounts) }
+  })
+}
+
+/** Converts `seq` and `installments` from text to numbers. */
+function countsIn(fields: Record<string, unknown>): object {
+  const counts = ['seq', 'installments'].filter(name => /^\d+$/.test(String(fields[name])))
+  return Object.fromEntries(counts.map(name => [name, Number(fields[name])]))
+}
+
+function number(name: string, given: unknown, place: string, spelling: Spelling): number {
+  const value = numberIn(given, spelling)
+  if (typeof value === 'number') return value
+  if (value === 'ambiguous')
+    throw new InputError(
+      place,
+      `a number in ${name} that can be read in one way, like 1234 or 1.23`,
+      `${shown(given)}, whose mark may be for thousands or decimals`,
+    )
+  throw new InputError(place, `a number in ${name}`, shown(given))
+}
+
+function shown(value: unknown): string {
+  return typeof value === 'string'
+    ? `'${value.slice(0, 40)}'`
+    : value === undefined
+      ? 'nothing'
+      : String(value)
+}
+
+/** Converts a time in the shop's format to milliseconds since 1970; NaN when it is invalid. */
+export function timeOf(ts: string): number {
+  const [, day, time] = written.exec(ts) ?? []
+  return Date.parse(`${day}T${time}Z`)
+}
+
+/** Converts milliseconds since 1970 to the shop's format. */
+export function writtenTime(at: number): string {
+  return new Date(at).toISOString().slice(0, 19).replace('T', ' ')
+}
