@@ -1,5 +1,6 @@
 /** The context of the order machine, and its output. */
 import type { FraudVerdict } from './fraud-scoring.js'
+import type { AfterSaleNote } from './order-events.js'
 import type { Facts, Purchase } from './order-facts.js'
 import { type Booking, type Charge, type Compensation, charged } from './order-money.js'
 import type { RiskFeatures } from './risk-features.js'
@@ -7,7 +8,7 @@ import type { RiskFeatures } from './risk-features.js'
 export interface OrderContext {
   readonly orderId: string
   readonly facts: Facts
-  /** The time of the latest event. */
+  /** The time of the latest event or decision. */
   readonly at: number
   readonly purchase: Purchase | undefined
   /** Kept only until the verdict, which contains the relevant signals. */
@@ -21,7 +22,16 @@ export interface OrderContext {
   readonly compensations: readonly Compensation[]
   /** Compensations that failed, to be settled by an operator. */
   readonly unresolved: readonly Compensation[]
+  /** What the cancellation has refunded. */
   readonly refunded: number
+  /** What the cancellation has not refunded because of a chargeback. Absent unless one stood. */
+  readonly withheld?: number
+  /** Absent until the order has a refund or chargeback. */
+  readonly afterSale?: AfterSaleNote
+  /** The latest CANCEL that named a shipment. */
+  readonly partCancel?: { readonly shipment: string; readonly reason: string; readonly at: number }
+  /** The ids of the cases that the staff has closed. */
+  readonly closedCases?: readonly string[]
   /** Reason for the cancellation. */
   readonly reason: string | undefined
   /** Message of the last activity that failed. */

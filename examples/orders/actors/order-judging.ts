@@ -1,111 +1,83 @@
 /**
- * From the purchase to the verdict. These states have no external effects, so they need no compensation.
+ * From the purchase to the decision. These states move no money and no goods, so they need no compensation.
  *
- *   awaitingPurchase ─PURCHASED→ enriching → assessing → assessed ─accept→ awaitingPayment
- *                                                           ├─reject→ rejected
- *                                                           └─between→ reviewing ─APPROVE→ awaitingPayment
- *                                                                        └─REFUSE, or no answer in time→ rejected
- *
- * A reviewer may answer while the request is still being sent. The first answer is then recorded and used afterwards.
+ *   awaitingPurchase → enriching (→ assessing) → assessed ─accept→ awaitingPayment
+ *                                                   ├─reject→ rejected
+ *                                                   └─between→ reviewing ─APPROVE→ awaitingPayment
+ *                                                                └─REFUSE, or no answer in time→ rejected
  */
 import { assign } from 'xstate'
-import { failStep, orderSetup, publish, recordFailure, reviewTermMs } from './order-setup.js'
+import { bundledVerdict } from './fraud-verdict.js'
+import type { OrderContext, Review } from './order-context.js'
+import type { OrderEvent } from './order-events.js'
+import {
+  advanceTime,
+  cancelBy,
+  publish,
+  recordFailure,
+  state,
+  stepFailed,
+  update,
+  waiting,
+} from './order-setup.js'
+import { featuresAt } from './risk-features.js'
+
+export const decider = ({ review }: OrderContext): string => review?.answer?.by ?? 'fraud'
 
 /** The decision on the order, with its agent and reasons, published for other systems. */
 const decide = (decision: 'accept' | 'reject') =>
-  publish(
-    'DECIDED',
-    ({ review }) => review?.answer?.by ?? 'fraud',
-    ({ verdict, review }) => ({
-      ...verdict,
-      decision,
-      ...(review?.answer?.reason !== undefined && { reason: review.answer.reason }),
-    }),
-  )
+  publish('DECIDED', decider, ({ verdict, review }) => ({
+    ...verdict,
+    decision,
+    ...(review?.answer?.reason !== undefined && { reason: review.answer.reason }),
+  }))
 
-const reviewing = orderSetup.createStateConfig({
-  tags: 'review',
-  entry: [
-    assign({ review: ({ context }) => ({ askedAt: context.at }) }),
-    publish('REVIEW_ASKED', 'fraud', ({ verdict }) => ({ ...verdict })),
+const accept = { target: '#order.open.stage.awaitingPayment', actions: decide('accept') } as const
+const reject = { target: '#order.rejected', actions: decide('reject') } as const
+
+/** Publishes the features, and lets the bundled model score them unless the shop has its own. */
+const assess = [
+  publish('ENRICHED', 'risk-profile', ({ features }) => ({ ...features })),
+  update(({ purchase, features }) => {
+    const verdict = bundledVerdict({ purchase: purchase!, features: features! })
+    return verdict ? { verdict, features: undefined } : {}
+  }),
+] as const
+
+function answerIn(event: OrderEvent): Review['answer'] {
+  if (event.type === 'APPROVE') return { approved: true, by: `reviewer:${event.by}` }
+  if (event.type === 'REFUSE') return { approved: false, by: `reviewer:${event.by}`, reason: event.reason }
+  return { approved: false, by: 'clock', reason: 'no answer in time' }
+}
+
+/** The first answer counts. It is recorded like a fact, since it may come while the request is still being sent. */
+const onAnswer = {
+  guard: ({ context }: { context: OrderContext }) => context.review?.answer === undefined,
+  actions: [
+    advanceTime,
+    update(({ review }, event) => ({ review: { ...review!, answer: answerIn(event) } })),
+    'conclude',
   ],
-  on: {
-    APPROVE: {
-      guard: 'isUnanswered',
-      actions: assign({
-        review: ({ context, event }) => ({
-          ...context.review!,
-          answer: { approved: true, by: `reviewer:${event.by}` },
-        }),
-        at: ({ context, event }) => Math.max(context.at, event.at ?? 0),
-      }),
-    },
-    REFUSE: {
-      guard: 'isUnanswered',
-      actions: assign({
-        review: ({ context, event: { by, reason } }) => ({
-          ...context.review!,
-          answer: { approved: false, by: `reviewer:${by}`, reason },
-        }),
-        at: ({ context, event }) => Math.max(context.at, event.at ?? 0),
-      }),
-    },
-  },
-  after: {
-    reviewTerm: {
-      guard: 'isUnanswered',
-      actions: assign({
-        review: ({ context }) => ({
-          ...context.review!,
-          answer: { approved: false, by: 'clock', reason: 'no answer in time' },
-        }),
-        at: ({ context }) => Math.max(context.at, context.review!.askedAt + reviewTermMs),
-      }),
-    },
-  },
-  initial: 'asking',
-  states: {
-    asking: {
-      tags: 'working',
-      invoke: {
-        src: 'askReviewer',
-        input: ({ context: { orderId, purchase, verdict } }) => ({
-          key: `${orderId}:review`,
-          orderId,
-          customer: purchase!.customer,
-          amount: purchase!.amount,
-          probability: verdict!.probability,
-          reasons: verdict!.reasons,
-        }),
-        onDone: 'answering',
-        /** Continues: reviewers also see the order in their list, and the deadline still applies. */
-        onError: {
-          target: 'answering',
-          actions: [recordFailure, publish('STEP_FAILED', 'mail', ({ failure }) => ({ failure }))],
-        },
-      },
-    },
-    answering: {
-      tags: 'waiting',
-      always: [
-        { guard: 'isCancelled', target: '#order.compensating' },
-        { guard: 'isApproved', target: '#order.open.stage.awaitingPayment', actions: decide('accept') },
-        { guard: 'isRefused', target: '#order.rejected', actions: decide('reject') },
-      ],
-    },
-  },
-})
+} as const
 
 export const judging = {
-  awaitingPurchase: orderSetup.createStateConfig({
+  awaitingPurchase: state({
     tags: 'waiting',
-    always: [
-      { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'isPurchased', target: 'enriching' },
-    ],
+    on: {
+      'order.cancelled': '#order.compensating',
+      'order.purchased': [
+        {
+          // A guest has no profile, and counts as a new customer.
+          guard: ({ context }) => context.purchase!.intake?.isGuest === true,
+          target: 'assessed',
+          actions: [update(({ at }) => ({ features: featuresAt([], at, at) })), ...assess],
+        },
+        { target: 'enriching' },
+      ],
+    },
   }),
 
-  enriching: orderSetup.createStateConfig({
+  enriching: state({
     tags: 'working',
     invoke: {
       src: 'askRiskProfile',
@@ -113,42 +85,65 @@ export const judging = {
         key: purchase!.customer,
         event: { type: 'PURCHASE', orderId, amount: purchase!.amount, at: purchase!.at },
       }),
-      onDone: {
-        target: 'assessing',
-        actions: [
-          assign({ features: ({ event }) => event.output }),
-          publish('ENRICHED', 'risk-profile', ({ features }) => ({ ...features })),
-        ],
-      },
-      onError: { target: '#order.compensating', actions: failStep('risk-profile') },
+      onDone: { target: 'assessed', actions: [assign({ features: ({ event }) => event.output }), ...assess] },
+      onError: cancelBy('risk-profile'),
     },
   }),
 
-  assessing: orderSetup.createStateConfig({
+  assessing: state({
     tags: 'working',
     invoke: {
-      id: 'fraud',
-      src: 'fraudAgent',
+      src: 'score',
       input: ({ context: { purchase, features } }) => ({ purchase: purchase!, features: features! }),
       onDone: {
         target: 'assessed',
-        actions: assign({
-          verdict: ({ event: { output } }) => (output.status === 'concluded' ? output.answer : undefined),
-          features: undefined,
-        }),
+        actions: assign({ verdict: ({ event }) => event.output, features: undefined }),
       },
-      onError: { target: '#order.compensating', actions: failStep('fraud') },
+      onError: cancelBy('fraud'),
     },
   }),
 
-  assessed: orderSetup.createStateConfig({
+  assessed: state({
+    entry: update(({ at }) => ({ at: Math.max(at, Date.now()) })),
     always: [
       { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'isAccepted', target: 'awaitingPayment', actions: decide('accept') },
-      { guard: 'isDoubtful', target: 'reviewing' },
-      { target: '#order.rejected', actions: decide('reject') },
+      { guard: ({ context }) => context.verdict === undefined, target: 'assessing' },
+      { guard: { type: 'isVerdict', params: 'accept' }, ...accept },
+      { guard: { type: 'isVerdict', params: 'review' }, target: 'reviewing' },
+      reject,
     ],
   }),
 
-  reviewing,
+  reviewing: state({
+    tags: 'review',
+    entry: [
+      update(({ at }) => ({ review: { askedAt: at } })),
+      publish('REVIEW_ASKED', 'fraud', ({ verdict }) => ({ ...verdict })),
+    ],
+    on: { APPROVE: onAnswer, REFUSE: onAnswer },
+    after: { reviewTerm: onAnswer },
+    initial: 'asking',
+    states: {
+      asking: {
+        tags: 'working',
+        invoke: {
+          src: 'askReviewer',
+          input: ({ context: { orderId, purchase, verdict } }) => {
+            const [{ customer, amount }, { probability, reasons }] = [purchase!, verdict!]
+            return { key: `${orderId}:review`, orderId, customer, amount, probability, reasons }
+          },
+          onDone: 'answering',
+          // Reviewers also see the order in their list, and the deadline still applies.
+          onError: { target: 'answering', actions: [recordFailure, stepFailed('mail')] },
+        },
+      },
+      answering: {
+        ...waiting,
+        on: {
+          'order.cancelled': '#order.compensating',
+          'order.answered': [{ guard: ({ context }) => context.review!.answer!.approved, ...accept }, reject],
+        },
+      },
+    },
+  }),
 }

@@ -1,13 +1,23 @@
 /**
- * From the verdict to the confirmation. The payment instruments are charged one after the other, each with its own key. If
- * one is declined, the order is cancelled and the earlier charges are refunded.
+ * From the decision to the confirmation. The payment instruments are charged one after the other, each with its own key.
+ * If one is declined, the order is cancelled and the earlier charges are refunded.
  *
- *   awaitingPayment ─PAYMENT_APPROVED→ charging.next ⇄ charging.instrument
- *                                          └─all→ notifying → notified → booking
+ *   awaitingPayment → charging.next ⇄ charging.instrument
+ *                          └─all→ notifying → notified → booking
  */
 import { assign } from 'xstate'
 import type { OrderContext } from './order-context.js'
-import { addCompensations, failStep, orderSetup, publish, recordFailure } from './order-setup.js'
+import {
+  addCompensations,
+  cancelBy,
+  currencyOf,
+  publish,
+  recordFailure,
+  state,
+  stepFailed,
+  waiting,
+} from './order-setup.js'
+import { isFullyCharged } from './sale.js'
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {
@@ -16,12 +26,9 @@ function nextCharge({ orderId, purchase, charges }: OrderContext) {
 }
 
 export const paying = {
-  awaitingPayment: orderSetup.createStateConfig({
-    tags: 'waiting',
-    always: [
-      { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'isPaymentApproved', target: 'charging' },
-    ],
+  awaitingPayment: state({
+    ...waiting,
+    on: { 'order.cancelled': '#order.compensating', 'order.paid': 'charging' },
     after: {
       paymentTerm: {
         actions: publish('PAYMENT_OVERDUE', 'clock', ({ purchase }) => ({ amount: purchase?.amount })),
@@ -29,13 +36,13 @@ export const paying = {
     },
   }),
 
-  charging: orderSetup.createStateConfig({
+  charging: state({
     initial: 'next',
     states: {
       next: {
         always: [
           { guard: 'isCancelled', target: '#order.compensating' },
-          { guard: 'isAllCharged', target: '#order.open.stage.notifying' },
+          { guard: ({ context }) => isFullyCharged(context), target: '#order.open.stage.notifying' },
           { target: 'instrument' },
         ],
       },
@@ -47,36 +54,32 @@ export const paying = {
         }),
         invoke: {
           src: 'charge',
-          input: ({ context }) => ({ orderId: context.orderId, ...nextCharge(context) }),
+          input: ({ context }) => ({
+            orderId: context.orderId,
+            ...nextCharge(context),
+            ...currencyOf(context),
+          }),
           onDone: {
             target: 'next',
             actions: [
-              assign({
-                charges: ({ context, event }) => [
-                  ...context.charges,
-                  { ...nextCharge(context), receiptId: event.output.receiptId },
-                ],
-              }),
+              assign(({ context, event: { output } }) => ({
+                charges: [...context.charges, { ...nextCharge(context), receiptId: output.receiptId }],
+              })),
               publish('CHARGED', 'payment', ({ charges }) => ({ ...charges.at(-1) })),
             ],
           },
-          onError: { target: '#order.compensating', actions: failStep('payment') },
+          onError: cancelBy('payment'),
         },
       },
     },
   }),
 
-  notifying: orderSetup.createStateConfig({
+  notifying: state({
     tags: 'working',
     entry: addCompensations(({ orderId }) => [{ by: 'retract', key: `${orderId}:retract` }]),
     invoke: {
       src: 'notify',
-      input: ({ context: { orderId, purchase } }) => ({
-        key: `${orderId}:confirm`,
-        orderId,
-        customer: purchase!.customer,
-        about: 'confirmed' as const,
-      }),
+      input: ({ context }) => noticeOf(context, 'confirm'),
       onDone: {
         target: 'notified',
         actions: [
@@ -84,15 +87,18 @@ export const paying = {
           publish('NOTIFIED', 'mail', ({ messageId }) => ({ messageId })),
         ],
       },
-      /** Continues without the notification: the customer has paid and still gets the order. */
-      onError: {
-        target: 'notified',
-        actions: [recordFailure, publish('STEP_FAILED', 'mail', ({ failure }) => ({ failure }))],
-      },
+      // The customer has paid, and gets the order without the mail.
+      onError: { target: 'notified', actions: [recordFailure, stepFailed('mail')] },
     },
   }),
 
-  notified: orderSetup.createStateConfig({
+  notified: state({
     always: [{ guard: 'isCancelled', target: '#order.compensating' }, { target: 'booking' }],
   }),
+}
+
+/** The mail that confirms the order, or takes that back. */
+export function noticeOf({ orderId, purchase }: OrderContext, what: 'confirm' | 'retract') {
+  const about = what === 'confirm' ? 'confirmed' : 'cancelled'
+  return { key: `${orderId}:${what}`, orderId, customer: purchase!.customer, about } as const
 }

@@ -8,86 +8,65 @@
  */
 import { assign } from 'xstate'
 import type { OrderContext } from './order-context.js'
-import { addCompensations, messageOf, orderSetup, publish, setReason } from './order-setup.js'
+import { addCompensations, messageOf, publish, setReason, state, stepFailed, waiting } from './order-setup.js'
 
-const bookingKey = (orderId: string, seller: string) => `${orderId}:book:${seller}`
+const requestsOf = ({ orderId, purchase }: OrderContext) =>
+  purchase!.shipments.map(({ seller }) => ({ key: `${orderId}:book:${seller}`, orderId, seller }))
 
-/** Message of the first failed booking; undefined when all succeeded. */
-function failureIn(results: readonly PromiseSettledResult<unknown>[]): string | undefined {
-  const failed = results.find(result => result.status === 'rejected')
-  return failed === undefined ? undefined : messageOf(failed.reason)
-}
-
-/** The successful bookings. */
-function bookingsOf({ purchase }: OrderContext, results: readonly PromiseSettledResult<BookingAnswer>[]) {
-  return results.flatMap((result, index) =>
-    result.status === 'fulfilled'
-      ? [{ seller: purchase!.shipments[index]!.seller, bookingId: result.value.bookingId }]
-      : [],
-  )
-}
-
-interface BookingAnswer {
-  readonly bookingId: string
-}
-
-const booked = publish('BOOKED', 'carrier', ({ bookings }) => ({ bookings }))
+const isRejected = (result: PromiseSettledResult<unknown>) => result.status === 'rejected'
 
 export const shipping = {
-  booking: orderSetup.createStateConfig({
+  booking: state({
     tags: 'working',
-    entry: addCompensations(({ orderId, purchase }) =>
-      purchase!.shipments.map(({ seller }) => ({
-        by: 'cancelBooking',
-        key: bookingKey(orderId, seller),
-        seller,
-      })),
+    entry: addCompensations(context =>
+      requestsOf(context).map(({ key, seller }) => ({ by: 'cancelBooking', key, seller })),
     ),
     invoke: {
       src: 'bookAll',
-      input: ({ context: { orderId, purchase } }) =>
-        purchase!.shipments.map(({ seller }) => ({ key: bookingKey(orderId, seller), orderId, seller })),
+      input: ({ context }) => requestsOf(context),
       onDone: [
         {
-          guard: ({ event }) => failureIn(event.output) === undefined,
-          target: 'awaitingCarrier',
-          actions: [assign({ bookings: ({ context, event }) => bookingsOf(context, event.output) }), booked],
-        },
-        {
+          guard: ({ event }) => event.output.some(isRejected),
           target: '#order.compensating',
           actions: [
-            assign({ failure: ({ event }) => failureIn(event.output) }),
+            assign({ failure: ({ event }) => messageOf(event.output.find(isRejected)?.reason) }),
             setReason,
-            publish('STEP_FAILED', 'carrier', ({ failure }) => ({ failure })),
+            stepFailed('carrier'),
+          ],
+        },
+        {
+          target: 'awaitingCarrier',
+          actions: [
+            assign(({ context, event }) => ({
+              bookings: context.purchase!.shipments.flatMap(({ seller }, index) => {
+                const result = event.output[index]
+                return result?.status === 'fulfilled' ? { seller, bookingId: result.value.bookingId } : []
+              }),
+            })),
+            publish('BOOKED', 'carrier', ({ bookings }) => ({ bookings })),
           ],
         },
       ],
     },
   }),
 
-  awaitingCarrier: orderSetup.createStateConfig({
-    tags: 'waiting',
-    always: [
-      { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'isHandedOver', target: 'inTransit' },
-      { guard: 'isPartlyHandedOver', target: 'partlyShipped' },
-    ],
+  awaitingCarrier: state({
+    ...waiting,
+    on: {
+      'order.cancelled': '#order.compensating',
+      'order.handedOver': 'inTransit',
+      'order.partlyHandedOver': 'partlyShipped',
+    },
   }),
 
-  partlyShipped: orderSetup.createStateConfig({
-    tags: 'waiting',
-    always: [
-      { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'isHandedOver', target: 'inTransit' },
-    ],
+  partlyShipped: state({
+    ...waiting,
+    on: { 'order.cancelled': '#order.compensating', 'order.handedOver': 'inTransit' },
   }),
 
-  inTransit: orderSetup.createStateConfig({
+  inTransit: state({
     tags: 'waiting',
-    entry: publish('IN_TRANSIT', 'carrier', ({ bookings }) => ({ bookings })),
-    always: [
-      { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'isDelivered', target: '#order.delivered' },
-    ],
+    entry: [publish('IN_TRANSIT', 'carrier', ({ bookings }) => ({ bookings })), 'conclude'],
+    on: { 'order.cancelled': '#order.compensating', 'order.delivered': '#order.delivered' },
   }),
 }

@@ -5,12 +5,20 @@ import type { Settings } from './settings.js'
 
 const dayMs = 86_400_000
 
-/** Returns the name of the stream that has the shop's messages. @throws an error that says what to change */
+export interface FoundStreams {
+  /** The name of the stream that has the shop's messages. */
+  readonly input: string
+  readonly hasAfterSale: boolean
+}
+
+export const afterSaleSubject = 'orders.after-sale'
+
+/** @throws an error that says what to change */
 export async function setUpStreams(
   nats: NatsConnection,
   { ORDERS_SUBJECT, REPLICAS }: Settings,
   published: string[],
-): Promise<string> {
+): Promise<FoundStreams> {
   const { streams } = await jetstreamManager(nats, { timeout: 20_000 }).catch(refused('use JetStream'))
   const streamOf = async (subject: string): Promise<string | undefined> =>
     (await streams.names(subject).next().catch(refused('list the streams')))[0]
@@ -32,7 +40,13 @@ export async function setUpStreams(
     console.warn(
       `A decision may be stored twice after downtime: nats stream edit ${output} --dupe-window 24h`,
     )
-  return input
+  // A stream of its own, and no reason to stop: the streams and permissions of a running shop may lack this subject.
+  const afterSale =
+    (await streamOf(afterSaleSubject)) ??
+    (await add('ORDERS_AFTER_SALE', [afterSaleSubject]).catch(error =>
+      console.warn(`Refunds and chargebacks are not published: ${error.message}`),
+    ))
+  return { input, hasAfterSale: afterSale !== undefined }
 }
 
 function refused(action: string): (error: Error) => never {

@@ -6,7 +6,7 @@
 import { availableParallelism } from 'node:os'
 import { type Client, connect } from 'perdure'
 import { startNatsServer } from 'perdure/testing'
-import { order, riskProfile } from '../../actors/definitions.js'
+import { afterSale, order, riskProfile } from '../../actors/definitions.js'
 import type { OrderPayment } from '../../actors/order-events.js'
 import type { DemoOptions, DemoProgress } from '../demo.js'
 import { ledgerFile, logFile } from '../demo-directory.js'
@@ -73,7 +73,7 @@ export async function runClusterDemo(
   const fleet = new MemberFleet({ members, directory, gateway, ...cluster, shards: SHARDS, replicas: 1 })
   try {
     await fleet.start()
-    const client = await connect({ actors: [order, riskProfile], ...cluster })
+    const client = await connect({ actors: [order, afterSale, riskProfile], ...cluster })
     progress.begin(`${source.title}, on ${members} members`)
     const run = await drive(client, lanes, fleet, options, progress)
     const found = await audit(client, lanes)

@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import { createRuntime } from 'perdure'
-import { order, riskProfile } from '../definitions.js'
+import { afterSale, order, riskProfile } from '../definitions.js'
 import { openExternalServices } from '../external-services.js'
 import { reviewAnswer, reviewAnswerId } from '../reviewer.js'
 import { type MemberProgram, READY } from './member-fleet.js'
@@ -16,7 +16,7 @@ const minuteMs = 60_000
 const { directory, gatewayPort, answerMsMax, cluster } = JSON.parse(process.argv[2] ?? '{}') as MemberProgram
 const external = openExternalServices({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
 const runtime = await createRuntime({
-  actors: [order, riskProfile],
+  actors: [order, afterSale, riskProfile],
   services: external.services,
   path: join(directory, 'journal'),
   cluster,

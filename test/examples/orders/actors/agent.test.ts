@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { createActor, toPromise } from 'xstate'
-import { createAgent, type Thought } from '#examples/orders/actors/agent.js'
+import { createAgent, type Thought } from '#examples/orders/actors/earlier/agent.js'
 import { activity } from '#machines/invoke/activity.js'
 
 interface Seen {

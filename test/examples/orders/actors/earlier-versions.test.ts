@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
-import { riskProfileV1, orderV1 as v1, orderV2 as v2 } from '#examples/orders/actors/earlier-versions.js'
+import { earlierOrders, riskProfileV1 } from '#examples/orders/actors/earlier/versions.js'
 import { instantServices } from '#examples/orders/harness/instant-services.js'
 import { openJournal } from '#journal/index.js'
 import { type AnyDefinition, defineActor, defineMachine } from '#machines/index.js'
@@ -14,6 +14,8 @@ import type { Runtime } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 import { approved, delivered, handedOver, purchased } from './order-life.js'
+
+const [v1, v2] = earlierOrders()
 
 describe('a new fraud model, deployed as order@2 with orders in flight', () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { createActor, toPromise } from 'xstate'
-import { fraudAgent } from '#examples/orders/actors/fraud-agent.js'
+import { fraudAgent } from '#examples/orders/actors/earlier/fraud-agent.js'
 import { model2 } from '#examples/orders/actors/fraud-models.js'
 import { scoreFraud } from '#examples/orders/actors/fraud-scoring.js'
 import type { FraudCase } from '#examples/orders/actors/fraud-signals.js'

@@ -19,7 +19,8 @@ describe('a review by a person', () => {
     assert.ok(probability >= 0.5 && probability < 0.8)
   })
 
-  it('that approves lets the order continue, and records who decided', async () => {
+  it('that approves lets the order continue, and records who decided', async t => {
+    t.mock.timers.enable({ apis: ['Date'], now: noon })
     const life = await (await doubtful()).send(approve, approved)
     assert.equal(life.stage, 'awaitingCarrier')
     const decided = life.entries.filter(entry => entry.type === 'DECIDED')
@@ -44,10 +45,12 @@ describe('a review by a person', () => {
     assert.ok(life.calls.every(call => !call.startsWith('charge')))
   })
 
-  it('that is not answered within a day rejects the order, with the clock as agent', async () => {
+  it('that is not answered within a day rejects the order, with the clock as agent', async t => {
+    t.mock.timers.enable({ apis: ['Date'], now: noon })
     const life = await doubtful()
     await life.pass(dayMs - 1)
     assert.equal(life.stage, 'reviewing.answering')
+    t.mock.timers.tick(dayMs)
     await life.pass(1)
     assert.equal(life.stage, 'rejected')
     const decided = life.entries.find(entry => entry.type === 'DECIDED')

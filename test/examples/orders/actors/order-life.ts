@@ -57,6 +57,7 @@ export class OrderLife {
   constructor(orderId = 'o-1', profiles = new Map<string, ReturnType<typeof emptyProfile>>()) {
     const services = this.#services()
     const machine = orderMachine.provide({
+      actions: { handOverCases() {} },
       actors: {
         charge: calling(services.charge),
         refund: calling(services.refund),
@@ -64,6 +65,7 @@ export class OrderLife {
         askReviewer: calling(services.askReviewer),
         bookAll: each(calling(services.book)),
         cancelBooking: calling(services.cancelBooking),
+        findChargeback: fromPromise<boolean, string>(async () => false),
         askRiskProfile: fromPromise<RiskFeatures, { key: string; event: RiskProfileEvent }>(
           async ({ input: { key, event } }) => {
             const [next] = riskProfileStore.transition(profiles.get(key) ?? emptyProfile(), event)

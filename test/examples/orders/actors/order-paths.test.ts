@@ -12,8 +12,13 @@ import { nameOf, type Path, pathsOf } from './pipeline-paths.js'
 import { drive, type Ended, optionsFor } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
 
-/** Unreachable transitions. There are none. */
-const impossible: readonly string[] = []
+/** Transitions that no path takes. after-sale.test.ts and cases.test.ts have them. */
+const elsewhere: readonly string[] = [
+  'open AFTER_SALE',
+  'open CANCEL 2',
+  'open CLOSE_CASE',
+  'open.stage.awaitingPurchase order.purchased 1',
+]
 
 describe('the order pipeline', () => {
   const fixture = new PipelineFixture()
@@ -34,9 +39,9 @@ describe('the order pipeline', () => {
     )
     assert.deepEqual(
       all.filter(transition => !taken.has(transition)),
-      impossible,
+      elsewhere,
     )
-    assert.equal(taken.size, all.length - impossible.length)
+    assert.equal(taken.size, all.length - elsewhere.length)
   })
 
   it('follows each path in a runtime as it does in the graph', async t => {
@@ -81,7 +86,8 @@ function assertSound(path: Path, { output, effects }: Ended): void {
   assert.equal(outcome, path.outcome, nameOf(path))
   if (outcome === 'delivered') assert.deepEqual([done('charge').length * 50, refunded], [charged, 0])
   if (outcome === 'rejected') assert.deepEqual([done('charge').length, done('bookAll').length], [0, 0])
-  if (outcome === 'cancelled' && byHand.length === 0)
+  const isChargedBack = path.moves.some(({ name }) => name === 'findChargeback found')
+  if (outcome === 'cancelled' && byHand.length === 0 && !isChargedBack)
     assert.equal(charged - refunded, 50 * arrived(path), nameOf(path))
 }
 

@@ -17,7 +17,8 @@ import {
 } from './order-life.js'
 
 describe('an order', () => {
-  it('runs from purchase to delivery, and publishes every decision', async () => {
+  it('runs from purchase to delivery, and publishes every decision', async t => {
+    t.mock.timers.enable({ apis: ['Date'], now: noon })
     const life = await new OrderLife().send(purchased(), approved, handedOver, delivered)
     assert.equal(life.snapshot.status, 'done')
     assert.deepEqual(life.snapshot.output, {

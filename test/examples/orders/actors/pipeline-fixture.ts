@@ -3,7 +3,6 @@
  * of the runtime, and a call repeated under the same key gets the same answer.
  */
 
-import { createAgent, type Thought } from '#examples/orders/actors/agent.js'
 import type { FraudVerdict } from '#examples/orders/actors/fraud-scoring.js'
 import type { FraudCase } from '#examples/orders/actors/fraud-signals.js'
 import { orderMachine } from '#examples/orders/actors/order.js'
@@ -53,22 +52,18 @@ export class PipelineFixture {
             }): Promise<RiskFeatures> => this.#ask('askRiskProfile', key, answers.askRiskProfile),
             untilDeclined,
           ),
-          fraudAgent: createAgent<FraudCase, FraudCase, FraudVerdict>({
-            id: 'fraud',
-            perceive: facts => facts,
-            reason: activity(
-              ({ input: { purchase } }: { input: FraudCase }) =>
-                this.#ask(
-                  'fraudAgent',
-                  purchase.customer,
-                  (answer): Thought<FraudVerdict, never> => ({
-                    answer: answers.fraudAgent(answer as FraudVerdict['decision']).answer,
-                  }),
-                ),
-              untilDeclined,
-            ),
-            turnsMax: 1,
-          }),
+          score: activity(
+            ({ input }: { input: FraudCase }) =>
+              this.#ask('score', input.purchase.customer, answer =>
+                answers.score(answer as FraudVerdict['decision']),
+              ),
+            untilDeclined,
+          ),
+          findChargeback: activity(
+            ({ input }: { input: string }) =>
+              this.#ask('findChargeback', input, answer => answer === 'found'),
+            untilDeclined,
+          ),
         },
       }),
       version,
@@ -102,7 +97,7 @@ export class PipelineFixture {
 
   #take(asked: Asked): void {
     const { deed, key } = asked
-    if (this.#isWilling) return asked.settle(deed === 'fraudAgent' ? 'accept' : 'ok')
+    if (this.#isWilling) return asked.settle(deed === 'score' ? 'accept' : 'ok')
     const now = this.#answering
     const isMeant = now?.deed === deed && (deed === 'bookAll' || (now.key ?? key) === key)
     if (!isMeant) {

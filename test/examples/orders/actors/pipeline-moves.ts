@@ -9,7 +9,7 @@ import type { OrderEvent } from '#examples/orders/actors/order-events.js'
 import { dayMs, noon } from './order-life.js'
 
 /** The outcomes that the simulated services can give. */
-export type Reply = 'ok' | 'fail' | 'accept' | 'review' | 'reject'
+export type Reply = 'ok' | 'fail' | 'accept' | 'review' | 'reject' | 'found'
 
 export type Deed = keyof typeof invocations
 
@@ -31,9 +31,10 @@ export type Kind = 'single' | 'split'
 const promisedAfterMs = 20 * dayMs
 
 const verdict = (decision: 'accept' | 'review' | 'reject') => ({
-  status: 'concluded' as const,
-  answer: { decision, probability: 0.5, reasons: [], model: 'none' },
-  turns: 1,
+  decision,
+  probability: 0.5,
+  reasons: [],
+  model: 'none',
 })
 
 /** The output of each invocation on the happy path. `PipelineFixture` gives the same to a runtime. */
@@ -42,18 +43,19 @@ const invocations = {
     ...{ ordersHour: 0, ordersDay: 0, ordersMonth: 0 },
     ...{ amountHour: 0, amountDay: 0, amountMonth: 0, tenureMs: 0 },
   }),
-  fraudAgent: () => verdict('accept'),
+  score: () => verdict('accept'),
   askReviewer: () => ({ messageId: 'm' }),
   charge: () => ({ receiptId: 'r' }),
   notify: () => ({ messageId: 'm' }),
   bookAll: ({ purchase }: OrderContext) =>
     purchase!.shipments.map(() => ({ status: 'fulfilled', value: { bookingId: 'b' } })),
+  findChargeback: () => false,
   refund: () => ({ refunded: true }),
   cancelBooking: () => ({ cancelled: true }),
 }
 
 /** The answers of the services. They differ from `invocations` where a service call is only part of an invocation. */
-export const answers = { ...invocations, fraudAgent: verdict, bookAll: () => ({ bookingId: 'b' }) }
+export const answers = { ...invocations, score: verdict, bookAll: () => ({ bookingId: 'b' }) }
 
 /** The PURCHASED event of an order, at time `at`. */
 export function purchaseBy(kind: Kind, at: number): OrderEvent {
@@ -65,6 +67,7 @@ export function purchaseBy(kind: Kind, at: number): OrderEvent {
     items: names.map(seller => ({ sku: 's', seller, price: 40, freight: 10 })),
     payments: names.map(() => ({ type: 'voucher', installments: 1, value: 50 })),
     estimated: at + promisedAfterMs,
+    intake: { scorer: 'provider' },
   }
 }
 
@@ -85,8 +88,9 @@ function ends(snapshot: AnyMachineSnapshot): Move[] {
       })
       const done = (answer: Reply, output: unknown) => move(answer, { type: 'done', id, output })
       const failed = move('fail', { type: 'error', id, error: { name: 'Error', message: 'out of order' } })
-      if (src === 'fraudAgent')
+      if (src === 'score')
         return [...(['accept', 'review', 'reject'] as const).map(one => done(one, verdict(one))), failed]
+      if (src === 'findChargeback') return [done('ok', false), done('found', true), failed]
       if (src !== 'bookAll') return [done('ok', invocations[src]()), failed]
       const booked = invocations.bookAll(context)
       const last = { status: 'rejected', reason: { name: 'Error', message: 'out of order' } }

@@ -29,14 +29,14 @@ export function nameOf({ kind, moves }: Path): string {
 
 /** A digest that is equal for two orders when they have the same possible futures. */
 export function lookOf(snapshot: Pick<AnyMachineSnapshot, 'value' | 'context'>): string {
-  const { orderId, facts, review, charges, bookings, compensations, unresolved } =
+  const { orderId, facts, review, charges, bookings, compensations, unresolved, withheld } =
     snapshot.context as OrderContext
   const owed = [compensations, unresolved].map(list =>
     list.map(one => ({ ...one, key: one.key.slice(orderId.length) })),
   )
   return digest([
     snapshot.value,
-    ...[Object.keys(facts).sort(), review?.answer, charges.length, bookings.length, ...owed],
+    ...[Object.keys(facts).sort(), review?.answer, charges.length, bookings.length, withheld, ...owed],
   ])
 }
 

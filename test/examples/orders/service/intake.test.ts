@@ -7,8 +7,13 @@ import { isSoak, runs } from '#test/support/effort.js'
 import { noon } from '../actors/order-life.js'
 
 const clean = { orderId: '7', customer: 'João', amount: 0.3, ts: noon }
-const read = (message: object, options?: IntakeOptions) =>
+const readAny = (message: object, options?: IntakeOptions) =>
   readMessage(Buffer.isBuffer(message) ? message : Buffer.from(JSON.stringify(message)), noon + 5, options)
+function read(message: object, options?: IntakeOptions) {
+  const found = readAny(message, options)
+  assert.ok('event' in found)
+  return found
+}
 function purchaseIn(message: object, options?: IntakeOptions) {
   const { event } = read(message, options)
   assert.ok(event.type === 'PURCHASED')

@@ -6,7 +6,7 @@ import { createTestRuntime } from 'perdure/testing'
 import { instantServices } from '#examples/orders/harness/instant-services.js'
 import { orderState } from '#examples/orders/harness/order-state.js'
 import { order, riskProfile } from '#examples/orders/service/definitions.js'
-import { checkOptions, readMessage } from '#examples/orders/service/intake.js'
+import { checkOptions, type OrderMessage, readMessage } from '#examples/orders/service/intake.js'
 import { slowTest } from '#test/support/effort.js'
 import { dayMs, noon } from '../actors/order-life.js'
 
@@ -26,7 +26,9 @@ async function shop(t: TestContext, own: Partial<Services> = {}) {
     services,
     async send(orderId: string, fields: object = {}): Promise<void> {
       const bytes = Buffer.from(JSON.stringify({ orderId, customer: orderId, amount: 900, ...fields }))
-      const { event, check } = readMessage(bytes, noon, { scorer: services.score && 'provider' })
+      const { event, check } = readMessage(bytes, noon, {
+        scorer: services.score && 'provider',
+      }) as OrderMessage
       await runtime.actor(order, orderId).send(event)
       if (check) await runtime.actor(order, orderId).send(check, checkOptions)
       await runtime.advance('1s')

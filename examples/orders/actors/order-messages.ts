@@ -1,0 +1,130 @@
+/** The transitions that record the shop's messages as facts. They leave no state. */
+import { closableCases } from './cases.js'
+import type { MachineEvent } from './order-conclusions.js'
+import type { OrderContext } from './order-context.js'
+import type { OrderEntryType, OrderEvent } from './order-events.js'
+import { cents, factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './order-facts.js'
+import { charged } from './order-money.js'
+import { advanceTime, operator, orderSetup, publish, update } from './order-setup.js'
+import { isFullyCharged } from './sale.js'
+
+type Step<Type extends MachineEvent['type'] = OrderEvent['type']> = {
+  readonly context: OrderContext
+  readonly event: Extract<MachineEvent, { type: Type }>
+}
+
+/** Records the event under its type, and its shipment if it names one. */
+export const recordFact = update((context, event) => {
+  const at = event.at ?? Date.now()
+  return {
+    facts: { ...withHandover(context.facts, event), [factOf(event)]: at },
+    at: Math.max(context.at, at),
+  }
+})
+
+const recordPurchase = update(({ facts }, event) => {
+  if (event.type !== 'PURCHASED') return {}
+  const { at, currency, intake } = event
+  const purchase = { ...purchaseOf(event), ...(currency && { currency }) }
+  return { purchase, facts: intake?.isPaymentApproved ? { PAYMENT_APPROVED: at, ...facts } : facts }
+})
+
+const isNewFact = ({ context, event }: Step): boolean => isNew(context.facts, context.purchase, event)
+const isEarlyFact = ({ context, event }: Step): boolean => isEarly(withHandover(context.facts, event), event)
+
+/** Records a fact once, publishes the entries, and raises what follows. */
+export const onFact = (...entries: ReturnType<typeof publish>[]) =>
+  ({ guard: isNewFact, actions: [recordFact, ...entries, 'conclude'] }) as const
+
+/** A fact that has overtaken one which it depends on. */
+const onEarlyFact = {
+  ...onFact(publish('FACT_EARLY', 'shop', (_, event) => ({ fact: factOf(event) }))),
+  guard: (step: Step) => isNewFact(step) && isEarlyFact(step),
+}
+
+/** A fact about a single shipment. */
+const onShipmentFact = (entry: OrderEntryType) => ({
+  ...onFact(publish(entry, 'carrier', (_, event) => ({ shipment: shipmentOf(event) }))),
+  guard: (step: Step) => isNewFact(step) && shipmentOf(step.event) !== undefined,
+})
+
+const cancelAccepted = publish('CANCEL_ACCEPTED', 'customer', ({ reason }) => ({ reason }))
+
+/**
+ * Decides on a CANCEL that names a shipment, as soon as the purchase tells how many there are. With one, it cancels the
+ * order. With several it is refused, which makes a case: the order cannot cancel a part of itself.
+ */
+const decidePartCancel = orderSetup.enqueueActions(
+  ({ context: { partCancel, purchase, facts }, enqueue }) => {
+    if (partCancel === undefined || purchase === undefined || facts.CANCEL !== undefined) return
+    if (purchase.shipments.length > 1)
+      return enqueue(publish('CANCEL_REFUSED', 'shop', () => ({ ...partCancel })))
+    enqueue.assign({ facts: { ...facts, CANCEL: partCancel.at }, reason: partCancel.reason })
+    enqueue(cancelAccepted)
+  },
+)
+
+export const onMessages = orderSetup.createStateConfig({
+  on: {
+    PURCHASED: {
+      guard: isNewFact,
+      actions: [
+        recordFact,
+        recordPurchase,
+        publish('RAW', 'shop', (_, { type: _type, ...purchase }) => purchase),
+        decidePartCancel,
+        'conclude',
+      ],
+    },
+    PAYMENT_APPROVED: [onEarlyFact, onFact()],
+    HANDED_TO_CARRIER: [onEarlyFact, onShipmentFact('SHIPMENT_HANDED_OVER'), onFact()],
+    DELIVERED: [onEarlyFact, onShipmentFact('SHIPMENT_DELIVERED'), onFact()],
+    CANCEL: [
+      {
+        guard: step => isNewFact(step) && step.event.onlyShipment === undefined,
+        actions: [
+          recordFact,
+          orderSetup.assign(({ event }) => ({ reason: 'reason' in event ? event.reason : undefined })),
+          cancelAccepted,
+          'conclude',
+        ],
+      },
+      {
+        guard: step => isNewFact(step) && step.event.onlyShipment !== step.context.partCancel?.shipment,
+        actions: [
+          advanceTime,
+          update(({ at }, event) =>
+            event.type === 'CANCEL'
+              ? { partCancel: { shipment: event.onlyShipment!, reason: event.reason, at } }
+              : {},
+          ),
+          decidePartCancel,
+          'conclude',
+        ],
+      },
+    ],
+    AFTER_SALE: {
+      actions: [
+        update((context, event) => {
+          if (event.type !== 'AFTER_SALE') return {}
+          const wanted = cents(event.refunded + event.wanted)
+          const fits = isFullyCharged(context) && wanted <= charged(context.charges)
+          return {
+            afterSale: { refunded: fits ? wanted : event.refunded, isChargedBack: event.isChargedBack },
+          }
+        }),
+        'conclude',
+      ],
+    },
+    CLOSE_CASE: {
+      guard: ({ context, event }) => closableCases(context).some(({ id }) => id === event.case),
+      actions: [
+        advanceTime,
+        update(({ closedCases = [] }, event) => ({
+          closedCases: 'case' in event ? [...closedCases, event.case] : closedCases,
+        })),
+        publish('CASE_CLOSED', operator, (_, { type: _type, ...closing }) => closing),
+      ],
+    },
+  },
+}).on
