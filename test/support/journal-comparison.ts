@@ -31,6 +31,7 @@ export function assertSameAsModel(journal: Journal, model: Journal, addresses: r
     for (const limit of [1, 2, 100]) same(one => one.due(kind, T0 + 3, limit))
   }
   same(one => one.losses())
+  same(one => one.lastRemovals())
   for (const size of [1, 100]) same(one => pendingWorkPages(one, size).flat())
   const queries: ListFilter[] = [
     {},

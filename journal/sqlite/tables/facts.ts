@@ -42,7 +42,7 @@ export function writeFact(db: Connection, name: string, value: string | number |
 
 export function readMetadata(db: Connection): JournalMetadata {
   const written = readFact<string>(db, FACT.metadata)
-  // Earlier releases did not store `losses`.
+  // Earlier releases did not store `losses` and `lastRemovals`.
   return written === undefined ? emptyMetadata : { ...emptyMetadata, ...(JSON.parse(written) as object) }
 }
 

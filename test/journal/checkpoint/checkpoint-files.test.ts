@@ -74,6 +74,7 @@ function assertGoesOn(journal: Journal, model: Journal): void {
   same(one => one.logPosition)
   same(one => one.taken())
   same(one => one.losses())
+  same(one => one.lastRemovals())
   same(one => one.pending())
   same(one => one.deadLetters(undefined, 100))
   same(one => one.counts())
