@@ -254,19 +254,21 @@ const deploysBug: Row['run'] = async (scene, { actor, pick }) => {
   return deploy(scene, `a bug after ${name}`, { changes: { [name]: 'bug' } })
 }
 
-/** An order that a restore has lost is started again under its id. Its calls, and those of its child, must have their old keys. */
+/** An order that a restore has lost is started again, under its id if it had one. Its calls, and those of its child, must have their old keys. */
 const startsAgainAfterRestore: Row['run'] = async (scene, draw) => {
   const { host, outside } = scene
   const key = scene.newId('lost')
   const node = (kind: Kind, body: Node[] = []): Node => ({ kind, name: scene.newId(`${key}.`), body })
   const program = [node('step'), node('charge'), node('child', [node('step'), node('pay')]), node('each')]
+  const id = draw.pick([key, undefined])
   const starts: Row['run'] = async () => {
     await host.awaited(outside.repair(host.client))
-    await host.awaited(scene.handle({ type: 'order', key, program }).start({ program }, { id: key }))
-    return `the outside world recovers, and a client starts order/${key}`
+    await host.awaited(scene.handle({ type: 'order', key, program }).start({ program }, { id }))
+    return `the outside world recovers, and a client starts order/${key} ${id ? 'with' : 'without'} an id`
   }
   scene.startedAgain.push(key)
-  return inTurn(backsUp, starts, restores, starts)(scene, draw)
+  // The event in between gives the start another position.
+  return inTurn(backsUp, starts, restores, sends, starts)(scene, draw)
 }
 
 const clients = {

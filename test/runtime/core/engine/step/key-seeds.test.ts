@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { activity, defineWorkflow, each, starts, step } from '#runtime/index.js'
+import { setup } from 'xstate'
+import { openJournal } from '#journal/index.js'
+import { ensureStoreId } from '#runtime/core/shard/store-id.js'
+import { activity, type Client, createRuntime, defineMachine, defineWorkflow, each, starts, step } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
 
 let keys: string[] = []
 let results = 0
@@ -169,4 +173,91 @@ test('each tick of a schedule keeps its keys, also at another position in the jo
   const first = await keysOfTicks(false)
   assert.equal(new Set(first).size, 2)
   assert.deepEqual(await keysOfTicks(true), first)
+})
+
+const claim = defineWorkflow({
+  type: 'claim',
+  version: '1',
+  types: { events: {} as { type: 'PAY'; to: string } },
+  *run({ receive }, _policy: string) {
+    yield* receive('PAY')
+    yield* step('first', note, { input: 900 })
+    yield* step('first', note, { input: 900 })
+    yield* step('without input', note)
+  },
+})
+
+async function keysOfClaim(client: Pick<Client, 'actor'>, policy: string, to: string): Promise<string[]> {
+  keys = []
+  await client.actor(claim, 'c').start(policy)
+  await client.actor(claim, 'c').send({ type: 'PAY', to })
+  await client.actor(claim, 'c').output()
+  return keys
+}
+
+test('only the first step with a name and input keeps its key after another event, and none after another start', async () => {
+  async function inNewRuntime(policy: string, to: string): Promise<string[]> {
+    await using rt = new VirtualTimeRuntime({ actors: [claim] })
+    const found = await keysOfClaim(rt, policy, to)
+    assertRefolds(rt)
+    return found
+  }
+  const lost = await inNewRuntime('p-1', 'ann')
+  const areLost = (found: string[]) => found.map(key => lost.includes(key))
+  assert.deepEqual(areLost(await inNewRuntime('p-1', 'ann')), [true, true, true])
+  assert.deepEqual(areLost(await inNewRuntime('p-1', 'bob')), [true, false, false])
+  assert.deepEqual(areLost(await inNewRuntime('p-2', 'ann')), [false, false, false])
+})
+
+const machine = setup({ actors: { charge: activity(note) } }).createMachine({
+  id: 'checkout',
+  initial: 'charging',
+  states: { charging: { invoke: { src: 'charge', onDone: 'paid' } }, paid: { type: 'final' } },
+})
+const checkout = defineMachine({ machine, version: '1', reopen: 'ended' })
+
+async function buy(client: Pick<Client, 'actor'>, key: string, sku: string): Promise<string> {
+  await client.actor(checkout, key).start({ sku })
+  await client.actor(checkout, key).output()
+  return keys.at(-1)!
+}
+
+test('a machine without a start id has its keys at any position, unless its input differs', async () => {
+  async function lastKeyOf(...purchases: [key: string, sku: string][]): Promise<string> {
+    await using rt = new VirtualTimeRuntime({ actors: [checkout] })
+    for (const [key, sku] of purchases) await buy(rt, key, sku)
+    assertRefolds(rt)
+    return keys.at(-1)!
+  }
+  const lost = await lastKeyOf(['ann', 'pen'], ['cy', 'cup'], ['ann', 'book'])
+  assert.equal(await lastKeyOf(['ann', 'pen'], ['ann', 'book']), lost)
+  assert.notEqual(await lastKeyOf(['ann', 'pen'], ['ann', 'lamp']), lost)
+})
+
+test('the next actor at an address has other keys: after a reopening, an erasure or retention', async () => {
+  const expiring = defineMachine({ machine, version: '1', reopen: 'ended', retainMs: '1h' })
+  await using rt = new VirtualTimeRuntime({ actors: [expiring] })
+  const handle = rt.actor(expiring, 'ann')
+  const frees = [() => undefined, () => handle.erase(), () => rt.advance('1d')]
+  keys = []
+  for (const free of [...frees, ...frees, ...frees]) {
+    await handle.start()
+    await handle.output()
+    await free()
+    if (keys.length % 2 === 0) await rt.crash()
+  }
+  assert.equal(await handle.getSnapshot(), undefined)
+  assert.equal(new Set(keys).size, 9)
+})
+
+test('a store of 0.7 has the keys that 0.7 gives it', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const journal = openJournal({ path })
+  ensureStoreId(journal, () => 'older')
+  journal.close()
+  await using runtime = await createRuntime({ actors: [claim, checkout], path })
+  await keysOfClaim(runtime, 'p-1', 'ann')
+  await buy(runtime, 'ann', 'pen')
+  assert.deepEqual(keys, ['claim/c:1.362732389559941.173066075460348', 'claim/c:2.362732389559941.173066075460348', 'claim/c:1.275689447112648.366175847590475', 'checkout/ann:6.1.177984592571485'])
 })
