@@ -235,7 +235,7 @@ test('a machine without a start id has its keys at any position, unless its inpu
 })
 
 test('the next actor at an address has other keys: after a reopening, an erasure or retention', async () => {
-  const expiring = defineMachine({ machine, version: '1', reopen: 'ended', retainMs: '1h' })
+  const expiring = defineMachine({ machine, version: '1', reopen: 'ended', retainMs: '1h', rememberIdsMs: '1h' })
   await using rt = new VirtualTimeRuntime({ actors: [expiring] })
   const handle = rt.actor(expiring, 'ann')
   const frees = [() => undefined, () => handle.erase(), () => rt.advance('1d')]
