@@ -48,6 +48,8 @@ export class ShardOwner {
   readonly warnings: string[] = []
   /** The number of shards handed over to other members. */
   released = 0
+  /** Shards with which it has not caught up. */
+  readonly behind = new Set<number>()
   readonly #setting: OwnerSetting
   readonly #connection: ClusterConnection
   readonly #busy = new Set<number>()
@@ -115,8 +117,9 @@ export class ShardOwner {
 
   #act(): void {
     const { membership } = this
-    for (const shard of membership.claimable()) this.#once(shard, () => membership.claim(shard))
-    for (const shard of membership.wanted().own) if (!membership.epochs.has(shard)) membership.ready(shard)
+    for (const shard of membership.claimable())
+      if (!this.behind.has(shard)) this.#once(shard, () => membership.claim(shard))
+    for (const shard of membership.wanted().own) if (!membership.epochs.has(shard) && !this.behind.has(shard)) membership.ready(shard)
     for (const { shard, to } of membership.handOvers())
       this.#once(shard, async () => {
         await delay(this.#setting.drainMs ?? 0)

@@ -150,3 +150,29 @@ test('after a failure the standbys take over, and planned moves then even the sh
       before[shard]?.standby,
     )
 })
+
+test('a member that has lost a shard asks for it only when it has caught up again', async t => {
+  const fixture = await OwnersFixture.open(t, { shards: SHARDS, limits: NO_EXPIRY })
+  const a = await fixture.join('a')
+  await until('a owns all', () => isSettled([a]))
+  const b = await fixture.join('b')
+  await until('a and b share', () => isSettled([a, b]))
+  // It would ask for them in this order.
+  const [lagging, current] = b.owned.sort((one, other) => one - other) as [number, number]
+  for (const shard of [lagging, current]) {
+    b.behind.add(shard)
+    await b.membership.release(shard, { to: 'a' })
+    await until('a has taken over', () => a.owned.includes(shard))
+  }
+  const { released } = a
+  const catchUp = (shard: number) => {
+    b.behind.delete(shard)
+    b.membership.ready(shard)
+  }
+  catchUp(current)
+  await until('b has one back', () => b.owned.includes(current))
+  assert.equal(a.released, released + 1)
+  assert.ok(a.owned.includes(lagging))
+  catchUp(lagging)
+  await until('b has both back', () => isSettled([a, b]))
+})
