@@ -465,3 +465,25 @@ suite('a plan', () => {
     assert.equal(await hoursOf(runtime), '01')
   })
 })
+
+test('a schedule keeps 1,000 entries, and one a day after its removal; it can still be set again', async () => {
+  const logger = listeningLogger()
+  await using runtime = await engineFixture([report], {}, logger)
+  const kept = () => runtime.engine.shard.journal.entries('perdure:schedule/s', 0, 2_000).length
+  const schedule = await runtime.schedule('s', hourly)
+  await runtime.advance(1.5 * HOUR)
+  await Promise.all(Array.from({ length: 1_100 }, (_, index) => schedule.pause(`reason ${index}`)))
+  await runtime.advance(HOUR)
+  assert.equal(kept(), 1_000)
+  await schedule.remove()
+  await runtime.advance(HOUR)
+  assert.ok(kept() >= 1_000)
+  await runtime.advance(24 * HOUR)
+  assert.equal(kept(), 1)
+
+  await runtime.schedule('s', { ...hourly, overlap: 'allow' })
+  await runtime.advance(HOUR)
+  assert.equal((await keysOf(runtime)).length, 2)
+  assert.deepEqual(logger.logged, [])
+  assertRefolds(runtime)
+})
