@@ -4,8 +4,6 @@ import type * as XState from 'xstate'
 
 /** What differs between deploys. The actors read it as they run. */
 export interface Build {
-  /** A release before `sends` can run the build without it. */
-  hasSends: boolean
   /** A typo in the code that books a credit. */
   hasBug?: boolean
   /** Whether wallets know the event `tip`. */
@@ -304,8 +302,7 @@ export function bankOf(perdure: typeof Perdure, xstate: typeof XState, build: Bu
     return { courier, sender, rental, terminal: machineOf('terminal', actors.wallet) }
   }
 
-  const all = { ...accounts(), ...receivingWorkflows(), ...payers(), ...(build.hasSends && senders()) }
-  return all as Required<typeof all>
+  return { ...accounts(), ...receivingWorkflows(), ...payers(), ...senders() }
 }
 
 export type Bank = ReturnType<typeof bankOf>

@@ -8,16 +8,17 @@ type Kind = readonly [Payment['from'], Payment['by'], readonly Receiver[], Payme
 /** A jar refuses payments during a bug, and an escrow ends. */
 const ANY: readonly Receiver[] = [...RELIABLE, 'jar', 'escrow']
 /** A `sendTo` that finds its receiver ended is only counted, so none goes to an escrow. */
-const WITHOUT_SENDS: readonly Kind[] = [
+const PLAIN: readonly Kind[] = [
   ['payer', 'message', [...RELIABLE, 'jar']],
   ['payer', 'ask', RELIABLE],
   ['payer', 'ask', ANY],
   ['till', 'ask', ['wallet']],
   ['till', 'late', RELIABLE],
+  ...(['message', 'child', 'start'] as const).map((by): Kind => ['sender', by, ANY]),
 ]
 const ALL: readonly Kind[] = [
-  ...WITHOUT_SENDS,
-  ...(['message', 'child', 'start', 'undo', 'retry'] as const).map((by): Kind => ['sender', by, ANY]),
+  ...PLAIN,
+  ...(['undo', 'retry'] as const).map((by): Kind => ['sender', by, ANY]),
   ['sender', 'message', ['wallet'], 'tip'],
   ['terminal', 'message', ['wallet']],
   ['rental', 'early', ['wallet']],
@@ -39,9 +40,9 @@ export class Business {
     this.#random = new Random(seed, 'bank')
   }
 
-  /** Payments that a release without `sends` can make. */
+  /** Payments that need no outage or edit. */
   plainRound(): Promise<unknown> {
-    return this.#round(WITHOUT_SENDS)
+    return this.#round(PLAIN)
   }
 
   /** The rounds have a bug and its fix, a moved `sends` and its patch, an outage, a downtime, bursts and kills. */

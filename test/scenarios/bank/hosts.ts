@@ -28,7 +28,7 @@ const logger = { warn() {}, error() {} }
 /** Its wallets never learn of tips, since its definitions are made once. */
 export function embeddedHost(): Host {
   const tickMs = 20_000
-  const build: Build = { hasSends: true }
+  const build: Build = {}
   const down: Partial<Record<Service, boolean>> = {}
   const bank = bankOf(perdure, xstate, build, { tickMs, isDown: service => down[service] === true })
   const client = new VirtualTimeRuntime({ actors: Object.values(bank), logger })
@@ -51,7 +51,7 @@ export async function clusterHost(first = THIS_BUILD) {
   const tickMs = 400
   const server = await startNatsServer()
   const directory = mkdtempSync(join(tmpdir(), 'perdure-bank-'))
-  const build: Build = { hasSends: first === THIS_BUILD }
+  const build: Build = {}
   const names = ['a', 'b']
   const members = new Map<string, ChildProgram>()
   const killAll = () => Promise.all([...members.values()].map(member => member.end()))
@@ -64,15 +64,10 @@ export async function clusterHost(first = THIS_BUILD) {
 
   for (const name of names) await replace(name, undefined, first)
 
-  /** A client may know only types that the members have. */
-  async function connect(): Promise<Pick<Host, 'client' | 'bank'>> {
-    const bank = bankOf(perdure, xstate, { ...build, hasTips: true }, { tickMs, isDown: () => false })
-    const options = { servers: server.url, actors: Object.values(bank), limits: testLimits, logger }
-    return { bank, client: await perdure.connect(options) }
-  }
-
+  const bank = bankOf(perdure, xstate, { hasTips: true }, { tickMs, isDown: () => false })
   const host: Host = {
-    ...(await connect()),
+    bank,
+    client: await perdure.connect({ servers: server.url, actors: Object.values(bank), limits: testLimits, logger }),
     setDown(service, isDown) {
       if (isDown) writeFileSync(join(directory, service), '')
       else rmSync(join(directory, service), { force: true })
@@ -82,7 +77,6 @@ export async function clusterHost(first = THIS_BUILD) {
       Object.assign(build, changes)
       if (downMs !== undefined) await killAll().then(() => delay(downMs))
       for (const name of names) await replace(name)
-      if (changes.hasSends) Object.assign(host, await host.client.close().then(connect))
     },
     async [Symbol.asyncDispose]() {
       await host.client.close()

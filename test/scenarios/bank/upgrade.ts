@@ -19,7 +19,6 @@ export async function upgradeBank(release: string): Promise<void> {
   }
   const tables = () => withCluster({ nats: host.servers }, cluster => cluster.tables())
   await until(async () => (await tables()).format?.written === CURRENT_FORMAT || undefined)
-  await host.restart({ hasSends: true })
   await business.troubledRounds(5)
   console.log(
     `the bank has all of its ${business.payments.length} payments:`,
