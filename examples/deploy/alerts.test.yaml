@@ -132,6 +132,17 @@ tests:
           eval_time: 25m,
           exp_samples: [{ labels: '{alertname="PerdureQueueStalled"}', value: 1 }],
         }
+  - name: PerdureGroupBehind
+    interval: 1m
+    input_series:
+      - { series: 'perdure_group_lag_seconds{group="shipping"}', values: 0+60x30 }
+      - { series: 'perdure_group_lag_seconds{group="mail"}', values: 2x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureGroupBehind"}', value: 1 }],
+        }
   - name: PerdureShardBroken
     interval: 1m
     input_series:

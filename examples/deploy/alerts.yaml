@@ -91,6 +91,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An activity has waited in its queue for five minutes. Check the workers."
+      - alert: PerdureGroupBehind
+        expr: max by (job, group) (perdure_group_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An event has waited five minutes for the consumer group {{ $labels.group }}. Check its consumers, or remove the group."
       - alert: PerdureSourceStalled
         expr: perdure_source_stalled == 1 or perdure_source_lag_seconds > 300
         for: 5m

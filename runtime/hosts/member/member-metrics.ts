@@ -1,10 +1,14 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
 import type { Clock } from '#actors/ports/clock.js'
+import { within } from '#actors/ports/timers.js'
 import type { ClusterCommitLog, ClusterNotes } from '#cluster/index.js'
+import { groupLags } from '#runtime/api/verbs/system/group-lags.js'
+import { LagCounter, type ReadEvents } from '#runtime/api/verbs/system/lag.js'
 import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
 import type { ClusterMetrics, MemberState } from '#runtime/core/observe/cluster-metrics.js'
 import type { EngineMetrics } from '#runtime/core/observe/engine-metrics.js'
 import type { Load } from '#runtime/core/observe/load.js'
+import type { ShardService } from '#runtime/core/shard/shard-service.js'
 import { suspendedCounts } from '#runtime/core/shard/suspended-counts.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import { RepeatedFailures } from '#runtime/core/util/repeated-failures.js'
@@ -20,6 +24,9 @@ interface MeasuredDeps {
   readonly storage: StorageHealth
 }
 
+/** How long a scrape waits for the lag of consumer groups, which other members help to count. */
+const GROUP_LAGS_MS_MAX = 2_000
+
 export class MemberMetrics {
   readonly engine: EngineMetrics
   readonly cluster: ClusterMetrics
@@ -27,6 +34,8 @@ export class MemberMetrics {
   readonly #notes: ClusterNotes
   readonly #clock: Clock
   readonly #failures: RepeatedFailures
+  readonly #lags: LagCounter
+  #countingLags: Promise<void> | undefined
   #backupAt: number | undefined
 
   constructor(
@@ -35,7 +44,9 @@ export class MemberMetrics {
     notes: ClusterNotes,
     clock: Clock,
     logger: HostLogger,
+    readEvents: ReadEvents,
   ) {
+    this.#lags = new LagCounter(readEvents)
     this.#failures = new RepeatedFailures(logger)
     this.#notes = notes
     this.#clock = clock
@@ -58,9 +69,21 @@ export class MemberMetrics {
     )
     this.engine.setSuspended((await Promise.all(owned.map(suspendedCounts))).flat())
     this.engine.setStuck((await Promise.all(owned.map(stuckCounts))).flat())
+    await within(this.#clock, GROUP_LAGS_MS_MAX, () => this.#countLags(owned))
     this.engine.paused.set(Number(member.membership.pause !== undefined))
     const load = this.#load.of(loadsOf(member))
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`
+  }
+
+  /** The last values stay while a shard does not respond. */
+  #countLags(owned: readonly ShardService[]): Promise<void> {
+    this.#countingLags ??= this.#failures
+      .watch('count the lag of consumer groups', Promise.all(owned.map(service => groupLags(service, this.#lags))))
+      .then(lags => {
+        this.#countingLags = undefined
+        if (lags !== undefined) this.engine.setGroupLags(lags.flat())
+      })
+    return this.#countingLags
   }
 }
 

@@ -10,7 +10,7 @@ import { readableState } from '#machines/index.js'
 import { QueuedLetters } from '#runtime/core/engine/index.js'
 import { journalPage } from '#runtime/core/shard/journal-events.js'
 import { GROUP_TYPE } from '#runtime/features/consumer-groups/group-actor.js'
-import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
+import { acknowledgedOffsets, PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import type { GroupState } from '#runtime/features/consumer-groups/group-state.js'
 import { SCHEDULE_TYPE } from '#runtime/features/schedules/schedule-actor.js'
 import { nextTickOf } from '#runtime/features/schedules/ticks.js'
@@ -57,7 +57,7 @@ export function cutNotice(type: string): string {
 }
 
 /** Lets other work run before it reads. */
-function* pageSlice(journal: () => Journal, type: string, after: string) {
+export function* pageSlice(journal: () => Journal, type: string, after: string) {
   yield
   return journalPage(journal(), type, after)
 }
@@ -112,6 +112,15 @@ const groupView: ViewOf<GroupView> = (address, context) => {
     retrying: pending.filter(event => event.failures !== undefined).length,
     ...defined({ syncedAt, shards: isDraining ? undefined : shards, behind: behind?.length || undefined }),
   }
+}
+
+/** The groups with the offsets up to which they have acknowledged all events. So their lag includes what a dead consumer has read. */
+export function* acknowledgedGroups(journal: Journal): TimeSliced<GroupView[]> {
+  const { views } = yield* viewsOf(GROUP_TYPE, () => journal, (address, context, value) => {
+    const group = groupView(address, context, value)
+    return group && { ...group, shards: acknowledgedOffsets(context as GroupState) }
+  })
+  return views
 }
 
 /** @param ofType only the groups that read this type */

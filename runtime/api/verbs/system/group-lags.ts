@@ -1,0 +1,28 @@
+/** Measures how far consumer groups are behind, for metrics. It reads the journals, so it also sees a group that has no consumer. */
+
+import { UnavailableError } from '#actors/errors/errors.js'
+import type { GroupLag } from '#runtime/core/observe/engine-metrics.js'
+import type { ShardService } from '#runtime/core/shard/shard-service.js'
+import type { LagCounter } from './lag.js'
+import { acknowledgedGroups } from './shard-system.js'
+
+/** Of the groups whose actors are in this shard. A shard that ends meanwhile has none: its next owner measures them. */
+export async function groupLags(service: ShardService, counter: LagCounter): Promise<GroupLag[]> {
+  const groups = await groupsOf(service)
+  const counted = await counter.withLag(groups)
+  const now = service.clock.now()
+  return counted.map(({ name, lag }) => ({
+    group: name,
+    events: lag?.unread ?? 0,
+    ms: Math.max(0, now - (lag?.oldestAt ?? now)),
+  }))
+}
+
+async function groupsOf(service: ShardService) {
+  try {
+    return await service.scan(acknowledgedGroups(service.journal))
+  } catch (error) {
+    if (error instanceof UnavailableError) return []
+    throw error
+  }
+}
