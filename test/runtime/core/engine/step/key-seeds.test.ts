@@ -3,7 +3,16 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { openJournal } from '#journal/index.js'
 import { ensureStoreId } from '#runtime/core/shard/store-id.js'
-import { activity, type Client, createRuntime, defineMachine, defineWorkflow, each, starts, step } from '#runtime/index.js'
+import {
+  activity,
+  type Client,
+  createRuntime,
+  defineMachine,
+  defineWorkflow,
+  each,
+  starts,
+  step,
+} from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -234,8 +243,26 @@ test('a machine without a start id has its keys at any position, unless its inpu
   assert.notEqual(await lastKeyOf(['ann', 'pen'], ['ann', 'lamp']), lost)
 })
 
+test('an id that a browser has generated does not count as a start id', async () => {
+  async function keyUnder(id: string): Promise<string> {
+    await using rt = new VirtualTimeRuntime({ actors: [checkout] })
+    await rt.actor(checkout, 'ann').start(undefined, { id })
+    await rt.actor(checkout, 'ann').output()
+    assertRefolds(rt)
+    return keys.at(-1)!
+  }
+  assert.equal(await keyUnder(`random-${'a'.repeat(32)}`), await keyUnder(`random-${'b'.repeat(32)}`))
+  assert.notEqual(await keyUnder('order-1'), await keyUnder('order-2'))
+})
+
 test('the next actor at an address has other keys: after a reopening, an erasure or retention', async () => {
-  const expiring = defineMachine({ machine, version: '1', reopen: 'ended', retainMs: '1h', rememberIdsMs: '1h' })
+  const expiring = defineMachine({
+    machine,
+    version: '1',
+    reopen: 'ended',
+    retainMs: '1h',
+    rememberIdsMs: '1h',
+  })
   await using rt = new VirtualTimeRuntime({ actors: [expiring] })
   const handle = rt.actor(expiring, 'ann')
   const frees = [() => undefined, () => handle.erase(), () => rt.advance('1d')]
@@ -259,5 +286,10 @@ test('a store of 0.7 has the keys that 0.7 gives it', async t => {
   await using runtime = await createRuntime({ actors: [claim, checkout], path })
   await keysOfClaim(runtime, 'p-1', 'ann')
   await buy(runtime, 'ann', 'pen')
-  assert.deepEqual(keys, ['claim/c:1.362732389559941.173066075460348', 'claim/c:2.362732389559941.173066075460348', 'claim/c:1.275689447112648.366175847590475', 'checkout/ann:6.1.177984592571485'])
+  assert.deepEqual(keys, [
+    'claim/c:1.362732389559941.173066075460348',
+    'claim/c:2.362732389559941.173066075460348',
+    'claim/c:1.275689447112648.366175847590475',
+    'checkout/ann:6.1.177984592571485',
+  ])
 })
