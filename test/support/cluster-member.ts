@@ -119,7 +119,8 @@ export class ShardOwner {
     const { membership } = this
     for (const shard of membership.claimable())
       if (!this.behind.has(shard)) this.#once(shard, () => membership.claim(shard))
-    for (const shard of membership.wanted().own) if (!membership.epochs.has(shard) && !this.behind.has(shard)) membership.ready(shard)
+    for (const shard of membership.wanted().own)
+      if (!membership.epochs.has(shard) && !this.behind.has(shard)) membership.ready(shard)
     for (const { shard, to } of membership.handOvers())
       this.#once(shard, async () => {
         await delay(this.#setting.drainMs ?? 0)

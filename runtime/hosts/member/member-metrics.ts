@@ -78,7 +78,10 @@ export class MemberMetrics {
   /** The last values stay while a shard does not respond. */
   #countLags(owned: readonly ShardService[]): Promise<void> {
     this.#countingLags ??= this.#failures
-      .watch('count the lag of consumer groups', Promise.all(owned.map(service => groupLags(service, this.#lags))))
+      .watch(
+        'count the lag of consumer groups',
+        Promise.all(owned.map(service => groupLags(service, this.#lags))),
+      )
       .then(lags => {
         this.#countingLags = undefined
         if (lags !== undefined) this.engine.setGroupLags(lags.flat())

@@ -120,7 +120,16 @@ for (const [source, shards] of [
     await pay(original, 'i-1')
     await fixture.stopAll()
 
-    await report('restore', fixture.path('backup'), '--nats', servers, '--cluster-name', 'copy', '--shards', '2')
+    await report(
+      'restore',
+      fixture.path('backup'),
+      '--nats',
+      servers,
+      '--cluster-name',
+      'copy',
+      '--shards',
+      '2',
+    )
     const copy = await fixture.start('copy', { cluster: { servers, name: 'copy' } })
     for (const invoice of ['i-2', 'i-1']) await pay(copy, invoice)
     for (const seat of SEATS.toReversed()) await buy(copy, seat)

@@ -67,7 +67,12 @@ export async function clusterHost(first = THIS_BUILD) {
   const bank = bankOf(perdure, xstate, { hasTips: true }, { tickMs, isDown: () => false })
   const host: Host = {
     bank,
-    client: await perdure.connect({ servers: server.url, actors: Object.values(bank), limits: testLimits, logger }),
+    client: await perdure.connect({
+      servers: server.url,
+      actors: Object.values(bank),
+      limits: testLimits,
+      logger,
+    }),
     setDown(service, isDown) {
       if (isDown) writeFileSync(join(directory, service), '')
       else rmSync(join(directory, service), { force: true })

@@ -116,10 +116,14 @@ const groupView: ViewOf<GroupView> = (address, context) => {
 
 /** The groups with the offsets up to which they have acknowledged all events. So their lag includes what a dead consumer has read. */
 export function* acknowledgedGroups(journal: Journal): TimeSliced<GroupView[]> {
-  const { views } = yield* viewsOf(GROUP_TYPE, () => journal, (address, context, value) => {
-    const group = groupView(address, context, value)
-    return group && { ...group, shards: acknowledgedOffsets(context as GroupState) }
-  })
+  const { views } = yield* viewsOf(
+    GROUP_TYPE,
+    () => journal,
+    (address, context, value) => {
+      const group = groupView(address, context, value)
+      return group && { ...group, shards: acknowledgedOffsets(context as GroupState) }
+    },
+  )
   return views
 }
 
