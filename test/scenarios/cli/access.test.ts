@@ -6,7 +6,8 @@ import { test } from 'node:test'
 import { listeningOf } from '#runtime/tools/cli/input/tokens.js'
 import { ask } from '#test/support/http-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure, Running, shop } from './terminal.js'
+import { perdure } from './in-process.js'
+import { Running, shop } from './terminal.js'
 
 const secretOf = (name: string) => `${name}-0123456789abcdef`
 const as = (name: string) => ({ authorization: `Bearer ${secretOf(name)}` })

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createRuntime, defineStore } from '#runtime/index.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 const counter = defineStore({
   type: 'counter',

@@ -9,7 +9,8 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { until } from '#test/support/until.js'
 import { assertGolden } from './golden.js'
-import { perdure, Running, type Seen, shop, transcript } from './terminal.js'
+import { perdure } from './in-process.js'
+import { Running, type Seen, shop, transcript } from './terminal.js'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-cli-')))
 const data = join(directory, 'data')

@@ -5,7 +5,8 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure, Running, shop } from './terminal.js'
+import { perdure } from './in-process.js'
+import { Running, shop } from './terminal.js'
 
 test('the console follows a directory whose runtime stops and starts', async t => {
   const { path, remove } = temporaryDirectory()

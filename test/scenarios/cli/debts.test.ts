@@ -5,7 +5,7 @@ import { createRuntime } from '#runtime/index.js'
 import { inShort, keptLines, owingWithdrawal, withdrawal } from '#test/support/debtors.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { testLimits } from '#test/support/timeouts.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 test('commands show debts, and warn of those that they drop', async t => {
   const { path, remove } = temporaryDirectory()

@@ -11,8 +11,9 @@ import { makeDeadLetter } from '#test/support/dead-letter.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { until } from '#test/support/until.js'
+import { perdure } from './in-process.js'
 import { cart, order } from './shop.js'
-import { perdure, shop } from './terminal.js'
+import { shop } from './terminal.js'
 
 const SEVERITIES: Record<string, string> = { good: 'ok', note: 'info', poor: 'warning', bad: 'error' }
 

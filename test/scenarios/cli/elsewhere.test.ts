@@ -13,7 +13,7 @@ import { createRuntime } from '#runtime/index.js'
 import { workerOf } from '#test/support/engine-worker.js'
 import { ask, codeOf } from '#test/support/http-fixture.js'
 import { until } from '#test/support/until.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 const OUTPUT = { receipt: 7 }
 

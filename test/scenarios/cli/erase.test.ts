@@ -6,7 +6,7 @@ import { parcel } from '#test/support/http-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { person } from '#test/support/note-taker.js'
 import { filesWith } from '#test/support/stored-text.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 test('erase leaves nothing of an actor and says what it does not cover', async t => {
   const { path, remove } = temporaryDirectory()

@@ -4,7 +4,8 @@ import { describe, it } from 'node:test'
 import type { Command, CommanderError } from 'commander'
 import { perdureProgram } from '#runtime/tools/cli/program.js'
 import { assertGolden } from './golden.js'
-import { perdure, type Seen, transcript } from './terminal.js'
+import { perdure } from './in-process.js'
+import { type Seen, transcript } from './terminal.js'
 
 const commands = [
   ...[

@@ -14,7 +14,7 @@ import {
 import { importPage, type PageWorkflow } from '#test/support/import-page.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { ended, until } from '#test/support/until.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 async function service(t: TestContext, definition: AnyDefinition) {
   const directory = temporaryDirectory()

@@ -13,7 +13,7 @@ import { type AnyDefinition, activity, createRuntime, defineMachine, defineWorkf
 import { makeDeadLetter } from '#test/support/dead-letter.js'
 import { gate, listeningLogger } from '#test/support/engine-fixture.js'
 import { until } from '#test/support/until.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 function directory(t: TestContext, definition: AnyDefinition) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-repairs-'))

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { connect, createRuntime, defineWorkflow } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { Outside } from '#test/support/retry-fixture.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 test('a preview says how many actors resume and why the others are left, and the retry does that', async t => {
   const outside = new Outside()

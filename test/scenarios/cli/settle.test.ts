@@ -8,7 +8,7 @@ import { startRuntime } from '#test/support/members.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 import { pausedPayout, payout } from '#test/support/paused-payouts.js'
 import { memberLimits } from '#test/support/timeouts.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 /** The arguments that a shell makes of the printed command. */
 function argumentsIn(text: string, outcome: string): string[] {

@@ -1,6 +1,7 @@
 /** Every command works on data of ordinary size. `npm run bench -- commands` runs them on ten times as much. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isSoak } from '#test/support/effort.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { type Measured, measureCommands } from '#test/support/sized/commands.js'
 
@@ -22,7 +23,7 @@ test('no command fails on ordinary data, or costs many times as much as most do'
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   const all = new Map<string, Measured>()
-  for await (const measured of measureCommands(path, 1)) {
+  for await (const measured of measureCommands(path, 1, { isInProcess: !isSoak })) {
     all.set(measured.label, measured)
     await t.test(measured.label, () => assert.ok(hasExpectedCode(measured), measured.stderr))
   }

@@ -13,8 +13,9 @@ import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createRuntime } from '#runtime/index.js'
+import { perdure } from './in-process.js'
 import { cart } from './shop.js'
-import { perdure, Running, shop } from './terminal.js'
+import { Running, shop } from './terminal.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-strays-')))

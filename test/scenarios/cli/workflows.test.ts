@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRuntime, defineWorkflow } from '#runtime/index.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 const doubler = defineWorkflow({
   type: 'doubler',

@@ -8,6 +8,7 @@ import type { Command } from 'commander'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '#runtime/index.js'
 import { perdureProgram } from '#runtime/tools/cli/program.js'
+import { call, loadsModule } from '#test/scenarios/cli/in-process.js'
 import { Running, type Seen } from '#test/scenarios/cli/terminal.js'
 import { bundled } from '../bundled.js'
 import { testLimits } from '../timeouts.js'
@@ -34,18 +35,30 @@ interface Scene {
   readonly runtime: EmbeddedRuntime
   readonly path: string
   readonly scale: number
+  /** The CPU time of a start of the program. If it is known, commands are called in process, and it is added to their own. */
+  startCpuMs?: number
 }
 
 /** The first is `--version`, which only starts the program. */
-export async function* measureCommands(directory: string, scale: number): AsyncGenerator<Measured> {
+export async function* measureCommands(
+  directory: string,
+  scale: number,
+  { isInProcess = false } = {},
+): AsyncGenerator<Measured> {
   const path = join(directory, `data-${scale}`)
   const options = { path, limits: testLimits, logger: { warn() {}, error() {} } }
   await using runtime = await createRuntime({ ...options, actors: [cart, row, chat], queues: 'elsewhere' })
-  const scene = { runtime: runtime as EmbeddedRuntime, path, scale }
+  const scene: Scene = { runtime: runtime as EmbeddedRuntime, path, scale }
   await fill(scene)
   // Fills the compile cache.
   await measure(scene, 'stats', ['stats'], false)
-  yield await measure(scene, '--version', ['--version'], false)
+  const start = await measure(scene, '--version', ['--version'], false)
+  yield start
+  if (isInProcess) {
+    scene.startCpuMs = start.cpuMs
+    // Loads the program.
+    await call(path, ['stats'])
+  }
   const all = leaves(perdureProgram(), []).filter(([name]) => !LEFT_OUT.test(name))
   // The changes come last, since they use up the problems.
   for (const [name, command] of all.sort(([a], [b]) => Number(READS.test(b)) - Number(READS.test(a))))
@@ -150,13 +163,17 @@ async function valuesOf(scene: Scene, name: string, argument: string): Promise<s
   return [constants[argument] ?? assert.fail(`'${name}' needs a value for <${argument}>`)]
 }
 
-async function measure(
-  { path }: Scene,
-  label: string,
-  words: string[],
-  isTerminal: boolean,
-): Promise<Measured> {
+async function measure(scene: Scene, label: string, words: string[], isTerminal: boolean): Promise<Measured> {
+  const { path, startCpuMs } = scene
+  const isStarted = startCpuMs === undefined || words[0] === 'watch' || loadsModule(words)
   const before = process.cpuUsage()
+  const seen = await (isStarted ? runProgram : call)(path, words, isTerminal)
+  const { user, system } = process.cpuUsage(before)
+  const cpuMs = seen.cpuMs + (isStarted ? 0 : startCpuMs)
+  return { ...seen, label, cpuMs, runtimeCpuMs: Math.round((user + system) / 1_000) }
+}
+
+async function runProgram(path: string, words: string[], isTerminal: boolean) {
   const running = new Running(path, words, undefined, {
     NODE_OPTIONS: `--import ${new URL('./measuring.js', import.meta.url)}`,
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? join(dirname(path), 'compile-cache'),
@@ -164,7 +181,6 @@ async function measure(
   })
   if (words[0] === 'watch') await running.printed(/./)
   const seen = await (words[0] === 'watch' ? running.stop('SIGINT') : running.ended())
-  const { user, system } = process.cpuUsage(before)
   const [stderr = '', cpu] = seen.stderr.split(/\nCPU (?=\d+$)/)
-  return { ...seen, stderr, label, cpuMs: Number(cpu), runtimeCpuMs: Math.round((user + system) / 1_000) }
+  return { ...seen, stderr, cpuMs: Number(cpu) }
 }
