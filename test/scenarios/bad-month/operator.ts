@@ -1,7 +1,7 @@
 /** A scripted operator, who sees only the alert, Problems and the gateway's records, and settles only with commands that Perdure prints. */
 import assert from 'node:assert/strict'
 import { until } from '#test/support/until.js'
-import { perdure } from '../cli/terminal.js'
+import { perdure } from '../cli/in-process.js'
 import type { Fleet } from './fleet.js'
 import { DECLINED, type Gateway, REFUNDED, UNREACHABLE } from './gateway.js'
 
