@@ -5,9 +5,11 @@
  *                                                   ├─reject→ rejected
  *                                                   └─between→ reviewing ─APPROVE→ awaitingPayment
  *                                                                └─REFUSE, or no answer in time→ rejected
+ *
+ * A purchase with signals goes through `enrichingWithSignals` instead of `enriching`.
  */
 import { assign } from 'xstate'
-import { bundledVerdict } from './fraud-verdict.js'
+import { bundledVerdict, byAmount } from './fraud-verdict.js'
 import type { OrderContext, Review } from './order-context.js'
 import type { OrderEvent } from './order-events.js'
 import {
@@ -21,6 +23,7 @@ import {
   waiting,
 } from './order-setup.js'
 import { featuresAt } from './risk-features.js'
+import { profileKeysOf, useBy, withSignals } from './signal-features.js'
 
 export const decider = ({ review }: OrderContext): string => review?.answer?.by ?? 'fraud'
 
@@ -43,6 +46,16 @@ const assess = [
     return verdict ? { verdict, features: undefined } : {}
   }),
 ] as const
+
+/** A guest has no profile, and counts as a new customer. */
+const isGuest = ({ context }: { context: OrderContext }): boolean =>
+  context.purchase!.intake?.isGuest === true
+const asNewCustomer = update(({ at }) => ({ features: featuresAt([], at, at) }))
+
+const riskQuestion = ({ context: { orderId, purchase } }: { context: OrderContext }) => ({
+  key: purchase!.customer,
+  event: { type: 'PURCHASE' as const, orderId, amount: purchase!.amount, at: purchase!.at },
+})
 
 function answerIn(event: OrderEvent): Review['answer'] {
   if (event.type === 'APPROVE') return { approved: true, by: `reviewer:${event.by}` }
@@ -67,11 +80,10 @@ export const judging = {
       'order.cancelled': '#order.compensating',
       'order.purchased': [
         {
-          // A guest has no profile, and counts as a new customer.
-          guard: ({ context }) => context.purchase!.intake?.isGuest === true,
-          target: 'assessed',
-          actions: [update(({ at }) => ({ features: featuresAt([], at, at) })), ...assess],
+          guard: ({ context }) => context.purchase!.intake?.signals !== undefined,
+          target: 'enrichingWithSignals',
         },
+        { guard: isGuest, target: 'assessed', actions: [asNewCustomer, ...assess] },
         { target: 'enriching' },
       ],
     },
@@ -81,13 +93,63 @@ export const judging = {
     tags: 'working',
     invoke: {
       src: 'askRiskProfile',
-      input: ({ context: { orderId, purchase } }) => ({
-        key: purchase!.customer,
-        event: { type: 'PURCHASE', orderId, amount: purchase!.amount, at: purchase!.at },
-      }),
+      input: riskQuestion,
       onDone: { target: 'assessed', actions: [assign({ features: ({ event }) => event.output }), ...assess] },
       onError: cancelBy('risk-profile'),
     },
+  }),
+
+  enrichingWithSignals: state({
+    tags: 'working',
+    type: 'parallel',
+    entry: asNewCustomer,
+    states: {
+      customer: {
+        initial: 'asking',
+        states: {
+          asking: {
+            always: { guard: isGuest, target: 'answered' },
+            invoke: {
+              src: 'askRiskProfile',
+              input: riskQuestion,
+              onDone: {
+                target: 'answered',
+                actions: assign({
+                  features: ({ context, event }) => ({ ...context.features, ...event.output }),
+                }),
+              },
+              onError: cancelBy('risk-profile'),
+            },
+          },
+          answered: { type: 'final' },
+        },
+      },
+      signals: {
+        initial: 'asking',
+        states: {
+          asking: {
+            invoke: {
+              src: 'askSignalProfiles',
+              input: ({ context: { purchase } }) => {
+                const event = useBy(purchase!)
+                return profileKeysOf(purchase!).map(key => ({ key, event }))
+              },
+              onDone: {
+                target: 'answered',
+                actions: assign(({ context: { features, purchase }, event }) => {
+                  const answers = event.output.map(one =>
+                    one.status === 'fulfilled' ? one.value : undefined,
+                  )
+                  return { features: withSignals(features!, purchase!, answers) }
+                }),
+              },
+            },
+          },
+          answered: { type: 'final' },
+        },
+      },
+    },
+    onDone: { target: 'assessed', actions: assess },
   }),
 
   assessing: state({
@@ -97,7 +159,10 @@ export const judging = {
       input: ({ context: { purchase, features } }) => ({ purchase: purchase!, features: features! }),
       onDone: {
         target: 'assessed',
-        actions: assign({ verdict: ({ event }) => event.output, features: undefined }),
+        actions: assign({
+          verdict: ({ context, event }) => byAmount(event.output, context.purchase!),
+          features: undefined,
+        }),
       },
       onError: cancelBy('fraud'),
     },

@@ -12,12 +12,18 @@ import { nameOf, type Path, pathsOf } from './pipeline-paths.js'
 import { drive, type Ended, optionsFor } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
 
-/** Transitions that no path takes. after-sale.test.ts and cases.test.ts have them. */
+/** Transitions that no path takes. after-sale.test.ts and cases.test.ts have them, and service/signals.test.ts those on signals. */
 const elsewhere: readonly string[] = [
   'open AFTER_SALE',
   'open CANCEL 2',
   'open CLOSE_CASE',
   'open.stage.awaitingPurchase order.purchased 1',
+  'open.stage.awaitingPurchase order.purchased 2',
+  'open.stage.enrichingWithSignals xstate.done.state.order.open.stage.enrichingWithSignals',
+  'open.stage.enrichingWithSignals.customer.asking always',
+  'open.stage.enrichingWithSignals.customer.asking done',
+  'open.stage.enrichingWithSignals.customer.asking error',
+  'open.stage.enrichingWithSignals.signals.asking done',
 ]
 
 describe('the order pipeline', () => {
