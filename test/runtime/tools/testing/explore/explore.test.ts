@@ -3,12 +3,17 @@ import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import {
   activity,
+  asks,
+  calls,
   defineActor,
   defineMachine,
   defineWorkflow,
   each,
   type PerdureError,
+  saga,
+  sends,
   starts,
+  undo,
   workflow,
 } from '#runtime/index.js'
 import { type Disturbance, type Exploration, ExploreError, explore } from '#runtime/tools/testing/index.js'
@@ -484,3 +489,52 @@ test('calls lists an attempt as often as its function has run', async () => {
   await explore(() => oneStep(nothing, { check }), of('repeat', 'fail'))
   assert.deepEqual(counts, { none: 1, repeat: 2, fail: 0 })
 })
+
+for (const verb of ['asks', 'calls'])
+  test(`a cancellation overtakes the answer to ${verb}, so an undo that follows it is too late`, async () => {
+    const stock = defineWorkflow({
+      type: 'stock',
+      create: () => undefined,
+      types: { events: {} as { type: 'TAKE' } | { type: 'FREE' } },
+      context: { isTaken: false },
+      selectors: { isTaken: ({ context }) => context.isTaken },
+      *run({ receive, reply, context }) {
+        for (;;) {
+          const event = yield* receive(['TAKE', 'FREE'])
+          context.isTaken = event.type === 'TAKE'
+          reply(event, true)
+        }
+      },
+    })
+    const exploration = (isUndoneFirst: boolean) => (): Exploration => {
+      const checkout = defineWorkflow({
+        type: 'checkout',
+        actors: { asks: asks(stock, 'isTaken'), calls: calls(stock), free: sends(stock) },
+        *run({ asks, calls, free }) {
+          yield* saga(function* () {
+            const release = () => undo(() => free({ key: 'tea', event: { type: 'FREE' } }))
+            const question = { key: 'tea', event: { type: 'TAKE' as const } }
+            if (isUndoneFirst) yield* release()
+            yield* verb === 'asks' ? asks(question) : calls(question)
+            if (!isUndoneFirst) yield* release()
+          })
+        },
+      })
+      return {
+        actors: [stock, checkout],
+        logger,
+        scenario: runtime => runtime.actor(checkout, 'o').start(),
+        async check(runtime) {
+          const { status } = (await runtime.actor(checkout, 'o').getSnapshot())!
+          const { context } = (await runtime.actor(stock, 'tea').getSnapshot())!
+          assert.ok(context.isTaken === (status === 'done'), 'the unit was never freed')
+        },
+      }
+    }
+    const error = await failureOf(explore(exploration(false), of('cancel')))
+    assert.equal(firstLine(error), `checkout/o was canceled during \`${verb}\`: the unit was never freed`)
+    assert.deepEqual(labelsOf(await explore(exploration(true), of('cancel'))), [
+      `cancel:checkout/o:${verb}:1`,
+      'cancel:stock/tea:2',
+    ])
+  })
