@@ -9,7 +9,7 @@ import { COMPUTED_QUEUE } from '#actors/contract/queues.js'
 import type { Role } from '#actors/contract/schema.js'
 import type { TypeView } from '#actors/contract/views.js'
 import { checkedAddresses } from '#actors/contract/waits.js'
-import { type Address, addressOf, idOf, parentOf, rootOf } from '#actors/model/address.js'
+import { type Address, addressOf, idOf, parentOf, rootOf, typeOf } from '#actors/model/address.js'
 import { readAttemptToken } from '#actors/model/attempt-token.js'
 import { startSnapshotIn } from '#actors/model/start-snapshot.js'
 import { defined } from '#actors/util/defined.js'
@@ -61,9 +61,20 @@ export async function* permissionsFor(
   else yield* onAllTypes(asked, deps)
 }
 
+/** The fields of bodies that name actors. */
+const ACTOR_FIELDS: readonly string[] = ['addresses', 'reports']
+
+/** Whether even the first permission of a request depends on its body. @param head the input without the fields of the body */
+export function needsBody(name: VerbName, head: Fields): boolean {
+  if (typeof head.address !== 'string')
+    return ACTOR_FIELDS.some(field => verbOf(name).http.body?.fields.includes(field))
+  return BUILT_IN_TYPES.has(typeOf(head.address))
+}
+
 async function actorsOf(name: VerbName, input: Fields, api: Api): Promise<readonly Address[]> {
   const { address = input.ofActor, token, reports, key, id } = input
-  if (name === 'fork') return [address as Address, addressOf(idOf(address as Address).type, key as string)]
+  if (name === 'fork' && key !== undefined)
+    return [address as Address, addressOf(idOf(address as Address).type, key as string)]
   if (name === 'whyEach') return checkedAddresses(input.addresses)
   if (typeof address === 'string') return [address]
   if (typeof token === 'string') return [readAttemptToken(token).actor]

@@ -6,12 +6,14 @@
 import { InvalidArgumentError } from 'commander'
 import { parseJsonWithBlobs } from '#actors/codec/blob.js'
 import { toErrorValue } from '#actors/codec/codec.js'
+import { ROUNDED, roundedIntegerIn } from '#actors/codec/rounded-integers.js'
 import { type Address, addressOf, encodeToken, parentOf } from '#actors/model/address.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import { parseDuration } from '#actors/options/duration.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
 import type { InspectQuery } from '#runtime/hosts/inspector-options.js'
 import { jsonHelp, shellOf } from '../output/json-help.js'
+import { printError } from '../output/output.js'
 
 /** Parses `500ms`, `10s`, `5m`, `1.5h` or `2d` to milliseconds. */
 export function duration(text: string): number {
@@ -55,7 +57,10 @@ export function port(text: string): number {
 
 export function json(text: string): unknown {
   try {
-    return parseJsonWithBlobs(text)
+    const value = parseJsonWithBlobs(text)
+    const path = roundedIntegerIn(value)
+    if (path !== undefined) printError(`warning: ${path === '' ? text.trim() : `'${path}'`} ${ROUNDED}`)
+    return value
   } catch (error) {
     const shell = shellOf(process.env, process.platform)
     throw new InvalidArgumentError(jsonHelp(text, toErrorValue(error).message, shell))
