@@ -71,7 +71,7 @@ const failures: Record<Exclude<Bad['type'], 'FINE' | 'AGAIN'>, RegExp> = {
   THROW_GUARD: /boom/,
   LOOP: /infinite|iterations|microsteps/i,
   RAISE_FOREVER: /infinite|iterations|microsteps/i,
-  GROW: /fragile\/f: its state has \d+ bytes, at most 1048576/,
+  GROW: /fragile\/f: its state has \d+ bytes, at most 1048576.*'stateBytesMax'/,
   FUNCTION: /held is a function/,
   EMIT_FUNCTION: /what is a function/,
   EMIT_LARGE: /an event it emits has \d+ bytes, at most 524288/,
