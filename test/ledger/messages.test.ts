@@ -8,7 +8,7 @@ for (const host of ['virtual', 'directory'] as const)
     const { lines, findings } = await play({
       ...drawPlan(1, host),
       ...{ hasNewNames: true, limits: {}, groups: [] },
-      moves: (['sendsNotes', 'queuedCalls'] as const).flatMap(row =>
+      moves: (['sendsNotes', 'queuedCalls', 'quarantinedCalls'] as const).flatMap(row =>
         [0, 1].map(choice => ({ row, key: 'a', step: 'a', choice })),
       ),
     })

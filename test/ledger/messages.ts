@@ -1,4 +1,7 @@
-/** Other actors send or call a tally more often than it has room for. Each note is read once, can be found, or gives its caller an error. */
+/**
+ * Other actors send or call a tally more often than it has room for, also in a quarantine.
+ * Each note is read once, can be found, or gives its caller an error.
+ */
 import { until } from '#test/support/until.js'
 import { RECORD_BYTES_MAX } from './actors/parts.js'
 import { LAST_NOTE } from './actors/tally.js'
@@ -7,24 +10,27 @@ import { NAMES, queuedFor } from './queued-events.js'
 import type { Row } from './rows.js'
 import type { Scene } from './scene.js'
 
-export function messageRows(crash: Row['run']): Record<'sendsNotes' | 'queuedCalls', Row> {
-  const rowOf = (verb: 'sends' | 'calls'): Row => ({
+export function messageRows(
+  crash: Row['run'],
+): Record<'sendsNotes' | 'queuedCalls' | 'quarantinedCalls', Row> {
+  const rowOf = (verb: 'sends' | 'calls', isQuarantined = false): Row => ({
     weight: 0.5,
     needsNewNames: true,
     async run(scene, draw) {
       const { activitiesRunningMax, deployCommandsMax } = scene.host.setup.limits
       // The tally's activity would wait for the slots of late responses.
       if ((activitiesRunningMax ?? deployCommandsMax) !== undefined) return undefined
-      return deliver(scene, verb, draw.pick([true, false])!, () => crash(scene, draw))
+      return deliver(scene, verb, draw.pick([true, false])!, isQuarantined, () => crash(scene, draw))
     },
   })
-  return { sendsNotes: rowOf('sends'), queuedCalls: rowOf('calls') }
+  return { sendsNotes: rowOf('sends'), queuedCalls: rowOf('calls'), quarantinedCalls: rowOf('calls', true) }
 }
 
 async function deliver(
   scene: Scene,
   verb: 'sends' | 'calls',
   isOpened: boolean,
+  isQuarantined: boolean,
   meanwhile: () => Promise<unknown>,
 ): Promise<string> {
   const { host, findings } = scene
@@ -44,10 +50,12 @@ async function deliver(
   }
 
   await host.awaited(tally().start([]))
+  if (isQuarantined) await until(() => tally().quarantine('by the plan'))
   const rounds = verb === 'sends' ? [NAMES] : NAMES.map(name => [name])
   for (const names of rounds) await send(names)
   await meanwhile()
   await untilQueued(6)
+  if (isQuarantined) await until(() => tally().release())
   await host.awaited<unknown>(isOpened ? tally().send({ type: 'OPEN' }) : tally().cancel('a test'))
   await untilQueued(0)
   await send([LAST_NOTE])
@@ -65,5 +73,5 @@ async function deliver(
     return found.length >= lost.length ? found : undefined
   })
   expect(1, 'the dead letters', letters.map(({ command }) => Object(command).event.name).sort(), lost.sort())
-  return `${address} has 6 queued ${verb}, and is ${isOpened ? 'opened' : 'canceled'}`
+  return `${address} has 6 queued ${verb}${isQuarantined ? ' in a quarantine' : ''}, and is ${isOpened ? 'opened' : 'canceled'}`
 }

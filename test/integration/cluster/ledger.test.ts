@@ -39,7 +39,7 @@ test('and for queued messages and calls', async () => {
   const { lines, findings } = await play({
     ...drawPlan(1, 'cluster'),
     ...{ hasNewNames: true, limits: {}, groups: [] },
-    moves: (['sendsNotes', 'queuedCalls'] as const).flatMap(row =>
+    moves: (['sendsNotes', 'queuedCalls', 'quarantinedCalls'] as const).flatMap(row =>
       [0, 1].map(choice => ({ row, key: 'a', step: 'a', choice })),
     ),
   })

@@ -40,7 +40,7 @@ function parts(outside: Outside, account: ReturnType<typeof accountDefinition>) 
     },
     guards: {
       tooLate: ({ event }) => (event as { error?: { code?: string } }).error?.code === 'Timeout',
-      // The account is quarantined: the ask was not applied and must be repeated.
+      // The account is quarantined, and refuses an ask with so little time: it was not applied and must be repeated.
       resting: ({ event }) => (event as { error?: { code?: string } }).error?.code === 'Unavailable',
     },
     delays: { again: 100 },

@@ -12,6 +12,7 @@ import type { ActorCount } from '#actors/ports/journal.js'
 import { unservedText } from '#runtime/core/views/wait-sentence.js'
 import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import { catchUpFindings } from './catching-up.js'
+import { type BatchState, batchFindings, recentBatches } from './failed-batches.js'
 import { queuedEventFindings } from './queued-events.js'
 import { sourceFindings } from './sources.js'
 
@@ -34,6 +35,7 @@ export interface ActorFigures {
   readonly quarantined: Found
   readonly retrying: Found
   readonly failed: Found
+  readonly batches: readonly BatchState[]
   readonly problems: readonly ProblemGroup<{ readonly address: string }>[]
 }
 
@@ -46,7 +48,7 @@ export const FILES_NOT_CHECKED: Finding = {
 
 /** Never rejects: a cluster with a shard that does not respond gives a finding. */
 export async function findingsOf(
-  api: Pick<Api, 'describe' | 'stats' | 'list' | 'count' | 'deadLetters' | 'problems' | 'system'>,
+  api: Pick<Api, 'describe' | 'stats' | 'get' | 'list' | 'count' | 'deadLetters' | 'problems' | 'system'>,
   hasDefinitions = true,
 ): Promise<Finding[]> {
   const found = async (filter: Input<'count'>): Promise<Found> => {
@@ -81,6 +83,7 @@ export async function findingsOf(
         quarantined,
         retrying,
         failed,
+        batches: await recentBatches(api),
         problems,
       }),
       ...unchecked,
@@ -205,6 +208,7 @@ export function actorFindings(figures: ActorFigures): Finding[] {
       figures.problems.filter(({ activity }) => activity === SCHEDULE_TICKS),
       "each skips its ticks until an earlier actor ends: 'perdure problems show' names it",
     ),
+    ...batchFindings(figures.batches),
     actors(
       'failed actors',
       failed,

@@ -21,6 +21,7 @@ import {
 import { ControlConnection } from '#runtime/api/control/connection.js'
 import { runningHolder } from '#runtime/api/control/socket-path.js'
 import { TIMERS } from '#runtime/api/verbs/system/catching-up.js'
+import { recentBatchesIn } from '#runtime/api/verbs/system/failed-batches.js'
 import {
   type ActorFigures,
   actorFindings,
@@ -300,6 +301,7 @@ function actorFigures(journal: Journal): ActorFigures {
     quarantined: found({ roots: true, quarantined: true }),
     retrying: retryingIn(slice.value.problems, found({ retrying: true })),
     failed: found({ roots: true, status: 'error' }),
+    batches: recentBatchesIn(journal, new SystemClock().now()),
   }
 }
 

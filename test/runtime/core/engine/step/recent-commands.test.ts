@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { z } from 'zod'
 import { digest } from '#actors/codec/digest.js'
 import { IdConflictError, StepFailedError } from '#actors/errors/errors.js'
 import type { ActorEvent } from '#actors/model/command.js'
-import { commandHash } from '#runtime/core/engine/step/recent-commands.js'
+import { commandHash, isHashOf } from '#runtime/core/engine/step/recent-commands.js'
 
+import { defineWorkflow } from '#runtime/index.js'
 import { counterMachine } from '#test/support/engine-counter.js'
-import { deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
+import { assertRefolds, deadLetters, engineFixture, historyOf } from '#test/support/engine-fixture.js'
 import { DEPRECATED_NAMES, NEW_NAMES, perNames } from '#test/support/names.js'
 
 const counterUnder = perNames(names =>
@@ -163,4 +165,54 @@ test('the hash of a message matches the stored format, on first and repeated use
       assert.equal(of({ type, n: undefined }), digest(['message', { type, n: undefined }, undefined]))
     }
   assert.equal(of({ type: 'GO' }), '9943da79b2c46be28d9da08312a97122')
+})
+
+suite('a field that is undefined in a command and missing in its repeat, or the reverse', () => {
+  const [whole, plain] = [{ lines: [{ sku: 'tea', coupon: undefined }] }, { lines: [{ sku: 'tea' }] }]
+  const other = { lines: [{ sku: 'tea', coupon: 'MAY' }] }
+  const fields = z.object({
+    lines: z.array(z.object({ sku: z.string(), coupon: z.string().optional() })),
+    note: z.string().default('added by the schema'),
+  })
+  const cart = defineWorkflow({
+    type: 'cart',
+    types: { events: {} as { type: 'SET'; lines: object[] } },
+    *run({ sleep }, _input: { lines: object[] }) {
+      yield* sleep('1d')
+    },
+  })
+  const parsedCart = defineWorkflow({
+    type: 'parsed',
+    input: fields,
+    events: { SET: fields },
+    *run({ sleep }) {
+      yield* sleep('1d')
+    },
+  }) as unknown as typeof cart
+
+  for (const definition of [cart, parsedCart])
+    test(`is no conflict for ${definition.type}`, async () => {
+      await using rt = await engineFixture([definition])
+      for (const [key, first, second] of [
+        ['a', whole, plain],
+        ['b', plain, whole],
+      ] as const) {
+        const actor = rt.actor(definition, key)
+        await actor.start(first, { id: 'start' })
+        await actor.send({ type: 'SET', ...first }, { id: 'set' })
+        await rt.crash()
+        assert.equal((await actor.start(second, { id: 'start' })).duplicate, true)
+        assert.equal((await actor.start(second)).created, false)
+        assert.equal((await actor.send({ type: 'SET', ...second }, { id: 'set' })).duplicate, true)
+        await assert.rejects(actor.start(other), { code: 'AlreadyExists' })
+        await assert.rejects(actor.send({ type: 'SET', ...other }, { id: 'set' }), { code: 'IdConflict' })
+      }
+      assertRefolds(rt)
+    })
+
+  test('still matches the hash that an earlier release has stored', () => {
+    const command = { kind: 'start', commandId: 'start', target: 'cart/a', input: whole } as const
+    assert.ok(isHashOf(digest(['start', whole]), command))
+    assert.ok(!isHashOf(digest(['start', other]), command))
+  })
 })
