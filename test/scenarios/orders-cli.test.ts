@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { order, riskProfile } from '#test/support/edited-orders.js'
+import { afterSale, order, riskProfile } from '#test/support/edited-orders.js'
 
 const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
 const editedOrders = fileURLToPath(new URL('../support/edited-orders.js', import.meta.url))
@@ -50,7 +50,8 @@ describe('perdure demo', () => {
         'm',
       ).exec(edited.stdout)?.[1]
     assert.match(differing(order.type) ?? '', /^"?rejected"? now, and led to .*(awaitingPayment|charging)/)
-    assert.equal(differing(riskProfile.type), undefined, 'only what was edited differs')
+    for (const { type } of [afterSale, riskProfile])
+      assert.equal(differing(type), undefined, 'only what was edited differs')
     // A different structure: a runtime would refuse it at startup, so verify does too.
     const module = join(directory, 'restructured.mjs')
     const library = JSON.stringify(main.replace('main.js', 'index.js'))

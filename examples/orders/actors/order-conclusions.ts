@@ -19,7 +19,7 @@ export type Conclusion = keyof typeof conclusions
 export type MachineEvent = OrderEvent | { readonly type: Conclusion }
 
 /** A chargeback stops an order that was charged, unless a carrier has a part of it. */
-export function isStopped(context: OrderContext): boolean {
+function isStopped(context: OrderContext): boolean {
   return (
     context.afterSale?.isChargedBack === true &&
     context.charges.length > 0 &&

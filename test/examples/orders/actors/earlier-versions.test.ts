@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
+import type { AfterSale } from '#examples/orders/actors/after-sale-context.js'
+import { afterSale, lookUpsIn, order, riskProfile } from '#examples/orders/actors/definitions.js'
 import { earlierOrders, riskProfileV1 } from '#examples/orders/actors/earlier/versions.js'
 import { instantServices } from '#examples/orders/harness/instant-services.js'
 import { openJournal } from '#journal/index.js'
@@ -13,9 +15,10 @@ import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { Runtime } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { createRuntime } from '#test/support/runtime-here.js'
-import { approved, delivered, handedOver, purchased } from './order-life.js'
+import { approved, cancel, delivered, handedOver, purchased } from './order-life.js'
+import { bought, chargeback, refund } from './shop-fixture.js'
 
-const [v1, v2] = earlierOrders()
+const [v1, v2, v3] = earlierOrders()
 
 describe('a new fraud model, deployed as order@2 with orders in flight', () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))
@@ -95,15 +98,57 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
 })
 
 it('refunds a paid order that an operator cancels', async t => {
-  const refund = t.mock.fn(instantServices.refund)
+  const refunding = t.mock.fn(instantServices.refund)
   await using runtime = await createTestRuntime({
     actors: [v1, riskProfileV1],
-    services: { ...instantServices, refund },
+    services: { ...instantServices, refund: refunding },
   })
   const handle = runtime.actor(v1, 'o')
   for (const event of [purchased({ payments: { card: 50 } }), approved]) await handle.send(event)
   await runtime.advance('1m')
   await handle.cancel('the customer called')
   await runtime.advance('1m')
-  assert.deepEqual([(await handle.getSnapshot())?.value, refund.mock.callCount()], ['cancelled', 1])
+  assert.deepEqual([(await handle.getSnapshot())?.value, refunding.mock.callCount()], ['cancelled', 1])
+})
+
+it('an order of version 3 takes refunds once it has ended or is upgraded', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-versions-'))
+  t.after(() => rmSync(path, { recursive: true }))
+  const old = await createRuntime({ actors: [v3, riskProfile], services: instantServices, path })
+  for (const id of ['open', 'ended', 'disputed']) {
+    for (const event of bought(id)) await old.actor(v3, id).send(event)
+    await old.actor(v3, id).waitFor(({ context }) => context.bookings.length > 0)
+  }
+  await old.stop()
+
+  const refundPart = async () => ({ refundId: 'r' })
+  const services = { ...instantServices, refundPart, lookUps: lookUpsIn(() => runtime) }
+  await using runtime: Runtime = await createRuntime({
+    actors: [order, afterSale, riskProfile],
+    services,
+    path,
+  })
+  const later = async (id: string, holds: (context: AfterSale) => boolean) =>
+    (await runtime.actor(afterSale, id).waitFor(({ context }) => holds(context))).context
+  async function refunded(id: string, refundId: string): Promise<string> {
+    await runtime.actor(afterSale, id).send(refund(refundId, 10))
+    const { refunds } = await later(id, ({ refunds }) => /paid|refused/.test(refunds.at(-1)!.status))
+    return refunds.at(-1)!.problem ?? 'paid'
+  }
+
+  for (const event of [handedOver, delivered]) await runtime.actor(order, 'ended').send(event)
+  assert.equal(await refunded('ended', 'r1'), 'paid')
+
+  assert.match(await refunded('open', 'r1'), /^the order is open on an earlier version/)
+  await runtime.actor(order, 'open').upgrade()
+  assert.equal(await refunded('open', 'r2'), 'paid')
+  await runtime.actor(order, 'open').send(cancel)
+  assert.equal((await runtime.actor(order, 'open').output()).refunded, 90)
+
+  // It cannot learn of a chargeback, so it refunds, and the staff is told.
+  await runtime.actor(afterSale, 'disputed').send(chargeback)
+  await later('disputed', ({ cases }) => cases.length === 1)
+  await runtime.actor(order, 'disputed').send(cancel)
+  const { cases } = await later('disputed', ({ cases }) => cases.length === 2)
+  assert.equal(cases[1]!.kind, 'refundedTwice')
 })

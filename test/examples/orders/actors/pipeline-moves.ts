@@ -4,6 +4,7 @@
  */
 import type { AnyMachineSnapshot } from 'xstate'
 import type { Stimulus } from '#actors/model/logic.js'
+import type { FraudVerdict } from '#examples/orders/actors/fraud-scoring.js'
 import type { OrderContext } from '#examples/orders/actors/order-context.js'
 import type { OrderEvent } from '#examples/orders/actors/order-events.js'
 import { dayMs, noon } from './order-life.js'
@@ -30,7 +31,7 @@ export type Kind = 'single' | 'split'
 
 const promisedAfterMs = 20 * dayMs
 
-const verdict = (decision: 'accept' | 'review' | 'reject') => ({
+const verdict = (decision: 'accept' | 'review' | 'reject'): FraudVerdict => ({
   decision,
   probability: 0.5,
   reasons: [],
