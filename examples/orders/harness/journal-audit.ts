@@ -24,7 +24,7 @@ export interface JournalFindings {
   /** Commands that are in the journal more than once, or were never sent. */
   readonly surplus: number
   readonly digest: string
-  /** Steps of all actors: orders, their fraud agents and risk profiles. */
+  /** Steps of all actors: orders, their after-sale actors and risk profiles. */
   readonly steps: number
   /** Size of the journal's files. */
   readonly bytes: number
