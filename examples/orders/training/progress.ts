@@ -1,12 +1,14 @@
 export type Progress = typeof progress
 
-/** Returns a function that counts a step, and shows the count on standard error: at first, and then every two seconds. */
+/** Returns a function that counts a step, and shows the count on standard error: in place on a terminal, rarely in a log. */
 export function progress(what: string): () => void {
+  const { isTTY } = process.stderr
   let [steps, shownAt] = [0, Number.NEGATIVE_INFINITY]
   return () => {
     steps++
-    if (performance.now() - shownAt < 2_000) return
+    if (performance.now() - shownAt < (isTTY ? 500 : 10_000)) return
     shownAt = performance.now()
+    if (isTTY && steps > 1) process.stderr.moveCursor(0, -1)
     console.error(steps === 1 ? `${what} …` : `${what}: ${steps.toLocaleString('en-US')}`)
   }
 }

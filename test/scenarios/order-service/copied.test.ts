@@ -1,5 +1,6 @@
 /** A copy of the order service outside the checkout, on the bundled package, with tokens, real providers and a language model. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
@@ -12,7 +13,7 @@ import { Providers } from './providers.js'
 
 /** The copy finds only the packages that its package.json names. Returns Node's arguments. */
 function copyTo(path: string): string[] {
-  for (const name of ['actors', 'service', 'package.json'])
+  for (const name of ['actors', 'input', 'service', 'training', 'package.json'])
     cpSync(join(root, 'examples/orders', name), join(path, name), { recursive: true })
   const { dependencies, scripts } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'))
   for (const name of ['perdure', ...Object.keys(dependencies)]) {
@@ -79,5 +80,11 @@ test('a copy of the order service', async t => {
     assert.deepEqual((await service.get('/problems')).problems, [])
     assert.equal(await service.stop('SIGTERM'), 0)
     assert.doesNotMatch(service.output, /STAND-IN|"level":50|had no effect/)
+  })
+
+  await t.test('reads its own orders to train on', () => {
+    const args = ['--import', 'tsx', 'training/main.ts', 'data']
+    const { stderr } = spawnSync(process.execPath, args, { cwd: path, encoding: 'utf8' })
+    assert.match(stderr, /too few labels.* Of all [1-9]\d* orders/)
   })
 })
