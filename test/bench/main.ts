@@ -36,7 +36,7 @@ import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
 import { retentionBench } from './retention.js'
 import { searchBench } from './search.js'
-import { serviceBench } from './service.js'
+import { serviceBench, signalsBench } from './service.js'
 import { sourceBench } from './source.js'
 import { workflowBench } from './workflow.js'
 
@@ -45,6 +45,7 @@ const benches: readonly Bench[] = [
   loadsBench,
   decisionBench,
   serviceBench,
+  signalsBench,
   idleBench,
   historyBench,
   idsBench,
