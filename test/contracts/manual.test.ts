@@ -219,11 +219,13 @@ function modulesOf(page: Page): Module[] {
       const isFile = title.endsWith('.ts')
       const file = isFile ? title : `line-${line}.ts`
       const { declared } = namesOf(code)
+      // Vitest is not installed here, and its `test` is used as Node's is.
+      const source = withExports(code.replace("from 'vitest'", "from 'node:test'"))
       const imports = [...origins]
         .filter(([name]) => !isFile && !declared.includes(name))
         .map(([name, origin]) => `import { ${name} } from '${origin}';`)
       for (const name of declared) origins.set(name, `./${file.replace(/ts$/, 'js')}`)
-      return [posix.join(page.path, file), imports.join('') + '\n'.repeat(line - 1) + withExports(code)]
+      return [posix.join(page.path, file), imports.join('') + '\n'.repeat(line - 1) + source]
     })
 }
 

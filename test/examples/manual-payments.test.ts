@@ -25,11 +25,17 @@ let page: PageExports
 let account: StripeAccount
 const held = new Set<string>()
 
-/** Changes only the secrets, the address of Stripe, and the timeout, which a busy machine could exceed. */
-function loadPage(port: number): Promise<PageExports> {
+/**
+ * Takes one form of the checkout. Changes only the secrets, the address of Stripe, and the timeout, which a busy
+ * computer could exceed.
+ */
+function loadPage(port: number, form: 'workflow' | 'machine'): Promise<PageExports> {
   const local = `host: '127.0.0.1', port: ${port}, protocol: 'http', telemetry: false,`
   return importPage('docs/guides/payments.md', code => {
+    if (code.includes(form === 'machine' ? 'export const checkout = defineWorkflow' : 'defineMachine'))
+      return ''
     const source = code
+      .replace('./checkout.js', form === 'machine' ? './checkout-machine.js' : './checkout.js')
       .replace('process.env.STRIPE_SECRET_KEY!, {', `'sk_test_local', { ${local}`)
       .replace('timeout: 20_000', `timeout: ${TIMEOUT_MS}`)
       .replace('process.env.STRIPE_WEBHOOK_SECRET!', `'${WEBHOOK_SECRET}'`)
@@ -82,14 +88,37 @@ async function purchase(changes: object = {}, daysLater = 0) {
   }
 }
 
-suite('the guide to payments', () => {
+/** Runs the tests of the current suite on that form of the checkout. */
+function prepareForm(form: 'workflow' | 'machine'): void {
   let server: Awaited<ReturnType<typeof serveStripe>>
   before(async () => {
     server = await serveStripe(() => account)
-    page = await loadPage(server.port)
+    page = await loadPage(server.port, form)
   })
   beforeEach(resetWorld)
   after(() => server.close())
+}
+
+/** What is left after each run of `explore`: the order's status, the money's movements, and what the shop holds. */
+async function exploredEnds(): Promise<string[]> {
+  const ends = new Set<string>()
+  await explore(() => ({
+    ...options(),
+    async scenario(runtime) {
+      resetWorld()
+      await page.buy(runtime, 'o-1', CART)
+      await runtime.actor(page.checkout, 'o-1').output()
+    },
+    async check(runtime) {
+      const { status } = (await runtime.actor(page.checkout, 'o-1').getSnapshot())!
+      ends.add([status, ...account.movements, ...held].join(' '))
+    },
+  }))
+  return [...ends].sort()
+}
+
+suite('the guide to payments', () => {
+  prepareForm('workflow')
 
   test('has a stand-in that replays errors, compares parameters, and forgets keys', async () => {
     const create = (amount: number) =>
@@ -227,25 +256,72 @@ suite('the guide to payments', () => {
   })
 
   test('ships or gives everything back, with a crash, repeat, failure or cancellation anywhere', async () => {
-    const ends = new Set<string>()
-    await explore(() => ({
-      ...options(),
-      async scenario(runtime) {
-        resetWorld()
-        await page.buy(runtime, 'o-1', CART)
-        await runtime.actor(page.checkout, 'o-1').output()
-      },
-      async check(runtime) {
-        const { status } = (await runtime.actor(page.checkout, 'o-1').getSnapshot())!
-        ends.add([status, ...account.movements, ...held].join(' '))
-      },
-    }))
-    assert.deepEqual([...ends].sort(), [
+    assert.deepEqual(await exploredEnds(), [
       'done 900 stock parcel',
       'error',
       'error 900 -900',
       'stopped',
       'stopped 900 -900',
     ])
+  })
+})
+
+suite("the guide's checkout as a machine", () => {
+  prepareForm('machine')
+  const endOf = async ({ order }: Awaited<ReturnType<typeof purchase>>) => [
+    (await order.getSnapshot())?.value,
+    ...account.movements,
+    ...held,
+  ]
+  const SHIPPED = ['shipped', 900, 'stock', 'parcel']
+
+  test('releases the stock after a decline', async () => {
+    await using it = await purchase({ card: 'pm_card_chargeDeclined' })
+    assert.deepEqual([...(await endOf(it)), account.intents[0]?.status], ['closed', 'canceled'])
+  })
+
+  test('ships when the webhook comes, and accepts webhooks after its end', async () => {
+    await using it = await purchase(AUTHENTICATED)
+    const intent = account.intents[0]!
+    account.pay(intent)
+    for (const id of [intent.id, 'another event'])
+      assert.equal(await it.deliver('payment_intent.succeeded', { ...intent, id }), 200)
+    assert.deepEqual(await endOf(it), SHIPPED)
+  })
+
+  test('gives up after an hour without authentication', async () => {
+    await using it = await purchase(AUTHENTICATED)
+    await it.runtime.advance('59m')
+    assert.deepEqual(await endOf(it), ['authenticating', 'stock'])
+    await it.runtime.advance('1m')
+    assert.deepEqual([...(await endOf(it)), account.intents[0]?.status], ['closed', 'canceled'])
+  })
+
+  test('refunds a stuck charge that was canceled, once on-call has settled the charge and the refund', async () => {
+    account.faults = { confirm: '500 with effect', refund: '500 without effect' }
+    await using it = await purchase()
+    await it.order.cancel('the customer asked')
+    assert.deepEqual(await endOf(it), ['charging', 900, 'stock'])
+    await it.order.settle('charge', { as: 'done', reason: 'Stripe has it' })
+    await it.runtime.advance(0)
+    account.faults = {}
+    await it.order.settle('refund', { as: 'newKey', reason: 'Stripe has none' })
+    await it.runtime.advance('1s')
+    assert.deepEqual(await endOf(it), ['closed', 900, -900])
+  })
+
+  test('fails if the recall fails, and refunds after a retry', async () => {
+    failShipping()
+    Object.assign(page.shop, { recall: () => Promise.reject(new NonRetryableError('unknown parcel')) })
+    await using it = await purchase()
+    assert.deepEqual([await it.status(), account.movements], ['error', [900]])
+    Object.assign(page.shop, { recall() {} })
+    await it.order.retry()
+    await it.runtime.advance(0)
+    assert.deepEqual(await endOf(it), ['closed', 900, -900])
+  })
+
+  test('ships or gives everything back, with a crash, repeat, failure or cancellation anywhere', async () => {
+    assert.deepEqual(await exploredEnds(), ['done', 'done 900 -900', 'done 900 stock parcel'])
   })
 })

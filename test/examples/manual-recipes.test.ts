@@ -1,12 +1,16 @@
 /** Runs the files of "Recipes". The one that needs PostgreSQL is in test/integration/outbox. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import type { Client } from 'perdure'
+import { type ActorDefinition, type Client, NonRetryableError } from 'perdure'
 import { createTestRuntime } from 'perdure/testing'
-import { importPage, type PageWorkflow } from '#test/support/import-page.js'
+import type { AnyStateMachine } from 'xstate'
+import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
 
 const page = await importPage<
   Record<'slot' | 'video' | 'contract' | 'branch' | 'plan', PageWorkflow> & {
+    stock: ActorDefinition<AnyStateMachine, { available(): number }>
+    booking: PageMachine
+    gateway: { charge(order: string): unknown }
     encoder: { submit(file: string): unknown }
     signer: { request(url: string): unknown }
     builder: { run(action: string, commit: string): unknown }
@@ -21,6 +25,68 @@ before(() => {
 })
 after(() => {
   delete process.env.CALLBACK_SECRET
+})
+
+/** A runtime in which the article `room` has that many units. */
+async function inventory(count: number) {
+  const runtime = await createTestRuntime({ actors: [page.stock, page.booking], logger })
+  const room = runtime.actor(page.stock, 'room')
+  await room.send({ type: 'add', count })
+  const booking = (key: string) => runtime.actor(page.booking, key)
+  return {
+    runtime,
+    room,
+    booking,
+    book: (key: string) => booking(key).start({ article: 'room', count: 1 }),
+    /** The states of the bookings, and the units that are left. */
+    async look(...keys: string[]) {
+      await runtime.advance(0)
+      const states = await Promise.all(keys.map(async key => (await booking(key).getSnapshot())?.value))
+      return [...states, await room.select('available')]
+    },
+    [Symbol.asyncDispose]: () => runtime.stop(),
+  }
+}
+
+test('the last unit is held for one booking, until that is canceled or its hold expires', async () => {
+  await using it = await inventory(1)
+  await Promise.all(['ann', 'bob'].map(it.book))
+  assert.deepEqual(await it.look('ann', 'bob'), ['held', 'soldOut', 0])
+  await it.booking('ann').cancel('changed her mind')
+  assert.deepEqual(await it.look('ann'), ['canceled', 1])
+  await it.book('cy')
+  await it.runtime.advance('14m59s')
+  await it.runtime.crash()
+  assert.deepEqual(await it.look('cy'), ['held', 0])
+  await it.runtime.advance('1s')
+  assert.deepEqual(await it.look('cy'), ['expired', 1])
+})
+
+test('a unit stays taken during a charge that outlasts its hold, and comes back after a decline', async () => {
+  await using it = await inventory(2)
+  page.gateway.charge = () => assert.fail('status 503')
+  for (const key of ['ann', 'bob']) await it.book(key)
+  await it.runtime.advance('14m')
+  for (const key of ['ann', 'bob']) await it.booking(key).send({ type: 'PAY' })
+  await it.runtime.advance('10m')
+  await it.booking('ann').cancel('too late')
+  await it.book('cy')
+  assert.deepEqual(await it.look('ann', 'bob', 'cy'), ['charging', 'charging', 'soldOut', 0])
+  page.gateway.charge = order =>
+    order === 'ann' ? 'paid' : Promise.reject(new NonRetryableError('declined'))
+  await it.runtime.advance('1h')
+  assert.deepEqual(await it.look('ann', 'bob'), ['booked', 'declined', 1])
+})
+
+test('an order whose hold has expired takes its units only if no other order holds them', async () => {
+  await using it = await inventory(2)
+  const claim = async (type: string, order: string) =>
+    (await it.room.ask({ type, order, count: 1 })).snapshot.context.isGranted
+  for (const order of ['ann', 'ann', 'bob']) assert.equal(await claim('hold', order), true)
+  await it.runtime.advance('15m')
+  const answers = [await claim('hold', 'cy'), await claim('take', 'ann'), await claim('take', 'bob')]
+  assert.deepEqual([...answers, await claim('take', 'cy')], [true, true, false, true])
+  assert.deepEqual((await it.room.getSnapshot())?.context, { onHand: 0, holds: [], isGranted: true })
 })
 
 test('a webhook finds its run, whether it comes early, late or twice', async () => {

@@ -3,12 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { transformSync } from 'esbuild'
+import type { AnyStateMachine } from 'xstate'
 import type { ActorDefinition, WorkflowLogic } from '#runtime/index.js'
 import { blocksOf, readPage, root } from './manual.js'
 
 export type PageWorkflow = ActorDefinition<
   WorkflowLogic<unknown, unknown, { type: string }, object, { type: string }>
 >
+
+export type PageMachine = ActorDefinition<AnyStateMachine>
 
 /** Returns the exports of all blocks that are titled with the name of a file. */
 export async function importPage<Exports>(page: string, edit = (code: string) => code): Promise<Exports> {
