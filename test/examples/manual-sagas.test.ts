@@ -18,9 +18,8 @@ import { blocksOf, readPages } from '#test/support/manual.js'
 
 type Saga = ActorDefinition<WorkflowLogic<object, unknown, NoEvent, object, NoEvent>>
 
-// The README's saga has a deliberate bug, and readme-examples.test.ts checks that `explore` finds it.
 // The checkout with Stripe needs a server, and manual-payments.test.ts explores it. The saga of the recipes never ends.
-const TESTED_ELSEWHERE = ['README.md', 'docs/guides/payments.md', 'docs/guides/recipes.md']
+const TESTED_ELSEWHERE = ['docs/guides/payments.md', 'docs/guides/recipes.md']
 const pages = readPages().filter(page => !TESTED_ELSEWHERE.includes(page.path))
 const sagas = pages.flatMap(page =>
   blocksOf(page).flatMap(({ code }) =>

@@ -1,49 +1,87 @@
 /** The programs of the README run as they stand, against the bundled package, and print what the README shows. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
+import { createTestRuntime, startNatsServer } from 'perdure/testing'
+import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { blocksOf, readPage, root } from '#test/support/manual.js'
+import { until } from '#test/support/until.js'
+
+const README_SERVER = 'nats://127.0.0.1:4222'
 
 suite('the README', () => {
   const blocks = blocksOf(readPage('README.md'))
+  const indexOf = (title: string) => blocks.findIndex(block => block.title === title)
+  const codeOf = (title: string) => blocks[indexOf(title)]!.code
+  const outputOf = (title: string) => blocks[indexOf(title) + 1]!.code
   const { path, remove } = temporaryDirectory()
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+
   before(() => {
     mkdirSync(join(path, 'node_modules'))
     symlinkSync(root, join(path, 'node_modules', 'perdure'))
     for (const name of ['xstate', 'tsx'])
       symlinkSync(join(root, 'node_modules', name), join(path, 'node_modules', name))
     writeFileSync(join(path, 'package.json'), '{ "type": "module" }')
+    writeFileSync(join(path, 'order.ts'), codeOf('order.ts'))
   })
   after(remove)
 
-  async function assertPrints(file: string, code: string, stdout: string): Promise<void> {
+  async function run(file: string, code = codeOf(file)): Promise<string> {
     writeFileSync(join(path, file), code)
-    const { NODE_TEST_CONTEXT: _, ...env } = process.env
-    const printed = await promisify(execFile)(process.execPath, ['--import', 'tsx', file], { cwd: path, env })
-    assert.equal(printed.stdout, stdout)
+    return (await promisify(execFile)(process.execPath, ['--import', 'tsx', file], { cwd: path, env })).stdout
   }
 
-  /** Compares what the example prints with the block that follows it, and returns its code. */
-  async function runExample(file: string): Promise<string> {
-    const index = blocks.findIndex(({ title }) => title === file)
-    await assertPrints(file, blocks[index]!.code, blocks[index + 1]!.code)
-    return blocks[index]!.code
-  }
-
-  test('has a workflow that charges only in its first run', async () => {
-    await assertPrints('order.ts', await runExample('order.ts'), 'paid\n')
+  test('has a machine that continues after its process is killed', async () => {
+    await assert.rejects(run('main.ts'), { signal: 'SIGKILL', stdout: '' })
+    assert.equal(await run('main.ts'), outputOf('main.ts'))
   })
 
-  test('has a machine whose timer fires', async () => {
-    await runExample('trial.ts')
+  test('has a member that takes a message over NATS, and serves the inspector', async () => {
+    await using server = await startNatsServer()
+    const withOwnServer = (title: string) => {
+      assert.ok(codeOf(title).includes(README_SERVER), `'${title}' would reach another server`)
+      return codeOf(title).replace(README_SERVER, server.url)
+    }
+    const words = withOwnServer('member').trim().replace('npx perdure ', '').split(' ')
+    const command = [join(root, 'dist/bundle/main.js'), ...words, '--stately', '0']
+    const member = spawn(process.execPath, command, { cwd: path, env })
+    const ended = once(member, 'exit')
+    const printed: Buffer[] = []
+    for (const stream of [member.stdout, member.stderr]) stream.on('data', chunk => printed.push(chunk))
+    try {
+      const inspector = await until(
+        () => /http:\/\/127\.0\.0\.1:\d+\//.exec(printed.join(''))?.[0],
+        () => printed.join(''),
+      )
+      assert.match(await (await fetch(inspector)).text(), /stately\.ai/)
+      assert.equal(await run('client.ts', withOwnServer('client.ts')), outputOf('client.ts'))
+    } finally {
+      member.kill('SIGKILL')
+      await ended
+    }
   })
 
-  test('shows the bug that explore finds, and a fix that works', async () => {
-    const code = await runExample('explore.ts')
-    await assertPrints('explore.ts', code.replace(/(.*step\('charge'.*\n)(.*undo\(.*\n)/, '$2$1'), '')
+  test('has a machine and a workflow that expire after a day, unless they are approved', async () => {
+    const { order, checkout } = await importPage<{ order: PageMachine; checkout: PageWorkflow }>(
+      'README.md',
+      code => (code.includes('export const') ? code : ''), // leaves out the programs
+    )
+    await using runtime = await createTestRuntime({ actors: [order, checkout] })
+    await runtime.actor(order, 'late').start({})
+    for (const key of ['late', 'approved']) await runtime.actor(checkout, key).start(900)
+    await runtime.advance('23h')
+    await runtime.crash()
+    await runtime.actor(checkout, 'approved').send({ type: 'APPROVE' })
+    await runtime.advance('1h')
+    assert.equal((await runtime.actor(order, 'late').getSnapshot())?.value, 'expired')
+    assert.equal(await runtime.actor(checkout, 'late').output(), 'expired')
+    assert.equal(await runtime.actor(checkout, 'approved').output(), 'paid')
+    assert.equal(runtime.calls('charge').length, 1)
   })
 })
