@@ -10,7 +10,7 @@ import { cents } from '#examples/orders/actors/order-facts.js'
 import { instantServices } from '#examples/orders/harness/instant-services.js'
 import { orderState } from '#examples/orders/harness/order-state.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
-import { approved, noon, purchased } from './order-life.js'
+import { approved, hourMs, noon, purchased } from './order-life.js'
 
 /** 100, paid with 60 and 40, in two shipments of 50. */
 export const bought = (customer = 'c-1', estimated?: number): OrderEvent[] => [
@@ -47,6 +47,7 @@ export async function openShop(definitions: readonly AnyDefinition[] = actors, o
     actors: definitions,
     services,
     now: new Date(noon).toISOString(),
+    limits: { retentionSweepMs: hourMs },
   })
   const post = (id: string, event: Message) =>
     /^(REFUND|CHARGEBACK)/.test(event.type)
