@@ -35,8 +35,18 @@ const decide = (decision: 'accept' | 'reject') =>
     ...(review?.answer?.reason !== undefined && { reason: review.answer.reason }),
   }))
 
-const accept = { target: '#order.open.stage.awaitingPayment', actions: decide('accept') } as const
-const reject = { target: '#order.rejected', actions: decide('reject') } as const
+const count = (outcome: 'accept' | 'reject') =>
+  ({
+    type: 'count',
+    params: ({ context }: { context: OrderContext }) =>
+      ({ what: 'decision', outcome, by: decider(context).replace(/:.*/s, '') }) as const,
+  }) as const
+
+const accept = {
+  target: '#order.open.stage.awaitingPayment',
+  actions: [decide('accept'), count('accept')],
+} as const
+const reject = { target: '#order.rejected', actions: [decide('reject'), count('reject')] } as const
 
 /** Publishes the features, and lets the bundled model score them unless the shop has its own. */
 const assess = [
@@ -54,7 +64,13 @@ const asNewCustomer = update(({ at }) => ({ features: featuresAt([], at, at) }))
 
 const riskQuestion = ({ context: { orderId, purchase } }: { context: OrderContext }) => ({
   key: purchase!.customer,
-  event: { type: 'PURCHASE' as const, orderId, amount: purchase!.amount, at: purchase!.at },
+  event: {
+    type: 'PURCHASE' as const,
+    orderId,
+    customer: purchase!.customer,
+    amount: purchase!.amount,
+    at: purchase!.at,
+  },
 })
 
 function answerIn(event: OrderEvent): Review['answer'] {

@@ -2,13 +2,15 @@
 import { hash } from 'node:crypto'
 import type { MiddlewareHandler } from 'hono'
 import type { RuntimeOptions } from 'perdure'
+import { callerOf } from './api.js'
 import type { Settings } from './settings.js'
 
 /** Guards the console and Perdure's API. */
 export function authorizeStaff({ STAFF_TOKEN }: Settings): RuntimeOptions['authorize'] {
-  return ({ headers }, { verb }) => {
+  return (request, { verb }) => {
+    const { headers } = request
     const header = typeof headers.get === 'function' ? headers.get('authorization') : undefined
-    return verb === 'metrics' || bears(header, STAFF_TOKEN) ? 'staff' : undefined
+    return callerOf(request) ?? (verb === 'metrics' || bears(header, STAFF_TOKEN) ? 'staff' : undefined)
   }
 }
 
@@ -20,10 +22,11 @@ export function needs(name: string, ...anyOf: (string | undefined)[]): Middlewar
       : c.json({ error: `expected Authorization: Bearer ${name}` }, 401, { 'www-authenticate': 'Bearer' })
 }
 
-/** Compares hashes, so that the time it takes tells nothing about the token. */
 function bears(header: string | null | undefined, token: string | undefined): boolean {
-  return (
-    token === undefined ||
-    hash('sha256', header?.match(/^bearer +(.+)/i)?.[1] ?? '') === hash('sha256', token)
-  )
+  return token === undefined || isSame(header?.match(/^bearer +(.+)/i)?.[1] ?? '', token)
+}
+
+/** Compares hashes, so that the time it takes tells nothing about the token. */
+export function isSame(given: string, token: string): boolean {
+  return hash('sha256', given) === hash('sha256', token)
 }

@@ -1,28 +1,13 @@
 /** A copy of the order service outside the checkout, on the bundled package, with tokens, real providers and a language model. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
-import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { launchBrowser, Tab } from '#test/support/console/tab.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { root } from '#test/support/manual.js'
 import { OrderService } from '#test/support/order-service.js'
 import { until } from '#test/support/until.js'
+import { copyTo } from './copy.js'
 import { Providers } from './providers.js'
-
-/** The copy finds only the packages that its package.json names. Returns Node's arguments. */
-function copyTo(path: string): string[] {
-  for (const name of ['actors', 'input', 'service', 'training', 'package.json'])
-    cpSync(join(root, 'examples/orders', name), join(path, name), { recursive: true })
-  const { dependencies, scripts } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'))
-  for (const name of ['perdure', ...Object.keys(dependencies)]) {
-    const link = join(path, 'node_modules', name)
-    mkdirSync(dirname(link), { recursive: true })
-    symlinkSync(name === 'perdure' ? root : join(root, 'node_modules', name), link)
-  }
-  return scripts.start.split(' ').slice(1)
-}
 
 test('a copy of the order service', async t => {
   const { path, remove } = temporaryDirectory()
@@ -60,7 +45,7 @@ test('a copy of the order service', async t => {
   })
 
   await using browser = await launchBrowser()
-  await t.test('otherwise asks a person, who answers in the console', async t => {
+  await t.test('otherwise asks a person, who answers on the page for staff', async t => {
     const id = await doubtful('ann', 'unsure')
     await until(() => providers.answered.askReviewer)
     const tab = await Tab.open(t, await browser.newContext(), `${service.url}/reviews`)
@@ -69,11 +54,18 @@ test('a copy of the order service', async t => {
     await tab.shows(id)
     assert.equal(await tab.page.getByText('ann-2').count(), 0)
     await tab.click(new RegExp(id))
-    await tab.click('APPROVE')
-    await tab.fill(/^by/i, 'kim')
-    await tab.click('Send')
+    await tab.click('Approve')
     assert.equal((await charged(id)).amount, 900)
     assert.deepEqual(await service.get('/reviews'), { count: 0, reviews: [] })
+  })
+
+  await t.test("erases a customer with the agent's review of their order", async () => {
+    for (const orderId of ['Quentin-1', 'Quentin-2']) await service.post({ orderId, type: 'DELIVERED' })
+    const reviews = async () => JSON.stringify(await service.get('/actors?type=review'))
+    assert.match(await reviews(), /Quentin/)
+    const erase = { method: 'DELETE', headers: { authorization: 'Bearer staff-secret' } }
+    await until(async () => (await fetch(`${service.url}/customers/Quentin`, erase)).ok || undefined)
+    assert.doesNotMatch(await reviews(), /Quentin/)
   })
 
   await t.test('has no problem from that work', async () => {

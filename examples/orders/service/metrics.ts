@@ -1,0 +1,41 @@
+/** `/metrics`: those of the runtime, the service's counters, and the open cases. */
+import type { Runtime } from 'perdure'
+import { Gauge, Registry } from 'prom-client'
+import { counters } from './counters.js'
+import { countCases, waitingOrders } from './staff/open-cases.js'
+
+/** Anyone may ask, and the cases take some twenty queries. */
+const freshMs = 5_000
+/** Each label is a series of its own in Prometheus, so a case that is answered soon gets none. */
+const namedFromSeconds = 3_600
+
+export function metricsOf(runtime: Runtime): () => Promise<string> {
+  let cases = { at: 0, text: Promise.resolve('') }
+  return async () => {
+    // While a shard is away, the runtime's metrics matter most, so they do not wait for the cases or fail with them.
+    if (Math.abs(Date.now() - cases.at) > freshMs) {
+      const late = new Promise<string>(resolve => setTimeout(resolve, freshMs / 2, '').unref())
+      cases = { at: Date.now(), text: Promise.race([caseMetrics(runtime).catch(() => ''), late]) }
+    }
+    return [await runtime.metrics(), await counters.metrics(), await cases.text].join('\n')
+  }
+}
+
+async function caseMetrics(runtime: Runtime): Promise<string> {
+  const registry = new Registry()
+  const gauge = (name: string, help: string, labelNames: string[]) =>
+    new Gauge({ name, help, labelNames, registers: [registry] })
+  const open = gauge('orders_open_cases', 'Cases that wait for the staff.', ['kind'])
+  const waited = gauge('orders_oldest_case_seconds', 'How long the oldest case has waited.', [
+    'kind',
+    'order',
+  ])
+  for (const [kind, count] of await countCases(runtime)) {
+    open.set({ kind }, count)
+    for (const { orderId, since } of count > 0 ? await waitingOrders(runtime, 1, kind) : []) {
+      const seconds = Math.max(0, Math.round((Date.now() - since) / 1000))
+      waited.set({ kind, order: seconds < namedFromSeconds ? '' : orderId }, seconds)
+    }
+  }
+  return await registry.metrics()
+}

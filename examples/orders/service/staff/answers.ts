@@ -1,0 +1,33 @@
+/** The answers that the staff can give to each kind of case. */
+import type { CaseKind } from '../../actors/cases.js'
+import type { OrderEvent } from '../../actors/order-events.js'
+
+export interface Answer {
+  /** The text of its button, and its value in the form. */
+  readonly label: string
+  readonly needsNote: boolean
+  event(by: string, note: string, caseId: string): OrderEvent
+}
+
+const close: Answer = {
+  label: 'Close the case',
+  needsNote: true,
+  event: (by, note, caseId) => ({ type: 'CLOSE_CASE', case: caseId, by, note }),
+}
+
+const decisions: Partial<Record<CaseKind, readonly Answer[]>> = {
+  review: [
+    { label: 'Approve', needsNote: false, event: by => ({ type: 'APPROVE', by }) },
+    { label: 'Refuse', needsNote: true, event: (by, reason) => ({ type: 'REFUSE', by, reason }) },
+  ],
+  unresolved: [
+    { label: 'Try again', needsNote: false, event: by => ({ type: 'RETRY_UNDO', by }) },
+    {
+      label: 'Settled by hand',
+      needsNote: true,
+      event: (by, note) => ({ type: 'SETTLED_BY_HAND', by, note }),
+    },
+  ],
+}
+
+export const answersTo = (kind: CaseKind): readonly Answer[] => decisions[kind] ?? [close]

@@ -1,0 +1,138 @@
+/** `/reviews`: the open cases, as pages for reviewers and as JSON for programs. */
+import { type Context, Hono } from 'hono'
+import { csrf } from 'hono/csrf'
+import { html } from 'hono/html'
+import { HTTPException } from 'hono/http-exception'
+import type { Client } from 'perdure'
+import { type CaseKind, caseKinds } from '../../actors/cases.js'
+import { callApi } from '../api.js'
+import { bodyOf } from '../body.js'
+import { afterSale, order } from '../definitions.js'
+import { isKey } from '../message-fields.js'
+import type { Settings } from '../settings.js'
+import { needs } from '../tokens.js'
+import { answersTo } from './answers.js'
+import { page, pageHeaders, type Visit } from './layout.js'
+import { countCases, itemsOf, readOrderFile, recentOrders, waitingOrders } from './open-cases.js'
+import { listPage, noteLengthMax, orderPage, signInPage } from './pages.js'
+import { reviewerOf, signIn, signOut } from './sessions.js'
+
+const listedMax = 1_000
+const shownMax = 100
+
+type WithReviewer = { Variables: { reviewer: string } }
+
+export function reviewRoutes(client: Client, settings: Settings): Hono<WithReviewer> {
+  const app = new Hono<WithReviewer>().basePath('/reviews')
+  const visitOf = (c: Context<WithReviewer>, notice?: string): Visit => ({
+    signedIn: settings.STAFF_TOKEN && c.var.reviewer,
+    notice,
+  })
+
+  async function showOrder(c: Context<WithReviewer>, status: 200 | 400 | 409, notice?: string) {
+    const file = await readOrderFile(client, orderIdOf(c))
+    if (!file.order && !file.afterSale) throw new HTTPException(404, { message: 'There is no such order.' })
+    const items = file.order ? await itemsOf(client, file.orderId) : []
+    return c.html(orderPage(visitOf(c, notice), file, items, await recentOrders(client, file)), status)
+  }
+
+  const staffOnly = needs('STAFF_TOKEN', settings.STAFF_TOKEN)
+  app.get('/', async (c, next) => {
+    if (c.req.header('accept')?.includes('text/html')) return await next()
+    return (await staffOnly(c, async () => {})) ?? c.json(await listed(client))
+  })
+
+  app.use(csrf(), async (c, next) => {
+    for (const [name, value] of Object.entries(pageHeaders)) c.header(name, value)
+    await next()
+  })
+  app.post('/sign-in', async c => {
+    const form = await formOf(c)
+    const next = /^\/reviews(\/order)?\?[!-~]*$/.test(form('next')) ? form('next') : '/reviews'
+    if (await signIn(c, settings, form('token'))) return c.redirect(next, 303)
+    return c.html(signInPage({ notice: 'This token is not known.' }, next), 401)
+  })
+  app.post('/sign-out', c => {
+    signOut(c)
+    return c.redirect('/reviews', 303)
+  })
+
+  app.use(async (c, next) => {
+    const reviewer = await reviewerOf(c, settings)
+    const { pathname, search } = new URL(c.req.url)
+    const notice =
+      c.req.method === 'POST' ? 'Your answer was not saved. Sign in, and give it again.' : undefined
+    if (reviewer === undefined) return c.html(signInPage({ notice }, pathname + search), 401)
+    c.set('reviewer', reviewer)
+    return await next()
+  })
+  app.get('/', async c => {
+    const kind = (Object.keys(caseKinds) as CaseKind[]).find(one => one === c.req.query('kind'))
+    const waiting = await waitingOrders(client, shownMax + 1, kind)
+    const ids = new Set(waiting.slice(0, shownMax).map(({ orderId }) => orderId))
+    const files = await Promise.all([...ids].map(id => readOrderFile(client, id)))
+    const list = { counts: await countCases(client), kind, files, hasMore: waiting.length > shownMax }
+    return c.html(listPage(visitOf(c, c.req.query('saved') && 'Your answer is saved.'), list))
+  })
+  app.get('/order', c => showOrder(c, 200))
+  app.post('/order', async c => {
+    const form = await formOf(c)
+    const { cases } = await readOrderFile(client, orderIdOf(c))
+    const open = cases.find(({ id }) => id === form('case'))
+    const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
+    if (!open || !answer)
+      return await showOrder(c, 409, 'Your answer was not saved: the case is no longer open.')
+    const note = form('note')
+    if (answer.needsNote && (note === '' || note.length > noteLengthMax))
+      return await showOrder(c, 400, `This answer needs a note, of up to ${noteLengthMax} characters.`)
+    const { reviewer } = c.var
+    const event = answer.event(reviewer, note, open.id)
+    const { handled } = await callApi<{ handled: boolean }>(
+      client,
+      reviewer,
+      [open.heldBy, open.orderId, 'send'],
+      event,
+    )
+    if (handled) return c.redirect('/reviews?saved=1', 303)
+    return await showOrder(
+      c,
+      409,
+      'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
+    )
+  })
+
+  return app.onError((error, c) => {
+    const status = error instanceof HTTPException ? error.status : 503
+    const message = status === 403 ? 'A form of another site cannot be sent here.' : error.message
+    return c.html(page('That did not work', visitOf(c), html`<p>${message}</p>`), status, pageHeaders)
+  })
+}
+
+async function listed(client: Client): Promise<object> {
+  const query = { status: 'active', where: { needsStaff: true } } as const
+  const reviews: object[] = []
+  for await (const { key, value, attributes } of client.list(order, { ...query, limit: listedMax }))
+    reviews.push({ orderId: key, state: value, ...attributes })
+  const limit = listedMax - reviews.length
+  if (limit > 0)
+    for await (const { key, attributes } of client.list(afterSale, { ...query, limit }))
+      reviews.push({ orderId: key, ...attributes })
+  return { count: (await client.count(order, query)) + (await client.count(afterSale, query)), reviews }
+}
+
+function orderIdOf(c: Context): string {
+  const id = c.req.query('id') ?? ''
+  if (!isKey(id)) throw new HTTPException(404, { message: 'There is no such order.' })
+  return id
+}
+
+/** Returns a function that reads a field. */
+async function formOf(c: Context): Promise<(name: string) => string> {
+  // Only for this type has `csrf` checked where the request comes from.
+  if (!c.req.header('content-type')?.startsWith('application/x-www-form-urlencoded'))
+    throw new HTTPException(415, { message: 'Expected a form.' })
+  const body = await bodyOf(c)
+  if (body === undefined) throw new HTTPException(413, { message: 'The form is too large.' })
+  const fields = new URLSearchParams(new TextDecoder().decode(body))
+  return name => fields.get(name)?.trim() ?? ''
+}
