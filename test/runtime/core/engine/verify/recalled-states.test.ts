@@ -6,7 +6,7 @@ import { FORMAT_OF } from '#actors/model/formats.js'
 import { runToCompletion } from '#journal/index.js'
 import { recalled } from '#runtime/core/engine/index.js'
 import { offlineView } from '#runtime/core/views/offline-view.js'
-import { type AnyDefinition, defineMachine, defineStore, defineWorkflow } from '#runtime/index.js'
+import { type AnyDefinition, defineMachine, defineStore, defineWorkflow, step } from '#runtime/index.js'
 import { Deploys, HOUR_MS, type OrderEdit, orderWith } from '#test/support/edited-code.js'
 
 const address = 'order/o'
@@ -191,6 +191,22 @@ test("a workflow's context is inferred, and a reset takes its recorded steps", a
   await site.deploy(edited)
   assert.equal((await stateAt(site, 2)).inferred, true)
   await site.actor('o').reset({ toSeq: 2, reason: 'a test', id: site.id })
+})
+
+test('a step that a changed helper has added is not shown in the past of an ended workflow', async t => {
+  const runWith = (names: string[]) =>
+    defineWorkflow({
+      type: 'order',
+      version: '1',
+      *run() {
+        for (const name of names) yield* step(name, async () => name)
+      },
+    })
+  const site = await after(t, runWith(['charge', 'ship']), [])
+  await site.actor('o').output()
+  assert.equal((await stateAt(site, 1)).value, 'charge')
+  await site.deploy(runWith(['audit', 'charge', 'ship']))
+  for (const seq of [1, 2]) await assert.rejects(stateAt(site, seq), { code: 'Unavailable' })
 })
 
 test('a long replay lets other work run, and entries without a hash of their effects are not replayed', async t => {
