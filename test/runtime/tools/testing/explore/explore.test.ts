@@ -7,6 +7,7 @@ import {
   calls,
   defineActor,
   defineMachine,
+  defineStore,
   defineWorkflow,
   each,
   type PerdureError,
@@ -538,3 +539,20 @@ for (const verb of ['asks', 'calls'])
       'cancel:stock/tea:2',
     ])
   })
+
+test('the cancellation of a store names no state', async () => {
+  const counter = defineStore({ type: 'counter', store: { context: {}, on: {} } })
+  const tried = await explore(
+    () => ({
+      actors: [counter],
+      logger,
+      scenario: runtime => runtime.actor(counter, 'c').start(undefined),
+      check: async runtime => assert.ok(await runtime.actor(counter, 'c').getSnapshot()),
+    }),
+    of('cancel'),
+  )
+  assert.deepEqual(
+    tried.map(({ description }) => description),
+    ['counter/c was canceled during a step'],
+  )
+})
