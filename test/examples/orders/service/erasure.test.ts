@@ -72,6 +72,41 @@ test('a customer is erased from all types of actor, but not while an order or a 
   assert.deepEqual(await erase(), { status: 200, erased: [] })
 })
 
+test('a guest is erased alone, also where the shop calls all guests 0', async () => {
+  await using service = await openService()
+  await service.post('a', { amount: 20 }, delivered)
+  for (const id of ['b', 'c']) await service.post(id, { customer: 0, amount: 20 }, delivered)
+  await service.post('d', { customer: 'ann', amount: 20 }, delivered)
+  const erase = async (id: string) => Object(await service.request('DELETE', `/customers/${id}`))
+
+  assert.match(JSON.stringify(await erase('0')), /400.*guest:ORDER_ID/)
+  for (const id of ['a', 'b']) assert.deepEqual((await erase(`guest:${id}`)).erased, [id])
+  assert.deepEqual((await erase('guest:d')).erased, [])
+  assert.deepEqual(await service.stored(), ['order/c', 'order/d', 'risk-profile/ann'])
+
+  await service.post('a', delivered, { type: 'CANCEL' })
+  assert.equal(Object(await service.request('GET', '/orders/a')).state, 'cancelled')
+})
+
+test('an order that is deleted, as after a long downtime, neither opens nor closes a case', async () => {
+  await using service = await openService({ RETAIN_DAYS: '35' })
+  const cases = async () =>
+    Object(await service.request('GET', '/reviews')).reviews.map(
+      (one: Record<string, string>) => `${one.orderId}: ${one.case}`,
+    )
+  for (const id of ['open', 'closed']) {
+    await service.post(id, { amount: 20 }, delivered, chargeback)
+    await service.runtime.actor(order, id).erase()
+  }
+  await service.close('closed')
+  await service.runtime.advance('31d')
+  assert.deepEqual(await cases(), ['open: chargeback'])
+
+  await service.post('closed', { type: 'REFUND', id: 'r', amount: 5 })
+  await service.runtime.advance('2d')
+  assert.ok((await cases()).includes('closed: unmatched'))
+})
+
 test('RETAIN_DAYS deletes ended orders, except those with an open case', async () => {
   await using service = await openService({ RETAIN_DAYS: '35' })
   const bought = { amount: 20 }
