@@ -46,7 +46,7 @@ const isInCents = (amount: number): boolean => Math.abs(amount - cents(amount)) 
 export const money = numeric(
   z
     .number('expected a number such as 1299.50, without a currency or a separator of thousands')
-    .min(0)
+    .min(0, 'expected an amount without a minus sign')
     .max(1e9)
     .refine(isInCents, 'expected at most two decimals'),
 ).transform(cents)

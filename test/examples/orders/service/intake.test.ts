@@ -49,6 +49,7 @@ test('a bad message is refused with its cause', () => {
     [[clean], /one JSON object/],
     [{ ...clean, note: 'x'.repeat(300_000) }, /at most 262144 bytes/],
     [{ ...clean, amount: '1,5' }, /^amount: .*number/],
+    [{ ...clean, type: 'REFUND', id: 1, amount: '-5.00' }, /^amount: .*minus sign/],
     [{ ...clean, amount: '1.000' }, /^amount: .*thousands/],
     [{ ...clean, amount: '0x10' }, /^amount: .*number/],
     [{ ...clean, ts: '2018-02-30 10:00+02' }, /^ts: .*ISO/],
