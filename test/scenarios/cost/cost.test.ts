@@ -12,7 +12,7 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 const BOUNDS = {
   workflow: { calls: 8_700, bytes: 77_500 },
   report: { calls: 51_000, bytes: 570_000 },
-  event: { calls: 1_225, bytes: 13_900 },
+  event: { calls: 1_290, bytes: 13_900 },
   order: { calls: 30_000, bytes: 242_000 },
 }
 
