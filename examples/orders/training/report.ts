@@ -1,4 +1,5 @@
 /** What the command prints: the parts of the data, and how each model does on the test part. */
+import type { TrainedModel } from '../actors/fraud-curves.js'
 import { rankingOf } from './evaluation.js'
 import { daysOf, type Example, labeled, type Score } from './examples.js'
 
@@ -12,6 +13,14 @@ const isFraud = (example: Example): boolean => example.isFraud === true
 export function describePart(examples: readonly Example[]): string {
   const known = labeled(examples)
   return `${count(known.length)} orders from ${day(known[0])} to ${day(known.at(-1))}, with ${count(known.filter(isFraud).length)} frauds`
+}
+
+/** A signal's inputs are named like `card.ordersDay`. */
+export function describeSignals({ curves }: Pick<TrainedModel, 'curves'>): string {
+  const names = new Set(curves.flatMap(({ input }) => input.split('.').slice(0, -1)))
+  return names.size > 0
+    ? `The model uses these signals, which purchases must have under the same names: ${[...names].join(', ')}.`
+    : "The model uses no signals. A file's columns are signals only if --signals names them."
 }
 
 /** A table with a column for each model. */

@@ -8,6 +8,7 @@ import { Examples } from '#examples/orders/training/examples.js'
 import { fitCurves } from '#examples/orders/training/fit.js'
 import { ordersOfFile } from '#examples/orders/training/from-file.js'
 import { readOptions } from '#examples/orders/training/options.js'
+import { describeSignals } from '#examples/orders/training/report.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 
 const { path, remove } = temporaryDirectory()
@@ -70,6 +71,39 @@ test('a file or an option that cannot be used is refused with its cause', async 
   )
   await assert.rejects(examplesOf(clean, '--label-delay', 'soon'), /--label-delay: expected days/)
   await assert.rejects(examplesOf(clean, '--to', '1.8.2018'), /--to: /)
+})
+
+test('labels may be TRUE and FALSE in the language of a spreadsheet', async () => {
+  const expected = await examplesOf(clean)
+  for (const [yes, no] of [
+    ['WAHR', 'FALSCH'],
+    ['VRAI', 'FAUX'],
+    ['VERDADERO', 'FALSO'],
+  ])
+    assert.deepEqual(
+      await examplesOf(clean.replaceAll('k,1', `k,${yes}`).replaceAll('k,0', `k,${no}`)),
+      expected,
+    )
+})
+
+test('no output replaces the present model or the source, and a missing directory is refused at once', () => {
+  const refused = (flags: string[], message: RegExp, env = {}) =>
+    assert.throws(() => readOptions(['orders.csv', ...flags], env), message)
+  refused(['--out', 'model.json'], /--out would overwrite the present model/, { FRAUD_MODEL: './model.json' })
+  refused(['--out', 'model.json', '--present', 'model.json'], /--out would overwrite the present model/)
+  refused(['--features', 'orders.csv'], /--features would overwrite SOURCE/)
+  refused(['--out', join(path, 'models/new.json')], /--out: there is no directory '.*models'/)
+  assert.equal(
+    readOptions(['data', '--out', 'new.json'], { FRAUD_MODEL: 'model.json' })!.present,
+    'model.json',
+  )
+})
+
+test('the report names the signals of a model, or says how to give it some', () => {
+  const described = (...inputs: string[]) =>
+    describeSignals({ curves: inputs.map(input => ({ input, x: [0, 1], y: [0, 1] })) })
+  assert.match(described('amount', 'card.ordersDay', 'card.ordersHour', 'ip.ordersDay'), /names: card, ip\.$/)
+  assert.match(described('amount'), /no signals.*--signals/)
 })
 
 test('the fitted curves give each kind of order its share of fraud, and the reasons for it', () => {
