@@ -1,2 +1,5 @@
-/** The program of the heartbeat thread: a file, or its text in the package, as journal/threads/program.ts explains. */
+/**
+ * The code that the heartbeat thread runs: a file, or in the package the text of that file. See
+ * journal/threads/program.ts for the reason.
+ */
 export const program: URL | string = new URL('./heartbeat-worker.js', import.meta.url)

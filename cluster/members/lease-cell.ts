@@ -1,9 +1,12 @@
 /**
- * The lease as two threads share it: one renews it, the other asks whether it holds. It is in shared memory, so the reply after
- * a freeze does not wait behind queued messages. It is judged by two clocks: the monotonic clock, which is the same in all threads,
- * and the wall clock, which advances while a machine sleeps.
+ * The state of the lease, in memory that two threads share: the heartbeat thread renews the lease, and the engine's
+ * thread asks whether it holds. With messages instead of shared memory, the answer after a freeze would wait behind
+ * other queued messages.
  *
- * Invariant: a thread that sees a renewal also sees every loss before it.
+ * The lease is checked against two clocks: the monotonic clock, which is the same in all threads, and the wall clock,
+ * which also advances while the machine sleeps.
+ *
+ * Invariant: a thread that sees a renewal also sees every loss of the lease that came before that renewal.
  */
 
 /** One moment on both clocks. */

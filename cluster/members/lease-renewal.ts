@@ -1,10 +1,14 @@
 /**
- * Renews this member's lease, which is a key in the members bucket. Each heartbeat is a write on condition that the key still
- * has the revision of the one before; removing a silent member is a conditional write too. So everyone sees one of them first: if
- * a heartbeat is acknowledged, nobody has removed the member before, however long it was silent. When to send heartbeats is decided
- * in heartbeat-worker.ts.
+ * Renews this member's lease, which is its key in the members bucket. When to send a heartbeat is decided in
+ * heartbeat-worker.ts.
  *
- * Invariant: a lease counts from the moment before its write was sent, and only once that is acknowledged.
+ * Each heartbeat writes the key, on condition that the key still has the revision of the previous heartbeat. Another
+ * member removes a silent member's key under the same condition (failure-detector.ts). If a heartbeat and a removal
+ * race, only one of them succeeds. So an acknowledged heartbeat proves that nobody has removed this member, however
+ * long it was silent.
+ *
+ * Invariant: a lease is valid only once its write is acknowledged, and its time counts from the moment before that
+ * write was sent.
  */
 import type { KV, KvEntry } from '@nats-io/kv'
 import { UnavailableError } from '#actors/errors/errors.js'

@@ -1,6 +1,7 @@
 /**
- * Releases before format 5 had another default number of shards, and their directories name no number. A cluster of
- * theirs that has lost its stream of commands, which records the number, must keep that default.
+ * Infers the number of shards of an old cluster that has lost its stream of commands, where that number is recorded.
+ * Releases before format 5 did not store the number in their directories, and had another default for it. A cluster
+ * that such a release has created must keep the former default.
  */
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'

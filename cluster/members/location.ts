@@ -1,4 +1,7 @@
-/** Where members run, and so which of them may be lost together. */
+/**
+ * Where members run, by host and zone. Members in one place may fail together, so a shard's standby should be far from
+ * its owner.
+ */
 import { inspect } from 'node:util'
 import { SetupError } from '#actors/errors/errors.js'
 

@@ -1,6 +1,10 @@
 /**
- * What an operator sets for a whole cluster: its pause, and the hold of its format. Each is a key in the members bucket, with copies in
- * the shards bucket and in every member's directory. The end of a pause or hold is a value too, and the newest value replaces all others.
+ * The two settings that an operator makes for a whole cluster: its pause (cluster-pause.ts), and the hold that keeps
+ * its format from being raised (written-format.ts). Each setting is a key in the members bucket. Since a bucket can be
+ * lost, the shards bucket and every member's directory have copies.
+ *
+ * Where the copies differ, the newest value replaces all others. So the end of a pause or hold is stored as a value
+ * too, and not by deleting the key.
  *
  * Invariant: no copy goes back to an older value.
  */

@@ -1,8 +1,11 @@
 /**
- * The shard table: a bucket with one key for each shard that names its owner. Every write is conditional on what was read. The
- * record stays when its owner is gone; owner and session tell whether the shard is free.
+ * The shard table, which is stored in the shards bucket: one key for each shard, whose record names the shard's owner.
+ * Every write is conditional on the revision that was read, so of two members that claim a shard only one succeeds.
  *
- * Invariant: the epoch of a shard only grows.
+ * A record stays when its owner has died. So whether a shard is free depends on the owner that the record names, and on
+ * whether that owner's session (member-record.ts) has ended.
+ *
+ * Invariant: the **epoch** of a shard, a number that each claim raises, only grows.
  */
 import { UnavailableError } from '#actors/errors/errors.js'
 import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'

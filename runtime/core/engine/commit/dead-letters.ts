@@ -1,7 +1,8 @@
 /**
- * The operations `redrive` and `drop`, which concern a dead letter and need no actor.
+ * The two operations on a dead letter: `redrive`, which applies its command again (`perdure dead retry`), and `drop`,
+ * which deletes it. They work even if the letter's actor does not exist.
  *
- * Invariant: a letter is removed once, by the commit that records its outcome.
+ * Invariant: a dead letter is removed once, by the commit that records the outcome of its redrive or drop.
  */
 
 import { DeadLetterNotFoundError } from '#actors/errors/errors.js'

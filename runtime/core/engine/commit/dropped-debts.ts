@@ -1,8 +1,11 @@
 /**
- * Finds the debts that a cancellation, termination, reset, migration or reopening drops, by comparing the actor before and after its step.
- * They are named in the log, the audit record and the reply, and decide nothing.
+ * Finds the debts that a cancellation, termination, reset, migration or reopening drops. A **debt** is work that an
+ * actor has begun or accepted, and not finished (step/debts.ts). The dropped debts are found by comparing the actor
+ * before and after the operation's step. They are only reported, in the log, the audit record and the reply, and never
+ * change what the operation does.
  *
- * The children that the step stops get their commands after that reply is made. So each stop is tried on a copy of its child.
+ * The reply must also name the debts of the children that the step stops, but those children get their stop commands
+ * only after the reply is made. So each stop is first tried on a copy of its child.
  */
 
 import { digest } from '#actors/codec/digest.js'

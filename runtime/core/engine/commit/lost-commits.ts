@@ -1,6 +1,7 @@
 /**
- * The replies to commands whose commit will not be dispatched: it has failed or was never sent, or it completed after this host
- * had stopped or lost the shard.
+ * Replies to the senders of commands whose commit will not be dispatched. That happens if the commit has failed, if it
+ * was never sent to the journal, or if it completed after this host had stopped or lost the shard. The error tells a
+ * sender whether its command was certainly not applied, or may have been.
  */
 import { JournalFullError, OutcomeUnknownError, UnavailableError } from '#actors/errors/errors.js'
 import type { Delivery } from '#actors/ports/inbox.js'

@@ -1,4 +1,7 @@
-/** Answers an actor's repeated call from the workflow's history, when the reply is no longer in its state. */
+/**
+ * Answers a call that an actor has sent to a workflow a second time, when the workflow's state no longer has the first
+ * reply. The reply is found by replaying the workflow's history.
+ */
 
 import { NoReplyError } from '#actors/errors/errors.js'
 import type { Outcome } from '#actors/model/command.js'

@@ -1,8 +1,12 @@
 /**
- * Orders a command that has waited in a store against the timers of its actor's descendants. A child's deadline reaches its parent as a result or
- * a message, so the commands within the tree are stepped before that command too.
+ * Does for the timers of an actor's descendants what stored-time.ts does for the actor's own timers: before a command
+ * that has waited is stepped, it fires those that were due by the time at which the command was stored.
  *
- * Invariant: the messages between any two actors keep their order. Those that leave or enter the tree stay pending.
+ * A child's deadline reaches its parent only as a result or a message. So the commands that the actor and its
+ * descendants send each other are stepped before the waiting command too.
+ *
+ * Invariant: the messages between any two actors keep their order. Messages to or from actors outside this tree stay
+ * pending.
  */
 
 import { type Address, childAddress, rootOf } from '#actors/model/address.js'
