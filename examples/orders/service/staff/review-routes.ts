@@ -36,6 +36,32 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     return c.html(orderPage(visitOf(c, notice), file, items, await recentOrders(client, file)), status)
   }
 
+  async function takeAnswer(c: Context<WithReviewer>) {
+    const form = await formOf(c)
+    const { cases } = await readOrderFile(client, orderIdOf(c))
+    const open = cases.find(({ id }) => id === form('case'))
+    const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
+    if (!open || !answer)
+      return await showOrder(c, 409, 'Your answer was not saved: the case is no longer open.')
+    const note = form('note')
+    if (answer.needsNote && (note === '' || note.length > noteLengthMax))
+      return await showOrder(c, 400, `This answer needs a note, of up to ${noteLengthMax} characters.`)
+    const { reviewer } = c.var
+    const event = answer.event(reviewer, note, open.id)
+    const { handled } = await callApi<{ handled: boolean }>(
+      client,
+      reviewer,
+      [open.heldBy, open.orderId, 'send'],
+      event,
+    )
+    if (handled) return c.redirect('/reviews?saved=1', 303)
+    return await showOrder(
+      c,
+      409,
+      'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
+    )
+  }
+
   const staffOnly = needs('STAFF_TOKEN', settings.STAFF_TOKEN)
   app.get('/', async (c, next) => {
     if (c.req.header('accept')?.includes('text/html')) return await next()
@@ -75,31 +101,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     return c.html(listPage(visitOf(c, c.req.query('saved') && 'Your answer is saved.'), list))
   })
   app.get('/order', c => showOrder(c, 200))
-  app.post('/order', async c => {
-    const form = await formOf(c)
-    const { cases } = await readOrderFile(client, orderIdOf(c))
-    const open = cases.find(({ id }) => id === form('case'))
-    const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
-    if (!open || !answer)
-      return await showOrder(c, 409, 'Your answer was not saved: the case is no longer open.')
-    const note = form('note')
-    if (answer.needsNote && (note === '' || note.length > noteLengthMax))
-      return await showOrder(c, 400, `This answer needs a note, of up to ${noteLengthMax} characters.`)
-    const { reviewer } = c.var
-    const event = answer.event(reviewer, note, open.id)
-    const { handled } = await callApi<{ handled: boolean }>(
-      client,
-      reviewer,
-      [open.heldBy, open.orderId, 'send'],
-      event,
-    )
-    if (handled) return c.redirect('/reviews?saved=1', 303)
-    return await showOrder(
-      c,
-      409,
-      'Your answer had no effect. Somebody else has answered first, or an operator must upgrade or repair the order.',
-    )
-  })
+  app.post('/order', takeAnswer)
 
   return app.onError((error, c) => {
     const status = error instanceof HTTPException ? error.status : 503
