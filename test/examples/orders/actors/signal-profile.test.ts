@@ -50,7 +50,10 @@ describe('the features of a signal', () => {
 })
 
 it('a profile is deleted 120 days after its last use, and begins anew', async () => {
-  await using runtime = await createTestRuntime({ actors: [signalProfile], limits: { retentionSweepMs: dayMs } })
+  await using runtime = await createTestRuntime({
+    actors: [signalProfile],
+    limits: { retentionSweepMs: dayMs },
+  })
   const profile = runtime.actor(signalProfile, 'card.x')
   await profile.send(use(noon))
   await runtime.advance('100d')
