@@ -15,7 +15,7 @@ import {
 } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertRefolds, listeningLogger } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
+import { temporaryDirectory, testHolder } from '#test/support/journal-files.js'
 
 let keys: string[] = []
 let results = 0
@@ -280,7 +280,7 @@ test('the next actor at an address has other keys: after a reopening, an erasure
 test('a store of 0.7 has the keys that 0.7 gives it', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
-  const journal = openJournal({ path })
+  const journal = openJournal({ path, holder: testHolder })
   ensureStoreId(journal, () => 'older')
   journal.close()
   await using runtime = await createRuntime({ actors: [claim, checkout], path })

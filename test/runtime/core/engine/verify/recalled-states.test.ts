@@ -174,7 +174,12 @@ test('an end has its stored output, or one that is marked as inferred', async t 
 })
 
 test("a workflow's context is inferred, and a reset takes its recorded steps", async t => {
-  const common = { type: 'order', version: '1', context: { total: 0 } }
+  const common = {
+    type: 'order',
+    version: '1',
+    types: { events: {} as { type: 'ADD' } },
+    context: { total: 0 },
+  }
   const first = defineWorkflow({
     ...common,
     *run({ context, receive }) {
