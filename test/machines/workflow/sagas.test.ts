@@ -22,6 +22,22 @@ test('a saga that throws is undone newest first, before its error is caught, and
   assert.deepEqual([await shop.status(), await shop.problems(), shop.logs], ['done', [], []])
 })
 
+test('compensations that a saga has passed on keep their place among those that were added beside it', async t => {
+  const shop = await sagaShop(t, function* ({ take, all }) {
+    function* first() {
+      yield* take('stock')
+      yield* sleep('2s')
+    }
+    function* second() {
+      yield* sleep('1s')
+      yield* take('money')
+    }
+    yield* all([saga(first), second()])
+    throw new Error('bounced')
+  })
+  assert.deepEqual(shop.done, ['stock', 'money', 'undo money', 'undo stock'])
+})
+
 test('the compensations of a saga that returns are dropped, until the run has one of its own', async t => {
   const shop = await sagaShop(t, function* ({ take }) {
     yield* saga(take('a'))
