@@ -9,10 +9,20 @@ import { once } from 'node:events'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { refuseTakenFlags } from './runner/npm-flags.mjs'
 import { PARTS } from './runner/soak-parts.mjs'
 
 /** Seeds are 32-bit integers, and a part counts up from its first. */
 const SEED_MAX = 2_000_000_000
+const USAGE = `usage: npm run soak -- [PART…] [--minutes N] [--seed S]
+The parts are ${Object.keys(PARTS).join(', ')}.`
+
+// Unlike Ctrl-C, this signal reaches no other process, and a round can take minutes.
+const running = new Set()
+process.once('SIGTERM', signal => {
+  for (const child of running) child.kill(signal)
+  process.kill(process.pid, signal)
+})
 
 process.chdir(join(import.meta.dirname, '..'))
 try {
@@ -29,8 +39,17 @@ try {
 }
 
 function readArguments() {
-  const options = { minutes: { type: 'string' }, seed: { type: 'string' } }
+  refuseTakenFlags('npm run soak', ['minutes', 'seed'])
+  const options = {
+    minutes: { type: 'string' },
+    seed: { type: 'string' },
+    help: { type: 'boolean', short: 'h' },
+  }
   const { values, positionals } = parseArgs({ options, allowPositionals: true })
+  if (values.help) {
+    console.log(USAGE)
+    return { names: [] }
+  }
   const { minutes, seed = String(1 + (Date.now() % (SEED_MAX / 2))) } = values
   const all = Object.keys(PARTS)
   for (const name of positionals)
@@ -79,11 +98,14 @@ async function runRound({ args, env }, seed) {
     env: { ...process.env, PERDURE_TEST_EFFORT: 'soak', PERDURE_TEST_SEED: String(seed), ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
+  running.add(child)
   let output = ''
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', text => {
       output += text
     })
-  const [code] = await once(child, 'close')
+  const [code, signal] = await once(child, 'close')
+  running.delete(child)
+  if (signal !== null) output += `ended by ${signal}`
   return { hasPassed: code === 0, command: `node ${args.join(' ')}`, output }
 }

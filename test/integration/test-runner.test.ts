@@ -108,6 +108,17 @@ test('a file can be named from its folder, and a pattern that matches none of it
   assert.equal(status, 1)
 })
 
+test('a flag that npm has taken for itself fails the run', () => {
+  const errorOf = (args: string[], taken: object) =>
+    spawnSync(process.execPath, args, { cwd: root, env: { ...process.env, ...taken }, encoding: 'utf8' })
+      .stderr
+  assert.match(
+    errorOf(['test/run.mjs', 'test/none'], { npm_config_test_name_pattern: 'restore' }),
+    /npm has taken --test-name-pattern .* 'npm test --'/,
+  )
+  assert.match(errorOf(['test/soak.mjs', 'none'], { npm_config_seed: '42' }), /npm has taken --seed /)
+})
+
 /** Evaluates a module in the project's root, and returns what it prints. */
 function printedBy(program: string): string {
   const args = ['--input-type=module', '-e', program]
@@ -142,8 +153,8 @@ test('the parts of the soak reach every test file, and the scheduled workflow na
 test('a part of the soak ends with its budget, and says how to repeat a failed round', t => {
   const folder = mkdtempSync(join(tmpdir(), 'perdure-soak-'))
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))
-  cpSync(join(root, 'test/soak.mjs'), join(folder, 'test/soak.mjs'))
-  mkdirSync(join(folder, 'test/runner'))
+  for (const name of ['test/soak.mjs', 'test/runner/npm-flags.mjs'])
+    cpSync(join(root, name), join(folder, name))
   writeFileSync(
     join(folder, 'test/runner/soak-parts.mjs'),
     `const round = () => ({ args: ['-e', 'process.exit(Number(process.env.PERDURE_TEST_SEED === "7"))'] })

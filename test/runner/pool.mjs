@@ -61,7 +61,7 @@ function runProcess({ queue, taken, env, silenceMsMax, bytesMax, onResult }) {
       onResult({
         type: 'written',
         source: job.source,
-        line: `${job.source} has not restored ${changed.join(', ')}`,
+        line: `${job.source} has changed ${changed.join(', ')}, so its process runs no further file`,
       })
     const isUsedUp = bytes > bytesMax || changed.length > 0
     job = isUsedUp ? undefined : queue.find(one => !taken.has(one) && !sources.has(one.source))
