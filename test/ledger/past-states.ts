@@ -1,6 +1,6 @@
 /** An edit changes no past state of the account, unless that state is marked as inferred. */
 import { isDeepStrictEqual } from 'node:util'
-import { PerdureError } from '#actors/errors/errors.js'
+import { PerdureError } from 'perdure'
 import { ACCOUNT } from './actors/parts.js'
 import type { Scene } from './scene.js'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineMachine } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
 import { assign, setup } from 'xstate'
+import { defineMachine } from '#runtime/index.js'
+import { createTestRuntime } from '#runtime/tools/testing/index.js'
 
 interface Cart {
   prices: number[]
