@@ -16,7 +16,7 @@ test('the code of every class of errors is in the public type', () => {
     one => typeof one === 'function' && one.prototype instanceof errors.PerdureError,
   )
   const codes = classes
-    .map(one => Reflect.construct(one as never, ['a', [], 'b', {}]) as PerdureError)
+    .map(one => Reflect.construct(one as never, ['a', [], 'b', []]) as PerdureError)
     .map(error => error.code)
   assert.deepEqual([...new Set(codes)].sort(), [...errors.requestErrorCodes].sort())
 })
