@@ -51,7 +51,7 @@ test('a past state reads no later entry', async t => {
   for (let n = 1; n < 40; n++) await rt.actor(counter, 'c').ask({ type: 'ADD', n })
   const read = t.mock.method(rt.engine.shard.journal, 'entries')
   assert.equal((await rt.engine.api.get({ address: 'counter/c', atSeq: 5 }))?.seq, 5)
-  assert.equal(read.mock.calls.flatMap(call => call.result ?? []).length, 5)
+  assert.equal(Math.max(...read.mock.calls.flatMap(call => call.result ?? []).map(({ seq }) => seq)), 5)
 })
 
 for (const Bug of [TypeError, RangeError, SyntaxError]) {

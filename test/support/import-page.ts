@@ -20,7 +20,10 @@ export async function importPage<Exports>(page: string, edit = (code: string) =>
   try {
     const urls = files.map(({ title, code }) => {
       const path = join(folder, title.replace(/ts$/, 'js'))
-      writeFileSync(path, transformSync(edit(code), { loader: 'ts' }).code)
+      writeFileSync(
+        path,
+        transformSync(edit(code), { loader: 'ts', target: `node${process.versions.node}` }).code,
+      )
       return pathToFileURL(path).href
     })
     return Object.assign({}, ...(await Promise.all(urls.map(url => import(url)))))
