@@ -3,6 +3,7 @@
 import { joined } from '#actors/codec/split-bytes.js'
 import type { Api } from '#actors/contract/contract.js'
 import type { Finding } from '#actors/contract/system.js'
+import { NoActorsOfTypeError } from '#actors/errors/errors.js'
 import { STORED_NAME } from '#actors/model/stored-names.js'
 import type { Journal } from '#actors/ports/journal.js'
 import { readableState } from '#machines/index.js'
@@ -21,11 +22,10 @@ export interface BatchState {
 
 /** Newest first. */
 export async function recentBatches(api: Pick<Api, 'list' | 'get'>): Promise<BatchState[]> {
-  const listed = await api.list({
-    type: BATCH_TYPE,
-    newerThanMs: RECENT_MS,
-    order: 'newest',
-    limit: READ_MAX,
+  const query = { type: BATCH_TYPE, newerThanMs: RECENT_MS, order: 'newest', limit: READ_MAX } as const
+  const listed = await api.list(query).catch((error: unknown) => {
+    if (error instanceof NoActorsOfTypeError) return []
+    throw error
   })
   return Promise.all(
     listed.map(async ({ id }) => ({ id, context: (await api.get({ address: id }))?.context })),
