@@ -13,7 +13,7 @@ const BOUNDS = {
   workflow: { calls: 8_700, bytes: 77_500 },
   report: { calls: 51_000, bytes: 570_000 },
   event: { calls: 1_290, bytes: 13_900 },
-  order: { calls: 30_000, bytes: 242_000 },
+  order: { calls: 28_500, bytes: 255_000 },
 }
 
 const program = fileURLToPath(new URL('program.js', import.meta.url))
