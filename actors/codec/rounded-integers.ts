@@ -9,7 +9,10 @@ interface Place {
   readonly path: string
 }
 
-/** The path of one such integer, as in `items[0].id`; empty if it is the value itself. It does not recurse, since JSON may have any depth. */
+/**
+ * The path of one such integer, as in `items[0].id`; empty if it is the value itself. It does not recurse, since JSON
+ * may have any depth.
+ */
 export function roundedIntegerIn(parsed: unknown): string | undefined {
   const places: Place[] = [{ value: parsed, path: '' }]
   for (const { value, path } of places) {

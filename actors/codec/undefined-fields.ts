@@ -1,4 +1,6 @@
-/** Removes the undefined fields of nested objects, as JSON does, so that values can be compared however they were sent. */
+/**
+ * Removes the undefined fields of nested objects, as JSON does, so that values can be compared however they were sent.
+ */
 
 import { isPlainObject } from './error-fields.js'
 

@@ -13,7 +13,10 @@ import type { Step } from './types.js'
 /** The options of `step`: `input`, and those of `activity` without queues and limits. */
 export interface StepOptions<Input = undefined>
   extends Pick<ActivityOptions, 'retry' | 'attemptMs' | 'overallMs' | 'heartbeatMs' | 'once' | 'onStop'> {
-  /** Stored with the call, passed to its function, and compared in a replay. Give it in loops, for payments, and for values that another branch may change. */
+  /**
+   * Stored with the call, passed to its function, and compared in a replay. Give it in loops, for payments, and for
+   * values that another branch may change.
+   */
   readonly input?: Input
 }
 

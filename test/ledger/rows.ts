@@ -254,7 +254,10 @@ const deploysBug: Row['run'] = async (scene, { actor, pick }) => {
   return deploy(scene, `a bug after ${name}`, { changes: { [name]: 'bug' } })
 }
 
-/** An order that a restore has lost is started again, under its id if it had one. Its calls, and those of its child, must have their old keys. */
+/**
+ * An order that a restore has lost is started again, under its id if it had one. Its calls, and those of its child,
+ * must have their old keys.
+ */
 const startsAgainAfterRestore: Row['run'] = async (scene, draw) => {
   const { host, outside } = scene
   const key = scene.newId('lost')

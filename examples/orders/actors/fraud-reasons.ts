@@ -49,7 +49,9 @@ const signalNames = new Map([
   ['phone', 'phone number'],
 ])
 
-/** For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is. */
+/**
+ * For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is.
+ */
 export function reasonInWords({ signal, value }: Reason): string {
   const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
   const ofSignal = signalWords.get(feature)

@@ -1,5 +1,6 @@
 /**
- * From the decision to the confirmation. The payment instruments are charged one after the other, each with its own key.
+ * From the decision to the confirmation. The payment instruments are charged one after the other, each with its own
+ * key.
  * If one is declined, the order is cancelled and the earlier charges are refunded.
  *
  *   awaitingPayment → charging.next ⇄ charging.instrument

@@ -1,4 +1,7 @@
-/** The command that the demo makes from a record. `final_status`, which some records have, is the order's end, and no input. */
+/**
+ * The command that the demo makes from a record. `final_status`, which some records have, is the order's end, and no
+ * input.
+ */
 import { type OrderRecord, timeOf } from '../input/records.js'
 
 /** A command for an order actor, to be sent to the runtime process. */

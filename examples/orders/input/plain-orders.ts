@@ -62,7 +62,10 @@ export function missingColumns(names: readonly string[]): string[] {
   ]
 }
 
-/** Undefined if the row is another event than `OrderCreated`. That one may leave out its type. A guest has no `customer`. */
+/**
+ * Undefined if the row is another event than `OrderCreated`. That one may leave out its type. A guest has no
+ * `customer`.
+ */
 export function plainOrderIn(fields: Fields): PlainOrder | undefined {
   const { type, items, payments } = fields
   if (type !== undefined && !isOrderCreated(type)) return undefined

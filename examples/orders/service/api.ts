@@ -1,4 +1,6 @@
-/** Calls Perdure's HTTP API within the process. Unlike a handle, a request has a caller, whose name the audit log keeps. */
+/**
+ * Calls Perdure's HTTP API within the process. Unlike a handle, a request has a caller, whose name the audit log keeps.
+ */
 import type { Client } from 'perdure'
 
 const callers = new WeakMap<object, string>()

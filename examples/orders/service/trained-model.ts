@@ -25,7 +25,9 @@ const Model = z
     'expected reviewFrom to be at most rejectFrom',
   )
 
-/** The stricter of its verdict and the bundled one counts, since a model knows only the fraud that it was trained on. */
+/**
+ * The stricter of its verdict and the bundled one counts, since a model knows only the fraud that it was trained on.
+ */
 export function scorerOf(path: string, log: (line: string) => void): Services['score'] {
   const model = readModel(path)
   log(`The fraud model ${model.name} scores the orders.`)

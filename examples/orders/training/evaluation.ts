@@ -24,8 +24,9 @@ export function rankingOf(scored: Iterable<readonly [probability: number, isFrau
 }
 
 /**
- * An order is rejected if nine in ten like it are fraud, and the next `reviews` go to a person. If those are too few for
- * all orders that are more likely fraud than not, more are rejected. None is reviewed that is safer than the average.
+ * An order is rejected if nine in ten like it are fraud, and the next `reviews` go to a person. If those are too few
+ * for all orders that are more likely fraud than not, more are rejected. None is reviewed that is safer than the
+ * average.
  */
 export function thresholdsFor(probabilities: readonly number[], reviews: number): Omit<Thresholds, 'name'> {
   const sorted = Float64Array.from(probabilities).sort().reverse()

@@ -1,6 +1,9 @@
 export type Progress = typeof progress
 
-/** Returns a function that counts a step, and shows the count on standard error: in place on a terminal, rarely in a log. */
+/**
+ * Returns a function that counts a step, and shows the count on standard error: in place on a terminal, rarely in a
+ * log.
+ */
 export function progress(what: string): () => void {
   const { isTTY } = process.stderr
   let [steps, shownAt] = [0, Number.NEGATIVE_INFINITY]

@@ -64,7 +64,10 @@ export async function* permissionsFor(
 /** The fields of bodies that name actors. */
 const ACTOR_FIELDS: readonly string[] = ['addresses', 'reports']
 
-/** Whether even the first permission of a request depends on its body. @param head the input without the fields of the body */
+/**
+ * Whether even the first permission of a request depends on its body. @param head the input without the fields of the
+ * body
+ */
 export function needsBody(name: VerbName, head: Fields): boolean {
   if (typeof head.address !== 'string')
     return ACTOR_FIELDS.some(field => verbOf(name).http.body?.fields.includes(field))

@@ -1,4 +1,7 @@
-/** A shop loses work in a restore, and its clients repeat that in another order. A provider that honors idempotency keys judges it. */
+/**
+ * A shop loses work in a restore, and its clients repeat that in another order. A provider that honors idempotency keys
+ * judges it.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'

@@ -1,6 +1,7 @@
 /**
- * Runs the commands that in-process.ts sends, one after another, by evaluating the program's main module again. A command has ended when
- * the event loop is empty, as its own process would, so a command that leaves something open still hangs its test.
+ * Runs the commands that in-process.ts sends, one after another, by evaluating the program's main module again. A
+ * command has ended when the event loop is empty, as its own process would, so a command that leaves something open
+ * still hangs its test.
  */
 import { once } from 'node:events'
 

@@ -1,7 +1,8 @@
 /**
- * Calls the command line in a process that has loaded it already, since starting the program costs several times as much as most commands.
- * That process is not the test's own, whose output, exit code and file locks a command would share. Where the process is the subject (pipes,
- * signals, the loading of modules), use terminal.ts.
+ * Calls the command line in a process that has loaded it already, since starting the program costs several times as
+ * much as most commands.
+ * That process is not the test's own, whose output, exit code and file locks a command would share. Where the process
+ * is the subject (pipes, signals, the loading of modules), use terminal.ts.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Socket } from 'node:net'

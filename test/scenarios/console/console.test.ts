@@ -48,7 +48,10 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   connection: connectionTasks,
 }
 
-/** Outside a soak, a cluster gets only these parts, which merge the answers of shards, change an actor and show the members. */
+/**
+ * Outside a soak, a cluster gets only these parts, which merge the answers of shards, change an actor and show the
+ * members.
+ */
 const OF_CLUSTER = isSoak ? Object.keys(PARTS) : ['problems', 'actor', 'system']
 
 const only = process.env.PERDURE_CONSOLE?.split(',')

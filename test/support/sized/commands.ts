@@ -35,7 +35,10 @@ interface Scene {
   readonly runtime: EmbeddedRuntime
   readonly path: string
   readonly scale: number
-  /** The CPU time of a start of the program. If it is known, commands are called in process, and it is added to their own. */
+  /**
+   * The CPU time of a start of the program. If it is known, commands are called in process, and it is added to their
+   * own.
+   */
   startCpuMs?: number
 }
 

@@ -1,6 +1,6 @@
 /**
- * A reviewer signs in with a token, and gets a cookie for one working day. The cookie is signed with that token, so it is
- * valid on every member, and ends when the token is replaced.
+ * A reviewer signs in with a token, and gets a cookie for one working day. The cookie is signed with that token, so it
+ * is valid on every member, and ends when the token is replaced.
  */
 import type { Context } from 'hono'
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie'

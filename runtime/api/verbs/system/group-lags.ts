@@ -1,4 +1,7 @@
-/** Measures how far consumer groups are behind, for metrics. It reads the journals, so it also sees a group that has no consumer. */
+/**
+ * Measures how far consumer groups are behind, for metrics. It reads the journals, so it also sees a group that has no
+ * consumer.
+ */
 
 import { UnavailableError } from '#actors/errors/errors.js'
 import type { GroupLag } from '#runtime/core/observe/engine-metrics.js'

@@ -114,7 +114,10 @@ const groupView: ViewOf<GroupView> = (address, context) => {
   }
 }
 
-/** The groups with the offsets up to which they have acknowledged all events. So their lag includes what a dead consumer has read. */
+/**
+ * The groups with the offsets up to which they have acknowledged all events. So their lag includes what a dead consumer
+ * has read.
+ */
 export function* acknowledgedGroups(journal: Journal): TimeSliced<GroupView[]> {
   const { views } = yield* viewsOf(
     GROUP_TYPE,

@@ -12,7 +12,10 @@ import { nameOf, type Path, pathsOf } from './pipeline-paths.js'
 import { drive, type Ended, optionsFor } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
 
-/** Transitions that no path takes. after-sale.test.ts and cases.test.ts have them, and service/signals.test.ts those on signals. */
+/**
+ * Transitions that no path takes. after-sale.test.ts and cases.test.ts have them, and service/signals.test.ts those on
+ * signals.
+ */
 const elsewhere: readonly string[] = [
   'open AFTER_SALE',
   'open CANCEL 2',

@@ -1,4 +1,7 @@
-/** Asks, calls and the events of batches that wait for an actor. test/integration/unready-actors.test.ts has one of each. */
+/**
+ * Asks, calls and the events of batches that wait for an actor. test/integration/unready-actors.test.ts has one of
+ * each.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { findingsOf } from '#runtime/api/verbs/system/findings.js'
