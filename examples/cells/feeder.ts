@@ -1,8 +1,8 @@
 /** Publishes each event of an order under its customer, so that a customer's orders and risk profile are in one cell. */
 import { jetstream } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
-import type { OrderCommand } from '../orders/harness/order-record.js'
-import type { OrderSource } from '../orders/harness/order-source.js'
+import type { OrderCommand } from '../demo/order-record.js'
+import type { OrderSource } from '../demo/order-source.js'
 import { InputError } from '../orders/input/input-error.js'
 import { rawSubjectOf } from './routing.js'
 

@@ -4,9 +4,9 @@
  * measured. Each rate has a new journal; `--orders` names a single rate.
  */
 import { join } from 'node:path'
-import { instantServices } from '#examples/orders/harness/instant-services.js'
-import { generatePurchases } from '#examples/orders/harness/purchases.js'
-import { atRate, verdictActors, verdictOf } from '#examples/orders/harness/verdict-time.js'
+import { instantServices } from '#examples/demo/instant-services.js'
+import { generatePurchases } from '#examples/demo/purchases.js'
+import { atRate, verdictActors, verdictOf } from '#examples/demo/verdict-time.js'
 import { createRuntime } from '#runtime/index.js'
 import type { Bench } from './bench.js'
 import { Latencies, round } from './statistics.js'

@@ -34,7 +34,7 @@ defineWorkflow({ type: 'forgetful', actors: { mail: activity(async () => {}) }, 
   log.info('done')
 } })`
 
-/** Most of the time goes into the types of machines and of the harness, so only the files with a generator or a workflow are checked. */
+/** Most of the time goes into the types of machines and of the demo, so only the files with a generator or a workflow are checked. */
 const MAY_YIELD = /\byield\b|function\s*\*|\*\w+\(|\b(defineWorkflow|Steps?|step|saga|undo)[(<]/
 
 function saveFiles(page: string, folder: string): void {

@@ -1,7 +1,7 @@
 /** The circuit breaker in isolation: when it opens, and when it stays closed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { RefusedError } from '#examples/orders/harness/gateway/gateway-client.js'
+import { RefusedError } from '#examples/demo/gateway/gateway-client.js'
 import { CircuitBreaker, type CircuitName } from '#examples/orders/service/circuit-breaker.js'
 
 const fails = () => Promise.reject(new Error('down'))

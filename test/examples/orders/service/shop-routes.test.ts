@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
-import { instantServices } from '#examples/orders/harness/instant-services.js'
+import { instantServices } from '#examples/demo/instant-services.js'
 import { order, riskProfile } from '#examples/orders/service/definitions.js'
 import { routesOf } from '#examples/orders/service/routes.js'
 import { readSettings } from '#examples/orders/service/settings.js'

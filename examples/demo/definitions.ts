@@ -1,0 +1,15 @@
+/** The demo's definitions. Its gateway may fail every other request, so the order retries sooner than it would in a shop. */
+import { defineMachine } from 'perdure'
+import { currentAfterSale, currentOrder } from '../orders/actors/definitions.js'
+import { orderActivities } from '../orders/actors/order-activities.js'
+
+export { riskProfile } from '../orders/actors/definitions.js'
+
+const actors = orderActivities({ initialMs: 50, maxMs: '2s' }, { initialMs: 50, maxMs: '30s' })
+
+export const order = defineMachine({ ...currentOrder, machine: currentOrder.machine.provide({ actors }) })
+
+/** The demo deletes no orders, and its end would wait for a timer that is set again and again. */
+const machine = currentAfterSale.machine.provide({ guards: { keepsOrder: () => false } })
+
+export const afterSale = defineMachine({ ...currentAfterSale, machine })

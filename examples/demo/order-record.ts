@@ -1,0 +1,20 @@
+/**
+ * The command that the demo makes from a record. `final_status`, which some records have, is the order's end, and no
+ * input.
+ */
+import { type OrderRecord, timeOf } from '../orders/input/records.js'
+
+/** A command for an order actor, to be sent to the runtime process. */
+export interface OrderCommand {
+  /** `<order id>:<n>`, where n numbers the order's events from 1. */
+  readonly id: string
+  readonly orderId: string
+  readonly event: { readonly type: string; readonly at: number; readonly [field: string]: unknown }
+}
+
+/** The command for the nth record of an order. */
+export function commandOf(record: OrderRecord, nth: number): OrderCommand {
+  const { ts, order_id: orderId, final_status: _, estimated, ...event } = record
+  const promised = typeof estimated === 'string' ? { estimated: timeOf(estimated) } : {}
+  return { id: `${orderId}:${nth}`, orderId, event: { ...event, ...promised, at: timeOf(ts) } }
+}

@@ -1,0 +1,106 @@
+/**
+ * The source of a demo's commands: a file of records, or the generator. Command ids contain the number of the record within
+ * its order, so the same source always gives the same commands.
+ */
+import { InputError } from '../orders/input/input-error.js'
+import { rowsOf } from '../orders/input/input-rows.js'
+import { inputText, STANDARD_INPUT } from '../orders/input/input-text.js'
+import { type OrderRecord, recordsOf } from '../orders/input/records.js'
+import { generateOrders } from './order-generator.js'
+import { commandOf, type OrderCommand } from './order-record.js'
+
+export interface OrderSource {
+  /** In order of time. @throws InputError with the line of an invalid record. */
+  commands(): AsyncGenerator<OrderCommand>
+  /** How much of the source has been read, from 0 to 1. */
+  readonly progress: number
+  /** Number of records so far, by order. */
+  readonly counts: ReadonlyMap<string, number>
+  /** Description for people. */
+  readonly title: string
+  /** A new source with the same orders, from the beginning. */
+  again(): OrderSource
+}
+
+abstract class CountingSource implements OrderSource {
+  readonly counts = new Map<string, number>()
+  abstract readonly progress: number
+  abstract readonly title: string
+
+  abstract again(): OrderSource
+
+  protected abstract records(): AsyncGenerator<OrderRecord> | Generator<OrderRecord>
+
+  async *commands(): AsyncGenerator<OrderCommand> {
+    for await (const record of this.records()) {
+      const nth = (this.counts.get(record.order_id) ?? 0) + 1
+      this.counts.set(record.order_id, nth)
+      yield commandOf(record, nth)
+    }
+  }
+}
+
+/** Records from a file or standard input, in any order; the commands are sorted by time. */
+export class FileSource extends CountingSource {
+  readonly title: string
+  readonly #path: string
+  /** Sorted by time. Stored, since standard input can be read only once. */
+  #records: readonly OrderRecord[]
+  #given = 0
+
+  constructor(path: string, records: readonly OrderRecord[] = []) {
+    super()
+    this.#path = path
+    this.#records = records
+    this.title = path === STANDARD_INPUT ? 'standard input' : path
+  }
+
+  get progress(): number {
+    return this.#records.length === 0 ? 0 : this.#given / this.#records.length
+  }
+
+  again(): FileSource {
+    return new FileSource(this.#path, this.#records)
+  }
+
+  protected async *records(): AsyncGenerator<OrderRecord> {
+    if (this.#records.length === 0) this.#records = await this.#read()
+    for (const record of this.#records) {
+      this.#given++
+      yield record
+    }
+  }
+
+  async #read(): Promise<readonly OrderRecord[]> {
+    const records = recordsOf(rowsOf(await inputText(this.#path), this.title))
+    if (records.length === 0) throw new InputError(this.title, 'orders', 'none')
+    // Times sort correctly as texts; records with the same time keep their order.
+    return records.sort((a, b) => (a.ts < b.ts ? -1 : a.ts > b.ts ? 1 : 0))
+  }
+}
+
+/** Generated orders. */
+export class GeneratedSource extends CountingSource {
+  readonly title: string
+  readonly #orders: number
+  readonly #seed: number
+
+  constructor(orders: number, seed: number) {
+    super()
+    this.#orders = orders
+    this.#seed = seed
+    this.title = `${orders.toLocaleString('en')} generated orders, seed ${seed}`
+  }
+
+  get progress(): number {
+    return this.#orders === 0 ? 1 : this.counts.size / this.#orders
+  }
+
+  again(): GeneratedSource {
+    return new GeneratedSource(this.#orders, this.#seed)
+  }
+
+  protected records(): Generator<OrderRecord> {
+    return generateOrders(this.#orders, this.#seed)
+  }
+}

@@ -1,0 +1,28 @@
+/**
+ * Simulates the person who reviews doubtful orders. An order gets the same answer in every run. Some get none, so that
+ * their deadline passes.
+ */
+import { createHash } from 'node:crypto'
+import type { ReviewAnswer } from '../orders/actors/order-events.js'
+
+const minuteMs = 60_000
+
+/** Percentages of approved and of refused orders. */
+const approvedShare = 50
+const refusedShare = 35
+
+/** The answer to a review requested at `askedAt`; undefined for none. */
+export function reviewAnswer(orderId: string, askedAt: number): ReviewAnswer | undefined {
+  const [chance = 0, wait = 0] = createHash('sha256').update(orderId).digest()
+  const drawn = (chance * 100) / 256
+  const at = askedAt + (5 + wait) * minuteMs
+  if (drawn < approvedShare) return { type: 'APPROVE', at, by: 'ann' }
+  if (drawn < approvedShare + refusedShare)
+    return { type: 'REFUSE', at, by: 'ann', reason: 'the customer could not be reached' }
+  return undefined
+}
+
+/** Command id of the answer. It is derived from the order id, since an order is reviewed only once. */
+export function reviewAnswerId(orderId: string): string {
+  return `${orderId}:review`
+}

@@ -1,0 +1,119 @@
+/**
+ * The process that the demo kills: an embedded runtime with the order actors, which gets its commands over IPC. All its
+ * state is in the journal, so a new process on the same directory continues from there.
+ *
+ * Arguments: the demo's directory; the port of the gateway and the time limit for its answers, in milliseconds.
+ */
+
+import { createRuntime } from 'perdure'
+import type { OrderEvent } from '../orders/actors/order-events.js'
+import { afterSale, order, riskProfile } from './definitions.js'
+import { journalDirectory } from './demo-directory.js'
+import { openExternalServices } from './external-services.js'
+import type { OrderCommand } from './order-record.js'
+import { type FromRuntime, inFlightMax, type ToRuntime } from './protocol.js'
+import { reviewAnswer, reviewAnswerId } from './reviewer.js'
+
+const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)
+const external = openExternalServices({
+  directory,
+  gatewayPort: Number(gatewayPort),
+  answerMsMax: Number(answerMsMax),
+  onCircuit(state) {
+    console.log(`the circuit before the gateway is ${state}`)
+    report({ type: 'circuit', state })
+  },
+  review,
+})
+const runtime = await createRuntime({
+  time: 'event',
+  // Not needed: only the supervisor uses this runtime, and restarts are frequent.
+  control: false,
+  actors: [order, afterSale, riskProfile],
+  services: external.services,
+  path: journalDirectory(directory),
+  limits: {
+    // After a kill, the commands of a commit are stepped one by one. This limits them to those that can be in flight.
+    commitCommandsMax: inFlightMax,
+  },
+  onFailed: fail,
+})
+
+let applied: string[] = []
+let unhandled: string[] = []
+let settled: string[] = []
+let noticing = false
+
+process.on('message', (message: ToRuntime) => {
+  receive(message).catch(fail)
+})
+// The supervisor has ended.
+process.on('disconnect', () => process.exit())
+report({ type: 'ready' })
+
+async function receive(message: ToRuntime): Promise<void> {
+  switch (message.type) {
+    case 'commands':
+      await Promise.all(message.commands.map(apply))
+      return
+    case 'settle':
+      await Promise.all(message.commands.map(settle))
+      return
+    case 'finish':
+      await runtime.finish()
+      return report({ type: 'finished' })
+    case 'stop':
+      await runtime.stop()
+      await external.close()
+      process.disconnect()
+  }
+}
+
+async function apply(command: OrderCommand): Promise<void> {
+  const { id, orderId, event } = command
+  try {
+    const { handled } = await runtime.replay(order, orderId, event as OrderEvent, { id, at: event.at })
+    applied.push(id)
+    if (!handled) unhandled.push(id)
+    notice()
+  } catch (error) {
+    return report({ type: 'refused', id, message: String(error) })
+  }
+  await settle(command)
+}
+
+async function settle({ id, orderId }: Pick<OrderCommand, 'id' | 'orderId'>): Promise<void> {
+  await runtime.settled(order, orderId)
+  settled.push(id)
+  notice()
+}
+
+/** Answers before the order continues: in event time, the hours that a person needs take no real time. */
+async function review(orderId: string): Promise<void> {
+  const actor = runtime.actor(order, orderId)
+  const askedAt = (await actor.getSnapshot())?.context.review?.askedAt
+  const answer = askedAt === undefined ? undefined : reviewAnswer(orderId, askedAt)
+  if (answer !== undefined) await actor.send(answer, { id: reviewAnswerId(orderId) })
+}
+
+/** Sends all notifications of one turn of the event loop in one message. */
+function notice(): void {
+  if (noticing) return
+  noticing = true
+  setImmediate(() => {
+    noticing = false
+    report({ type: 'notices', applied, settled, unhandled })
+    applied = []
+    settled = []
+    unhandled = []
+  })
+}
+
+function fail(error: unknown): void {
+  const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  report({ type: 'failed', message })
+}
+
+function report(message: FromRuntime): void {
+  process.send?.(message)
+}
