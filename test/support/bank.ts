@@ -20,7 +20,7 @@ import {
   type Runtime,
   type RuntimeOptions,
 } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/terminal.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { startRuntime } from './members.js'
 import { NEVER_MS } from './timeouts.js'
 
