@@ -1,6 +1,6 @@
 /** Erasing a customer, and deleting ended orders after RETAIN_DAYS. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
 import { instantServices } from '#examples/demo/instant-services.js'
 import { lookUpsIn } from '#examples/orders/actors/definitions.js'
@@ -11,7 +11,12 @@ import { readSettings } from '#examples/orders/service/settings.js'
 
 async function openService(env: NodeJS.ProcessEnv = {}) {
   const settings = readSettings(env)
-  const refundPart = async () => ({ refundId: 'r' })
+  const gateway = { isDown: false, paid: [] as string[] }
+  async function refundPart({ key }: { key: string }) {
+    if (gateway.isDown) throw new Error('down')
+    gateway.paid.push(key.replace(':charge:1:refund:', '/'))
+    return { refundId: key }
+  }
   const services = { ...instantServices, refundPart, lookUps: lookUpsIn(() => runtime) }
   const runtime: Awaited<ReturnType<typeof createTestRuntime>> = await createTestRuntime({
     actors: actorsOf(settings.RETAIN_DAYS),
@@ -28,7 +33,29 @@ async function openService(env: NodeJS.ProcessEnv = {}) {
   }
   return {
     runtime,
+    gateway,
     request,
+    cases: async (): Promise<string[]> =>
+      Object(await request('GET', '/reviews')).reviews.map(
+        (one: Record<string, string>) => `${one.orderId}: ${one.case}`,
+      ),
+    /** Runs `meanwhile` once, just before or after an actor of that type is erased. */
+    whenErasing(when: 'before' | 'after', type: string, meanwhile: () => Promise<unknown>) {
+      const actor = runtime.actor.bind(runtime)
+      const { mock: spy } = mock.method(runtime, 'actor', (definition: typeof order, key: string) => {
+        const handle = actor(definition, key)
+        if (definition.type !== type) return handle
+        const erase = handle.erase.bind(handle)
+        return Object.assign(handle, {
+          async erase() {
+            spy.restore()
+            if (when === 'before') await meanwhile()
+            await erase()
+            if (when === 'after') await meanwhile()
+          },
+        })
+      })
+    },
     async post(orderId: string, ...messages: object[]) {
       for (const message of messages)
         assert.equal((await request('POST', '/orders', { orderId, ...message })).status, 202)
@@ -50,6 +77,7 @@ async function openService(env: NodeJS.ProcessEnv = {}) {
 
 const delivered = { type: 'DELIVERED' }
 const chargeback = { type: 'CHARGEBACK', id: 'cb', amount: 20 }
+const refund = (id: string, amount = 5) => ({ type: 'REFUND', id, amount })
 
 test('a customer is erased from all types of actor, but not while an order or a case is open', async () => {
   await using service = await openService()
@@ -72,6 +100,14 @@ test('a customer is erased from all types of actor, but not while an order or a 
   assert.deepEqual(await erase(), { status: 200, erased: [] })
 })
 
+test('a customer with more orders than are erased at a time is erased whole', async () => {
+  await using service = await openService()
+  for (let nth = 0; nth < 17; nth++)
+    await service.post(`o-${nth}`, { customer: 'ann', amount: 20 }, { type: 'CANCEL' })
+  assert.equal(Object(await service.request('DELETE', '/customers/ann')).erased.length, 17)
+  assert.deepEqual(await service.stored(), [])
+})
+
 test('a guest is erased alone, also where the shop calls all guests 0', async () => {
   await using service = await openService()
   await service.post('a', { amount: 20 }, delivered)
@@ -88,23 +124,82 @@ test('a guest is erased alone, also where the shop calls all guests 0', async ()
   assert.equal(Object(await service.request('GET', '/orders/a')).state, 'cancelled')
 })
 
-test('an order that is deleted, as after a long downtime, neither opens nor closes a case', async () => {
-  await using service = await openService({ RETAIN_DAYS: '35' })
-  const cases = async () =>
-    Object(await service.request('GET', '/reviews')).reviews.map(
-      (one: Record<string, string>) => `${one.orderId}: ${one.case}`,
-    )
-  for (const id of ['open', 'closed']) {
-    await service.post(id, { amount: 20 }, delivered, chargeback)
-    await service.runtime.actor(order, id).erase()
-  }
-  await service.close('closed')
-  await service.runtime.advance('31d')
-  assert.deepEqual(await cases(), ['open: chargeback'])
+for (const when of ['before', 'after'] as const)
+  for (const earlier of [[], [refund('r1')]])
+    test(`a refund just ${when} its order is erased is paid, with ${earlier.length} before it`, async () => {
+      await using service = await openService()
+      await service.post('a', { customer: 'ann', amount: 20 }, delivered, ...earlier)
+      service.gateway.isDown = true
+      service.whenErasing(when, 'order', () => service.post('a', refund('r2')))
+      const first = Object(await service.request('DELETE', '/customers/ann'))
+      service.gateway.isDown = false
+      await service.runtime.advance('10m')
 
-  await service.post('closed', { type: 'REFUND', id: 'r', amount: 5 })
-  await service.runtime.advance('2d')
-  assert.ok((await cases()).includes('closed: unmatched'))
+      assert.deepEqual(service.gateway.paid, [...earlier.map(() => 'a/r1'), 'a/r2'])
+      assert.deepEqual([first.status, first.open], [409, ['a']])
+      assert.deepEqual(await service.request('DELETE', '/customers/ann'), { status: 200, erased: ['a'] })
+      assert.deepEqual(await service.stored(), [])
+    })
+
+test('a refund or chargeback is not acknowledged once its after-sale actor is about to be erased', async () => {
+  await using service = await openService()
+  await service.post('a', { customer: 'ann', amount: 20 }, delivered, refund('r1'))
+  const answers: string[] = []
+  const post = async (message: object) =>
+    answers.push(JSON.stringify(await service.request('POST', '/orders', { orderId: 'a', ...message })))
+  service.whenErasing('before', 'after-sale', async () => {
+    await post(refund('r2'))
+    await post(chargeback)
+    // An erasure begins with this.
+    await service.runtime.actor(afterSale, 'a').terminate('erased')
+    await post(refund('r3'))
+  })
+  assert.deepEqual(await service.request('DELETE', '/customers/ann'), { status: 200, erased: ['a'] })
+  assert.match(answers.join('\n'), /409.*refused: the order is being erased.*\n.*503.*\n.*409/)
+  assert.deepEqual([service.gateway.paid, await service.stored()], [['a/r1'], []])
+})
+
+test('the refunds and cases of an order outlast its deletion during a long downtime', async () => {
+  await using service = await openService({ RETAIN_DAYS: '35' })
+  const { runtime, gateway } = service
+  const bought = { amount: 20 }
+  await service.post('disputed', bought, { type: 'HANDED_TO_CARRIER' }, chargeback, delivered)
+  for (const orderId of ['owed', 'reported']) {
+    await service.post(orderId, bought, delivered)
+    await service.request('POST', '/orders', { orderId, ...refund('too much', 21) })
+  }
+  gateway.isDown = true
+  await service.post('queued', bought, delivered, refund('r1'), refund('r2'))
+  // Its after-sale actor has not seen its end, so it cannot know what is left.
+  await service.post('unseen', bought, refund('r1'), refund('r2'))
+  const ids = ['disputed', 'owed', 'queued', 'reported', 'unseen']
+  const before = await service.cases()
+
+  // As in a downtime, they cannot ask their orders in time.
+  for (const id of ids) await runtime.actor(afterSale, id).quarantine('down')
+  await service.post('unseen', delivered)
+  await runtime.advance('38d')
+  assert.equal(await runtime.count(order), 0)
+  gateway.isDown = false
+  for (const id of ids) await runtime.actor(afterSale, id).release()
+  await runtime.advance('1m')
+  for (const id of ['queued', 'unseen']) {
+    const actor = runtime.actor(afterSale, id)
+    for (const call of await actor.pending())
+      await actor.settle(call.id, { as: 'sameKey', reason: 'up again' })
+  }
+  await runtime.advance('8d')
+  assert.deepEqual(gateway.paid.toSorted(), ['queued/r1', 'queued/r2', 'unseen/r1'])
+  assert.deepEqual(await service.cases(), [...before, 'unseen: unpaidRefund'])
+
+  // A late report begins an empty order.
+  await service.post('reported', delivered)
+  for (const orderId of ['owed', 'reported']) {
+    await service.post(orderId, refund('all', 20))
+    assert.equal(gateway.paid.at(-1), `${orderId}/all`)
+    const more = await service.request('POST', '/orders', { orderId, ...refund('more') })
+    assert.match(JSON.stringify(more), /409.*nothing is left/)
+  }
 })
 
 test('RETAIN_DAYS deletes ended orders, except those with an open case', async () => {
