@@ -227,3 +227,45 @@ test('a long replay lets other work run, and entries without a hash of their eff
   assert.throws(() => runToCompletion(recalled(address, 2, history)), { code: 'Unavailable' })
   assert.match((await timelineOf(site)).incomplete!, /did not record effects/)
 })
+
+const countingBy = (step: () => number, options = {}) =>
+  orderWith({
+    on: { ADD: { actions: assign({ total: step }) }, CLEAR: { actions: assign({ total: 0 }) } },
+    options,
+  })
+
+for (const end of ['cancel', 'terminate'] as const)
+  test(`the stored record proves the state before a ${end} that ran no code, so a reset undoes it`, async t => {
+    const first = countingBy(() => 10)
+    const site = await after(t, first, ['ADD'])
+    await site.actor('o')[end]('by mistake', { id: site.id })
+    const reset = (toSeq: number) => site.actor('o').reset({ toSeq, reason: 'a test', id: site.id })
+    await site.deploy(
+      countingBy(() => 99),
+      RARELY,
+    )
+    await assert.rejects(reset(2), /cannot be rebuilt/)
+    await site.deploy(first, RARELY)
+    await assert.rejects(reset(1), /only inferred.*also after a rollback.*start a new actor/)
+    await site.deploy(
+      countingBy(() => Number('10')),
+      RARELY,
+    )
+    const { status, context } = (await reset(2)).snapshot
+    assert.deepEqual([status, context.total], ['active', 10])
+  })
+
+test('a cancelEvent may overwrite a value, so the state before it is inferred', async t => {
+  const options = { cancelEvent: { type: 'CLEAR' } }
+  const site = await after(
+    t,
+    countingBy(() => 10, options),
+    ['ADD'],
+  )
+  await site.actor('o').cancel('by mistake', { id: site.id })
+  await site.deploy(
+    countingBy(() => 99, options),
+    RARELY,
+  )
+  assert.equal((await stateAt(site, 2)).inferred, true)
+})
