@@ -84,6 +84,7 @@ const TimelineRow = object(
       object({ via: oneOf(...CALLER_CHANNELS) }, { name: string, reason: string }),
       'Who asked for the event or operation.',
     ),
+    isOneWay: described(typed<true>({ const: true }), 'For an `ask`: it is a `sends`, which has no answer.'),
     input: anything,
     output: anything,
     isShortened: described(

@@ -61,7 +61,13 @@ function linesOf(row: TimelineRow): Record<string, string>[] {
   })
   const label = task === undefined ? name : `${name}[${task}]`
   return [
-    { ...spanOf(row), kind, name: label, status, details: detailsOf(row, isListed) },
+    {
+      ...spanOf(row),
+      kind: row.isOneWay ? 'send' : kind,
+      name: label,
+      status,
+      details: detailsOf(row, isListed),
+    },
     ...(isListed ? attempts.map(attemptLine) : []),
   ]
 }
@@ -90,6 +96,8 @@ function took(ms: number): string {
 function detailsOf(row: TimelineRow, hasAttempts: boolean): string {
   const { kind, actor, caller, input, output, dueAt, endSeq } = row
   const { type: _, ...payload } = Object(input)
+  // The stack would fill the line.
+  if (kind === 'operation' && row.name === 'suspend') payload.error = errorText(payload)
   const isEvent = (kind === 'event' || kind === 'timer') && Object(input).type === row.name
   const shown =
     isEvent || kind === 'operation' ? (Object.keys(payload).length === 0 ? undefined : payload) : input

@@ -19,7 +19,7 @@ import { ActorLink, formatCount, formatDuration, formatTime, plural, stateText, 
 import { ErrorDetails, Json, valueText } from '../../ui/values.js'
 import { Card } from '../../ui/view.js'
 import { RevisionDialog } from './revision.js'
-import { callerText, inputOf, KINDS, nameOf, OUTCOMES, outcomeOf } from './rows.js'
+import { callerText, inputOf, KINDS, kindLabel, nameOf, OUTCOMES, outcomeOf } from './rows.js'
 
 const ATTEMPTS_SHOWN = 5
 const CHANGES_SHOWN = 50
@@ -167,7 +167,7 @@ function RowHeading({ row }: { row: TimelineRow }) {
     <>
       <div class="row">
         <Icon name={KINDS[kind].icon} />
-        <span class="muted">{KINDS[kind].label}</span>
+        <span class="muted">{kindLabel(row)}</span>
         <strong>
           <Text>{nameOf(row)}</Text>
         </strong>

@@ -18,6 +18,10 @@ export const KINDS: Readonly<Record<TimelineRow['kind'], { label: string; icon: 
   end: { label: 'End', icon: 'flag' },
 }
 
+export function kindLabel({ kind, isOneWay }: TimelineRow): string {
+  return isOneWay ? 'Send' : KINDS[kind].label
+}
+
 export const OUTCOMES: Readonly<
   Record<(TimelineRow | TimelineAttempt)['status'], { label: string; tone: Tone }>
 > = {

@@ -11,7 +11,17 @@ import { Icon } from '../../ui/icon.js'
 import { Empty, Failed, Loading, Notice } from '../../ui/states.js'
 import { Countdown, formatClock, formatCount, formatDuration, formatTime, now, Text } from '../../ui/text.js'
 import { Card } from '../../ui/view.js'
-import { entryOf, KINDS, nameOf, OUTCOMES, outcomeOf, type Scale, scaleOf, summaryOf } from './rows.js'
+import {
+  entryOf,
+  KINDS,
+  kindLabel,
+  nameOf,
+  OUTCOMES,
+  outcomeOf,
+  type Scale,
+  scaleOf,
+  summaryOf,
+} from './rows.js'
 import { isOpen, type LoadedTimeline } from './use-timeline.js'
 
 const ROW_PIXELS = 36
@@ -223,9 +233,9 @@ function Row({ row, scale, end }: { row: TimelineRow; scale: Scale; end: number 
   const within = dot === -1 ? row.invokedIn : row.name.split('.').at(-2)
   return (
     <>
-      <span class="timeline-name" title={`${KINDS[kind].label} ${visible(nameOf(row))}: ${label}`}>
+      <span class="timeline-name" title={`${kindLabel(row)} ${visible(nameOf(row))}: ${label}`}>
         <Icon name={KINDS[kind].icon} />
-        <span class="visually-hidden">{KINDS[kind].label} </span>
+        <span class="visually-hidden">{kindLabel(row)} </span>
         <Text>{nameOf(row).slice(dot + 1)}</Text>
         {within !== undefined && (
           <span class="timeline-note">
