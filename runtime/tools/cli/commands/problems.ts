@@ -122,6 +122,10 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
     )
   // Scripts pass each line of JSON to 'problems retry', which cannot help a queue.
   const print = flags.json ? printError : printLine
+  for (const problem of problems.filter(lacksResult))
+    print(
+      `${problem.id} needs a retry after its activity is fixed: see 'perdure problems show ${problem.id}'`,
+    )
   for (const queue of queues) print(`the queue ${unservedText(queue)}`)
   for (const source of sources) print(`the source ${sourceText(source)}: ${sourceAdvice(source)}`)
   for (const group of consumerGroups) {
@@ -135,6 +139,14 @@ function printProblems(reply: ProblemsReply, flags: Flags): void {
     printError(
       `${more} smaller problems are left out${isPartial ? ', and counts may be too low' : ''}: use --type`,
     )
+}
+
+/** From machines/workflow/guarded-result.ts. An example's error has its message, but not its details. */
+const UNSTORED_ADVICE = /could not be stored.*retry the actor/s
+
+/** Deploying a fixed activity does not resume these actors. */
+function lacksResult({ kind, example }: ProblemView): boolean {
+  return kind === 'suspended' && UNSTORED_ADVICE.test(example.error?.message ?? '')
 }
 
 function causeText({ name, message = '(various messages)', detail }: ProblemView): string {
@@ -190,6 +202,7 @@ function problemText(problem: ProblemView): string {
     ['type', type],
     [kind === 'deadLetter' ? 'event' : 'activity', activity],
     ['cause', causeText(problem)],
+    ['remedy', lacksResult(problem) ? example.error?.message : undefined],
     ['count', count],
     ['first', formatTime(firstAt)],
     ['last', formatTime(lastAt)],
