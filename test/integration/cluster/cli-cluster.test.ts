@@ -1,6 +1,6 @@
 /** The command line against a cluster with real members and a real server. */
 import assert from 'node:assert/strict'
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
@@ -11,13 +11,15 @@ import { fileURLToPath } from 'node:url'
 import { assign } from '#cluster/members/assignment.js'
 import { type NatsServer, startNatsServer } from '#runtime/tools/testing/nats-server/start-server.js'
 import { assertGolden } from '#test/scenarios/cli/golden.js'
-import { until } from '#test/support/until.js'
+import { perdure as call } from '#test/scenarios/cli/in-process.js'
+import { Running } from '#test/scenarios/cli/terminal.js'
+import { untilCostly } from '#test/support/until.js'
 
 const cli = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const definitions = new URL('../../support/http-fixture.js', import.meta.url).href
 
 interface Printed {
-  readonly code: number
+  readonly code: number | null
   readonly out: string
   readonly err: string
   /** With --json: the parsed value of each line. */
@@ -26,29 +28,17 @@ interface Printed {
 
 let server: NatsServer
 let directory: string
-let env: NodeJS.ProcessEnv
 const members: ChildProcess[] = []
 
-function perdure(...args: string[]): Promise<Printed> {
-  return new Promise(resolve => {
-    execFile(process.execPath, [cli, ...args], { env, cwd: directory }, (error, out, err) => {
-      const isJson = args.includes('--json')
-      const lines =
-        isJson && out !== ''
-          ? out
-              .trim()
-              .split('\n')
-              .map(line => JSON.parse(line))
-          : []
-      resolve({ code: Number(error?.code ?? 0), out, err, lines })
-    })
-  })
+async function perdure(...args: string[]): Promise<Printed> {
+  const { code, stdout: out, stderr: err } = await call(undefined, ...args)
+  const lines = args.includes('--json') && out !== '' ? out.trim().split('\n') : []
+  return { code, out, err, lines: lines.map(line => JSON.parse(line)) }
 }
 
 async function startMember(id: string, ...more: string[]): Promise<{ banner: string; member: ChildProcess }> {
   const args = ['start', './actors.mjs', '--path', id, '--member', id, '--shards', '4', ...more]
   const member = spawn(process.execPath, [cli, ...args], {
-    env,
     cwd: directory,
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -75,7 +65,7 @@ function shapeOf(text: string): string {
 /** Polls `perdure shards` until the predicate holds for every shard. */
 async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): Promise<Printed> {
   let printed: Printed | undefined
-  return await until(
+  return await untilCostly(
     async () => {
       printed = await perdure('shards', '--json')
       return printed.code === 0 && printed.lines.every(holds) ? printed : undefined
@@ -86,7 +76,7 @@ async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): P
 
 /** Repeats a report until it passes the check, since it rightly names a member whose reply or heartbeat is late on a busy machine. */
 function untilReported(args: readonly string[], check: (printed: Printed) => void): Promise<unknown> {
-  return until(async () => {
+  return untilCostly(async () => {
     check(await perdure(...args))
     return true
   })
@@ -101,8 +91,8 @@ const untilLevel = () => shardsOnce(one => one.lag === 0)
 before(async () => {
   server = await startNatsServer()
   directory = await mkdtemp(join(tmpdir(), 'perdure-cluster-cli-'))
-  const { PERDURE_PATH: _, ...rest } = process.env
-  env = { ...rest, NATS_URL: server.url }
+  delete process.env.PERDURE_PATH
+  process.env.NATS_URL = server.url
   await writeFile(
     join(directory, 'actors.mjs'),
     `export { parcel, strict } from ${JSON.stringify(definitions)}\n`,
@@ -122,14 +112,18 @@ test('a missing cluster or an unreachable server is reported with exit code 3', 
   const printed = await perdure('members', '--json')
   assert.equal(printed.code, 3)
   assert.match(printed.err, /StreamMismatch.*PERDURE_COMMANDS/)
-  env = { ...env, NATS_URL: 'nats://127.0.0.1:1' }
+  process.env.NATS_URL = 'nats://127.0.0.1:1'
   const away = await perdure('shards')
   assert.deepEqual([away.code, away.out], [3, ''])
   assert.match(away.err, /nats:\/\/127\.0\.0\.1:1/)
-  const demo = await perdure('demo', '--cluster', '2', '--nats', 'nats://127.0.0.1:1')
+  const demo = await new Running(
+    undefined,
+    ['demo', '--cluster', '2', '--nats', 'nats://127.0.0.1:1'],
+    directory,
+  ).ended()
   assert.equal(demo.code, 3)
-  assert.match(demo.err, /NATS at nats:\/\/127\.0\.0\.1:1: .*connection refused/)
-  env = { ...env, NATS_URL: server.url }
+  assert.match(demo.stderr, /NATS at nats:\/\/127\.0\.0\.1:1: .*connection refused/)
+  process.env.NATS_URL = server.url
 })
 
 test('members share the shards, commands find their actors, and a drained member owns none', async () => {
@@ -175,7 +169,7 @@ test('members share the shards, commands find their actors, and a drained member
       ['poor', 'synced every 120 s, after they are acknowledged'],
     )
   })
-  const drained = await perdure('drain', '--path', 'a2', '--json')
+  const drained = await perdure('drain', '--path', join(directory, 'a2'), '--json')
   assert.deepEqual(drained.lines, [{ member: 'a2', drained: true }], drained.err)
   const after = await settledShards()
   assert.deepEqual(
@@ -191,7 +185,7 @@ test('members share the shards, commands find their actors, and a drained member
 async function startConsole(t: TestContext) {
   const secret = 'a'.repeat(32)
   const page = spawn(process.execPath, [cli, 'console', '--port', '0'], {
-    env: { ...env, PERDURE_TOKENS: `ann:view:${secret}` },
+    env: { ...process.env, PERDURE_TOKENS: `ann:view:${secret}` },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   t.after(() => page.kill())
@@ -204,7 +198,7 @@ async function startConsole(t: TestContext) {
 test('doctor and the console show a healthy cluster, and then that no member runs the shards', async t => {
   const read = await startConsole(t)
   assert.deepEqual((await read('/actors/strict/k-3')).actor.context, { n: 2 })
-  await until(async () => {
+  await untilCostly(async () => {
     assert.deepEqual((await read('/system')).system.notices, [])
     return true
   })
@@ -229,19 +223,25 @@ test('doctor and the console show a healthy cluster, and then that no member run
 })
 
 test('--path takes precedence over NATS_URL; an embedded journal cannot join a cluster', async () => {
-  const printed = await perdure('list', '--path', 'nowhere', '--json')
+  const printed = await perdure('list', '--path', join(directory, 'nowhere'), '--json')
   assert.equal(printed.code, 2)
   assert.match(printed.err, /JournalMissing/)
-  env = { ...env, NATS_URL: '' }
+  process.env.NATS_URL = ''
   const embedded = spawn(process.execPath, [cli, 'start', './actors.mjs', '--path', 'alone'], {
-    env,
     cwd: directory,
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   await once(createInterface(embedded.stdout), 'line')
   embedded.kill('SIGTERM')
   await once(embedded, 'exit')
-  const refused = await perdure('start', './actors.mjs', '--path', 'alone', '--nats', server.url)
+  const refused = await perdure(
+    'start',
+    join(directory, 'actors.mjs'),
+    '--path',
+    join(directory, 'alone'),
+    '--nats',
+    server.url,
+  )
   assert.equal(refused.code, 2)
   assert.match(refused.err, /holds the journal of an embedded runtime/)
 })
