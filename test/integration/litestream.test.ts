@@ -17,7 +17,7 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname } from 'node:path'
+import { delimiter, dirname } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -25,7 +25,7 @@ import { openDatabase } from '#journal/files/database.js'
 import { replicaId } from '#journal/replication/litestream.js'
 import { readByThread } from '#journal/threads/reading-threads.js'
 import { connect, type Runtime } from '#runtime/index.js'
-import { perdure, Running } from '#test/scenarios/cli/terminal.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { isSoak } from '#test/support/effort.js'
@@ -40,10 +40,12 @@ import { until, untilCostly } from '#test/support/until.js'
 const PROGRAM = new URL('../support/replicated-program.js', import.meta.url)
 const LIMITS = { replicaSyncMs: 100, walBytesMax: 256 * 1024, replicaOpenMsMax: 10_000 }
 const run = promisify(execFile)
+const real = findLitestream() ?? assert.fail('Litestream is not installed: run npm run test:install')
+// `perdure restore` looks for it there.
+process.env.PATH = `${dirname(real)}${delimiter}${process.env.PATH}`
 
 async function setUp(t: TestContext) {
   const fixture = await BackupFixture.open(t, [person])
-  const real = findLitestream() ?? assert.fail('Litestream is not installed: run npm run test:install')
   const [program, pidFile] = [fixture.path('litestream'), fixture.path('pid')]
   const script = `#!/bin/sh\n[ "$1" = replicate ] && echo "$4" > '${pidFile}.config' && echo $$ > '${pidFile}.new' && mv '${pidFile}.new' '${pidFile}'\nexec '${real}' "$@"\n`
   writeFileSync(program, script, { mode: 0o700 })
@@ -60,8 +62,7 @@ async function setUp(t: TestContext) {
     pid: () => Number(readFileSync(pidFile, 'utf8')),
     download,
     /** Runs `perdure restore` on the replica. */
-    restore: (...words: string[]) =>
-      new Running(undefined, ['restore', replica, ...words], undefined, { PATH: dirname(program) }).ended(),
+    restore: (...words: string[]) => perdure(undefined, 'restore', replica, ...words),
     /** Oldest first. */
     snapshots: () =>
       readdirSync(fixture.path('replica/ltx/9'))
@@ -254,7 +255,7 @@ test('a directory does not overwrite what another has written to its replica sin
   const write = async (name: string) => {
     const runtime = await fixture.start(name, options)
     await note(runtime, 'ann', name)
-    await until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+    await uploadOf(runtime)
     await fixture.stopAll()
   }
   /** A check that takes long ends after the start. */
@@ -426,7 +427,7 @@ test('replication outlasts a takeover and an outage of the replica, and its jour
   // In one step, since Litestream creates a replica that is missing.
   symlinkSync(away, fixture.path('link'))
   renameSync(fixture.path('link'), replica)
-  await until(async () => /{kind="litestream"} \d/.test(await third.metrics()) || undefined)
+  await uploadOf(third)
   await fixture.stopAll()
 
   const { url } = await serverFor(t)
@@ -444,10 +445,8 @@ test('a replica that is deleted is noticed and written again', async t => {
     ...options,
     limits: { ...LIMITS, replicaCheckMs: 500 } as typeof LIMITS,
   })
-  const uploaded = () =>
-    until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
   await note(runtime, 'ann', 'before')
-  await uploaded()
+  await uploadOf(runtime)
   await until(() => readdirSync(fixture.path('replica/ltx/9')).find(name => name.endsWith('.ltx')))
   // Repeated, since Litestream uploads its local files again if the deletion has failed one of its writes.
   let deletions = 0
@@ -457,7 +456,7 @@ test('a replica that is deleted is noticed and written again', async t => {
     return undefined
   })
   await note(runtime, 'bob', 'after')
-  await uploaded()
+  await uploadOf(runtime)
   await fixture.stopAll()
   await report('restore', await download(), fixture.path('restored'))
   assert.equal(await (await fixture.start('restored')).count(person), 2)
@@ -547,7 +546,7 @@ test('a note that cannot be written is reported once, and a deleted replica at t
   rmSync(file)
   symlinkSync(fixture.path('missing/note'), file)
   const runtime = await fixture.start('data', options)
-  await until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+  await uploadOf(runtime)
   // The reset follows the last upload, which could otherwise write the files again.
   const deleting = `[ "$1" = reset ] && rm -rf '${fixture.path('replica')}'\nexec `
   writeFileSync(
@@ -695,7 +694,7 @@ test("the service's LOG_LEVEL does not reach Litestream, and an unwritable TMPDI
   )
   process.env = { ...env, LOG_LEVEL: 'error' }
   const runtime = await fixture.start('data', options)
-  await until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+  await uploadOf(runtime)
   await fixture.stopAll()
   assert.deepEqual(fixture.errors, [])
 })

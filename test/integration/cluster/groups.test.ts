@@ -20,7 +20,7 @@ import {
   defineWorkflow,
   type Runtime,
 } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/terminal.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { all, BackupFixture, report } from '#test/support/bank.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { connectionTo, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'

@@ -1,11 +1,9 @@
 /** Histories outlive the members that wrote them, and a history that is incomplete says so. */
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import type { Limits } from '#actors/limits/limits.js'
 import { limits as usual } from '#actors/limits/limits.js'
 import { LogFloors } from '#cluster/checkpoints/log-floor.js'
@@ -15,6 +13,7 @@ import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { defineStore } from '#runtime/index.js'
+import { perdure as call } from '#test/scenarios/cli/in-process.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { strict } from '#test/support/http-fixture.js'
 import { UNTIL_DRAINED } from '#test/support/members.js'
@@ -30,7 +29,6 @@ const ticker = defineStore({
   keep: { entries: 2 },
   store: { context: { n: 0 }, on: { TICK: ({ n }: { n: number }) => ({ n: n + 1 }) } },
 })
-const MAIN = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const LIMITS: Partial<Limits> = { ...UNTIL_DRAINED, retentionSweepMs: 200 }
 /** Members in the order in which the shard is assigned to them. */
 const [FIRST, SECOND, THIRD] = (() => {
@@ -61,12 +59,7 @@ async function purged(t: TestContext, begin?: (member: ClusterMember) => Promise
     return ((await floors.get(0))?.position ?? 0) > position || undefined
   })
   await fixture.stop(THIRD)
-  const perdure = (...args: string[]) =>
-    new Promise<{ code: unknown; out: string; err: string }>(resolve =>
-      execFile(process.execPath, [MAIN, ...args, '--nats', fixture.server.url], (error, out, err) =>
-        resolve({ code: error?.code ?? 0, out, err }),
-      ),
-    )
+  const perdure = (...args: string[]) => call(undefined, ...args, '--nats', fixture.server.url)
   return { fixture, perdure, start: (id: string) => fixture.start(id, {}, LIMITS) }
 }
 
@@ -104,18 +97,18 @@ test('a history that no member has is an error, until a former member comes back
     perdure('history', 'strict/old'),
     perdure('export', 'strict/old'),
   ])
-  assert.match(doctor.out, /bad +history +no running member has the whole history of shards 0 \(begins at/)
-  assert.match(history.err, lost.message)
-  assert.equal(JSON.parse(exported.out).seq, 5)
-  assert.match(exported.err, /the history of strict\/old begins at entry 5/)
+  assert.match(doctor.stdout, /bad +history +no running member has the whole history of shards 0 \(begins at/)
+  assert.match(history.stderr, lost.message)
+  assert.equal(JSON.parse(exported.stdout).seq, 5)
+  assert.match(exported.stderr, /the history of strict\/old begins at entry 5/)
   assert.ok([doctor, history, exported].every(({ code }) => code !== 0))
   const verified = () => verifyJournal(owner.shard(0)!.journal!, new Bindings([strict, ticker]), usual)
   assert.ok(verified().incomplete!.actors >= 2)
 
-  assert.match((await perdure('accept-history-loss')).out, /^accepted: the history of shard 0 begins at/)
+  assert.match((await perdure('accept-history-loss')).stdout, /^accepted: the history of shard 0 begins at/)
   const content = await perdure('doctor')
-  assert.match(content.out, /note +history +the loss of earlier entries was accepted for shards 0/)
-  assert.equal(content.code, 0, content.out)
+  assert.match(content.stdout, /note +history +the loss of earlier entries was accepted for shards 0/)
+  assert.equal(content.code, 0, content.stdout)
 
   // The former member's journal knows nothing of this erasure and this pruning.
   await owner.actor(strict, 'erased').erase()
@@ -162,8 +155,8 @@ test('readiness, drain and a stop wait for the history', async t => {
   await fixture.stop(FIRST)
   assert.ok(isWhole(third))
   assert.deepEqual(await seqsOf(third.actor(strict, 'old').history()), [1, 2, 3, 4])
-  const { code, out } = await perdure('export', 'strict/old')
-  assert.deepEqual([code, out.trim().split('\n').length], [0, 4])
+  const { code, stdout } = await perdure('export', 'strict/old')
+  assert.deepEqual([code, stdout.trim().split('\n').length], [0, 4])
 })
 
 test('the doctor is bad and drain fails while a history cannot be copied', async t => {
@@ -176,11 +169,14 @@ test('the doctor is bad and drain fails while a history cannot be copied', async
   await ready(other)
   assert.ok(fixture.warnings.some(({ message }) => /history of a shard could not be fetched/.test(message)))
   assert.match(
-    (await perdure('doctor')).out,
+    (await perdure('doctor')).stdout,
     /bad +history +only one member has the whole history of shards 0/,
   )
   const drain = await perdure('drain', THIRD)
-  assert.deepEqual([drain.code, /no other member has the histories of shards 0/.test(drain.out)], [1, true])
+  assert.deepEqual(
+    [drain.code, /no other member has the histories of shards 0/.test(drain.stdout)],
+    [1, true],
+  )
   assert.ok(isWhole(holder))
 
   await rm(join(fixture.path(THIRD), 'transfers'))
