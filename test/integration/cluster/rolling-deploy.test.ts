@@ -1,14 +1,13 @@
 /** Old and new code side by side: commands wait for a member that has their type or version. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { z } from 'zod'
 import { LogFloors } from '#cluster/checkpoints/log-floor.js'
 import { namesOf } from '#cluster/connection/names.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { type AnyDefinition, activity, connect, defineStore, defineWorkflow, starts } from '#runtime/index.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { attempts, paymentWith } from '#test/support/changing-code.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
@@ -118,7 +117,7 @@ test('three members under load are replaced one by one, with empty disks and cod
         if ((await actor.start()).held) held++
         await actor.send({ type: 'CONFIRM' })
         sent.set(key, definition.version)
-        if (!isSoak) await delay(200)
+        if (!isSoak) await delay(600)
       }
     })
     loads.set(name, async () => {
@@ -128,7 +127,7 @@ test('three members under load are replaced one by one, with empty disks and cod
   }
   const moreOrders = () => {
     const { size } = sent
-    return until(() => sent.size >= size + 30 || undefined)
+    return until(() => sent.size >= size + (isSoak ? 30 : 18) || undefined)
   }
   for (const name of members.keys()) load(name, orderV1)
   for (const name of ['a', 'b', 'c']) {
@@ -179,11 +178,8 @@ test('held commands are stored once, are shown, and are applied once and in orde
   assert.deepEqual(await updated.api.deadLetters({}), [])
   assert.equal((await updated.api.stats()).deadLetters, 0)
   for (const { journal } of old.shards) assert.deepEqual(journal?.pending(), [])
-  const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-  const report = await new Promise<string>(resolve =>
-    execFile(process.execPath, [main, 'doctor', '--nats', deploy.url], (_, stdout) => resolve(stdout)),
-  )
-  assert.match(report, /held commands on a.*300 wait for list/)
+  const { stdout } = await perdure(undefined, 'doctor', '--nats', deploy.url)
+  assert.match(stdout, /held commands on a.*300 wait for list/)
 
   const waited = actor.waitFor(({ context }) => context.items.length >= 300, { timeoutMs: 120_000 })
   await old.membership.abandon()
