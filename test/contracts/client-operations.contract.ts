@@ -2,7 +2,15 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { activity, type Client, type DeadLetter, defineWorkflow } from '#runtime/index.js'
+import {
+  activity,
+  type Client,
+  type DeadLetter,
+  defineWorkflow,
+  NonRetryableError,
+  type Receipt,
+} from '#runtime/index.js'
+import { fragileBooking } from '#test/support/fragile-booking.js'
 import { BOTH_NAMES } from '#test/support/names.js'
 import { pausedPayout, payout } from '#test/support/paused-payouts.js'
 import { callsOf, payments } from '#test/support/payments.js'
@@ -15,6 +23,11 @@ async function lettersOf(client: Client): Promise<DeadLetter[]> {
   const letters = []
   for await (const letter of client.deadLetters.list()) letters.push(letter)
   return letters
+}
+
+/** The fields that a receipt has beside those of every receipt. */
+function newsIn({ id: _, position: __, durability: ___, duplicate: ____, ...news }: Receipt) {
+  return news
 }
 
 export function clientOperationsContract(name: string, fixture: FixtureMaker): void {
@@ -48,6 +61,63 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
         await actor.release()
         assert.equal((await actor.ask(add(1))).snapshot.context.n, 2)
       })
+
+    test('learns from a receipt that a command has had no effect', async () => {
+      const { booking } = fragileBooking()
+      await using w = await fixture([booking])
+      const actor = w.client.actor(booking, 'a')
+      const ignored = { handled: false }
+      assert.deepEqual(newsIn(await actor.send({ type: 'KEEP' })), {})
+      for (const _ of ['first', 'repeat']) {
+        assert.deepEqual(newsIn(await actor.send({ type: 'CANCEL' }, { id: 'event' })), ignored)
+        assert.deepEqual(newsIn(await actor.cancel('too late', { id: 'request' })), ignored)
+      }
+      for (const news of [{}, ignored]) assert.deepEqual(newsIn(await actor.quarantine('a test')), news)
+      for (const news of [{}, ignored]) assert.deepEqual(newsIn(await actor.release()), news)
+      for (const news of [{}, ignored]) assert.deepEqual(newsIn(await actor.terminate('a test')), news)
+      assert.deepEqual(newsIn(await actor.cancel('after its end')), ignored)
+      const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"reason":"r"}' }
+      const response = await w.client.fetch(new Request('http://shop.test/actors/booking/a/cancel', init))
+      assert.deepEqual([response.status, Object(await response.json()).handled], [200, false])
+
+      const open = w.client.actor(booking, 'b')
+      await open.start(undefined)
+      for (const _ of ['first', 'repeat'])
+        assert.deepEqual(newsIn(await open.cancel('in time', { id: 'c' })), {})
+    })
+
+    test('learns from a receipt that a suspended or failed actor only holds a command', async () => {
+      const { booking } = fragileBooking()
+      const doomed = defineWorkflow({
+        type: 'doomed',
+        *run({ receive }) {
+          yield* receive('GO')
+          throw new NonRetryableError('declined')
+        },
+      })
+      await using w = await fixture([booking, doomed])
+      const [suspended, failed] = [w.client.actor(booking, 'a'), w.client.actor(doomed, 'a')]
+      await suspended.send({ type: 'PAY' })
+      await until(async () => {
+        await assert.rejects(suspended.ask({ type: 'KEEP' }), /suspended/)
+        return true
+      })
+      await failed.send({ type: 'GO' }, { start: undefined })
+      for (const _ of ['first', 'repeat']) {
+        assert.deepEqual(newsIn(await suspended.send({ type: 'CANCEL' }, { id: 'e' })), { held: true })
+        assert.deepEqual(newsIn(await suspended.cancel('a test', { id: 'c' })), { held: true })
+        assert.deepEqual(newsIn(await failed.send({ type: 'GO' }, { id: 'e' })), { held: true })
+      }
+      const init = {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: '{"type":"LEAVE"}',
+      }
+      const response = await w.client.fetch(new Request('http://shop.test/actors/booking/a/send', init))
+      assert.equal(Object(await response.json()).held, true)
+      // It dismisses the failure at once, and drops the held event.
+      assert.deepEqual(Object.keys(newsIn(await failed.terminate('written off'))), ['dropped'])
+    })
 
     test('settles a paused call once, by its handle or over HTTP', async () => {
       await using w = await fixture([payout])

@@ -67,7 +67,7 @@ export function throughVerbs(api: Api, { askTimeoutMs }: Limits): Pick<Transport
       })
       if ('snapshot' in reply) return resultIn(reply)
       const snapshot = await api.get({ address: command.target })
-      if (snapshot !== undefined) return resultIn({ ...reply, handled: true, created: false, snapshot })
+      if (snapshot !== undefined) return resultIn({ handled: true, ...reply, created: false, snapshot })
       throw new UnavailableError('it has ended, and the journal no longer has it', command.target, false)
     },
     watch(request, listener) {

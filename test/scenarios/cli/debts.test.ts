@@ -31,6 +31,7 @@ test('commands show debts, and warn of those that they drop', async t => {
     await assert.rejects(failed.output())
     const held = await perdure(path, 'cancel', 'withdrawal/d', 'stuck')
     assert.equal(held.code, 0)
+    assert.match(held.stdout, /is held until the actor continues/)
     assert.match(held.stderr, /warning: withdrawal\/d has failed/)
     const canceled = await perdure(path, 'cancel', 'withdrawal/a', 'stuck')
     assert.equal(canceled.code, 0)

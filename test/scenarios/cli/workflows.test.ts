@@ -28,4 +28,8 @@ test('call prints the reply, and fails once the workflow is cancelled', async t 
   const { code, stderr } = await call()
   assert.notEqual(code, 0)
   assert.match(stderr, /has ended without replying/)
+  for (const verb of ['cancel', 'terminate']) {
+    const late = await perdure(path, verb, 'doubler/d', 'too late')
+    assert.deepEqual([late.code, late.stdout], [0, 'no effect: doubler/d has already ended\n'])
+  }
 })

@@ -170,11 +170,11 @@ export class WireService implements RequestHandler {
     return this.#fits(full) ? full : write({ ok: true, ...receipt, snapshotBytes: full.length })
   }
 
-  /** Unlike the replies of the verbs, that to `$cancel` and `$terminate` has `handled` and `created`. */
+  /** Unlike the replies of the verbs, that to `$cancel` and `$terminate` always has `handled` and `created`. */
   async #end(command: Command): Promise<Omit<AskReply, 'snapshot'>> {
     const applied = await this.#deps.submit(command)
-    const { handled, created, durability = 'replicated' } = applied
-    return { ...receiptOf({ durability }, applied), handled, created }
+    const { handled, held, created, durability = 'replicated' } = applied
+    return { ...receiptOf({ durability }, applied), handled, ...(held && { held }), created }
   }
 
   async #get(request: RequestOf<'get'>, write: Write): Promise<Uint8Array> {
