@@ -90,6 +90,7 @@ export function clientOperationsContract(name: string, fixture: FixtureMaker): v
       const { booking } = fragileBooking()
       const doomed = defineWorkflow({
         type: 'doomed',
+        types: { events: {} as { type: 'GO' } },
         *run({ receive }) {
           yield* receive('GO')
           throw new NonRetryableError('declined')
