@@ -6,10 +6,10 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 
 test('workflows that together exceed a heap of 128 MB are started, woken and ended', async t => {
   const { path, remove } = temporaryDirectory()
-  const count = isSoak ? 50_000 : 7_000
+  const [count, kilobytes] = isSoak ? [50_000, 20] : [3_500, 40]
   const program = new URL('../support/small-heap-program.js', import.meta.url)
   const execArgv = ['--max-old-space-size=128', '--max-semi-space-size=4']
-  const child = new ChildProgram(program, [path, String(count)], { execArgv })
+  const child = new ChildProgram(program, [path, String(count), String(kilobytes)], { execArgv })
   t.after(() => child.end().then(remove))
   assert.equal(JSON.parse(await child.ready()).done, count)
 })

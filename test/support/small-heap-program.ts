@@ -1,13 +1,14 @@
-/** Starts, wakes and ends workflows with 20 KB of input each: `node --max-old-space-size=128 small-heap-program.js DIRECTORY COUNT`. */
+/** Starts, wakes and ends workflows. Arguments: the data directory, their number, and the kilobytes of each input. */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
 import { createRuntime, defineWorkflow } from '#runtime/index.js'
 
 const AT_ONCE = 50
-const [path, count] = [process.argv[2], Number(process.argv[3])]
+const [path, count, kilobytes] = [process.argv[2], Number(process.argv[3]), Number(process.argv[4])]
+const LINES = kilobytes / 5
 
 const linesOf = (order: number) =>
-  Array.from({ length: 4 }, (_, line) => ({
+  Array.from({ length: LINES }, (_, line) => ({
     sku: `${order}-${line}`,
     title: `Article ${line} of the order ${order}`.padEnd(5_120, ', in blue'),
     cents: line,
@@ -34,7 +35,7 @@ await forAll(number => runtime.actor(order, `o-${number}`).start(linesOf(number)
 await forAll(async number => {
   const actor = runtime.actor(order, `o-${number}`)
   await actor.send({ type: 'PAID' })
-  assert.equal(await actor.output(), `${number}-3`)
+  assert.equal(await actor.output(), `${number}-${LINES - 1}`)
 })
 const done = await runtime.count(order, { status: 'done' })
 await runtime.stop()
