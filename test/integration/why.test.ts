@@ -23,7 +23,7 @@ import {
   type RuntimeOptions,
   starts,
 } from '#runtime/index.js'
-import { perdure } from '#test/scenarios/cli/terminal.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { makeDeadLetter } from '#test/support/dead-letter.js'
 import { deployments, owningAll } from '#test/support/deployments.js'
 import { testLimits } from '#test/support/timeouts.js'

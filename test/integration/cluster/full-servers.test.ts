@@ -3,7 +3,7 @@
  * `perdure doctor` all report it. Once there is space again, the cluster recovers by itself.
  */
 import assert from 'node:assert/strict'
-import { execFile, execFileSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -12,18 +12,17 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import type { Limits } from '#actors/limits/limits.js'
 import { PerdureError, type Runtime } from '#runtime/index.js'
 import type { NatsServer, ServerOptions } from '#runtime/tools/testing/nats-server/start-server.js'
+import { perdure } from '#test/scenarios/cli/in-process.js'
 import { counter } from '#test/support/faulty-actors.js'
 import { startRuntime } from '#test/support/members.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '#test/support/nats/nats-fixture.js'
 import { NEVER_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
-const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 /** No checkpoint makes space in a log that a test has filled. */
 const LIMITS = { ...testLimits, checkpointCheckMs: NEVER_MS, streamsCheckMs: 100, journalFullRetryMs: 50 }
 
@@ -86,12 +85,10 @@ async function fixture(
       ]
       return { status, failing: failing.map(([, place = '']) => place) }
     },
-    doctor: () =>
-      new Promise(resolve => {
-        execFile(process.execPath, [main, 'doctor', '--nats', url], (error, out, err) =>
-          resolve({ code: error?.code ?? 0, out: out + err }),
-        )
-      }),
+    doctor: async () => {
+      const { code, stdout, stderr } = await perdure(undefined, 'doctor', '--nats', url)
+      return { code, out: stdout + stderr }
+    },
   }
   await until(async () => (await made.health()).status === 200 || undefined)
   return made
