@@ -4,16 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { isSoak } from '#test/support/effort.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 
+/** `bytes` are those of unoptimized code. `warmBytes` need a long warm-up, so only the soak measures them. */
 const BOUNDS = {
-  workflow: { calls: 8_700, bytes: 77_500 },
-  report: { calls: 51_000, bytes: 570_000 },
-  event: { calls: 1_290, bytes: 13_900 },
-  order: { calls: 28_500, bytes: 255_000 },
+  workflow: { calls: 8_700, bytes: 126_000, warmBytes: 77_500 },
+  report: { calls: 51_000, bytes: 910_000, warmBytes: 570_000 },
+  event: { calls: 1_290, bytes: 23_200, warmBytes: 13_900 },
+  order: { calls: 28_500, bytes: 410_000, warmBytes: 255_000 },
 }
 
 const program = fileURLToPath(new URL('program.js', import.meta.url))
@@ -21,14 +23,32 @@ const skip = !process.versions.node.startsWith('26.') && 'the bounds are those o
 // Functions from the compile cache are not counted.
 const { NODE_COMPILE_CACHE, NODE_OPTIONS, ...env } = process.env
 
-for (const [work, bounds] of Object.entries(BOUNDS))
-  for (const [measure, max] of Object.entries(bounds))
-    test(`one ${work} costs at most ${max} ${measure}`, { skip }, async t => {
-      const { path, remove } = temporaryDirectory()
-      t.after(remove)
-      const args = ['--predictable', program, work, measure, path]
-      const cost = Number((await promisify(execFile)(process.execPath, args, { env })).stdout)
-      t.diagnostic(`${cost}`)
-      assert.ok(cost <= max, `${cost} ${measure}`)
-      assert.ok(cost > 0.8 * max, `${cost} ${measure}: lower the bound to keep the gain`)
-    })
+async function assertCosts(
+  t: TestContext,
+  work: string,
+  mode: 'cold' | 'warm',
+  bounds: Record<string, number>,
+) {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const flags = mode === 'cold' ? ['--predictable', '--max-opt=1'] : ['--predictable']
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, program, work, mode, path], {
+    env,
+  })
+  t.diagnostic(stdout.trim())
+  for (const [measure, max] of Object.entries(bounds)) {
+    const cost = JSON.parse(stdout)[measure]
+    assert.ok(cost <= max, `${cost} ${measure}`)
+    assert.ok(cost > 0.8 * max, `${cost} ${measure}: lower the bound to keep the gain`)
+  }
+}
+
+for (const [work, { calls, bytes, warmBytes }] of Object.entries(BOUNDS)) {
+  test(`one ${work} costs at most ${calls} calls and ${bytes} bytes`, { skip }, t =>
+    assertCosts(t, work, 'cold', { calls, bytes }),
+  )
+  if (isSoak)
+    test(`one ${work} costs at most ${warmBytes} bytes in optimized code`, { skip }, t =>
+      assertCosts(t, work, 'warm', { bytes: warmBytes }),
+    )
+}

@@ -1,17 +1,19 @@
 /**
- * Prints what one unit of work costs the main thread: `node --predictable program.js WORK calls|bytes DIRECTORY`.
+ * Prints what one unit of work costs the main thread: `node --predictable program.js WORK cold|warm DIRECTORY`.
+ * `cold` counts calls and bytes. `warm` counts bytes once V8 has optimized the code, which then allocates less but
+ * makes the same calls.
  * The clocks stand still and the work comes in waves, so that the machine's load does not change how commands are grouped into commits.
  */
 import { Session } from 'node:inspector/promises'
 import { getHeapStatistics } from 'node:v8'
 import type { WorkName } from './work.js'
 
-const [name, measure, path] = process.argv.slice(2) as [WorkName, 'calls' | 'bytes', string]
+const [name, mode, path] = process.argv.slice(2) as [WorkName, 'cold' | 'warm', string]
 const WAVE = 128
 
 Date.now = () => 1.8e12
 Object.getPrototypeOf(performance).now = () => 0
-const take = measure === 'calls' ? await countCalls() : countBytes()
+const takeCalls = mode === 'cold' ? await countCalls() : undefined
 const { start } = await import('./work.js')
 const { run, warmUpWaves } = await start(name, path)
 
@@ -20,12 +22,14 @@ async function waves(count: number): Promise<void> {
   for (let wave = 0; wave < count; wave++) await Promise.all(Array.from({ length: WAVE }, () => run(units++)))
 }
 
-// Optimized code allocates less, but makes the same calls.
-const [warmUp, measured] = measure === 'calls' ? [1, 2] : [warmUpWaves, warmUpWaves / 4]
+const [warmUp, measured] = mode === 'cold' ? [1, 2] : [warmUpWaves, warmUpWaves / 4]
+const perUnit = (total: number) => Math.round(total / measured / WAVE)
 await waves(warmUp)
-await take()
+await takeCalls?.()
+const before = allocatedBytes()
 await waves(measured)
-console.log(Math.round((await take()) / measured / WAVE))
+const bytes = perUnit(allocatedBytes() - before)
+console.log(JSON.stringify({ calls: takeCalls && perUnit(await takeCalls()), bytes }))
 process.exit()
 
 /** Returns a function that gives the calls of JavaScript functions, outside Node.js itself, since it was last called. */
@@ -41,11 +45,6 @@ async function countCalls(): Promise<() => Promise<number>> {
   }
 }
 
-function countBytes(): () => Promise<number> {
-  let total = 0
-  return async () => {
-    const before = total
-    total = (getHeapStatistics() as object as { total_allocated_bytes: number }).total_allocated_bytes
-    return total - before
-  }
+function allocatedBytes(): number {
+  return (getHeapStatistics() as object as { total_allocated_bytes: number }).total_allocated_bytes
 }
