@@ -51,7 +51,7 @@ export const sabotages: readonly Sabotage[] = [
   { name: 'a workflow that takes other steps when it runs again', stalls: true, impureBody: true },
   {
     name: 'pending commands lost',
-    likelySeed: 26,
+    likelySeed: 5,
     journal: journal => withOverrides(journal, { pending: () => [] }),
   },
   {
@@ -68,7 +68,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'a beginning forgotten of what runs once',
-    likelySeed: 13,
+    likelySeed: 7,
     journal: journal =>
       reading(journal, record => ({
         invocations: itemsOf(record.invocations).map(one => ({
