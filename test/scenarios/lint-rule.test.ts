@@ -13,6 +13,7 @@ import {
 } from 'node:fs'
 import { join, relative } from 'node:path'
 import { test } from 'node:test'
+import { isSoak } from '#test/support/effort.js'
 import { blocksOf, readPage, root } from '#test/support/manual.js'
 import { findEslint } from '#test/support/programs.js'
 
@@ -34,7 +35,9 @@ defineWorkflow({ type: 'forgetful', actors: { mail: activity(async () => {}) }, 
   log.info('done')
 } })`
 
-/** Most of the time goes into the types of machines and of the demo, so only the files with a generator or a workflow are checked. */
+/** Most of the time goes into the types of machines and agents, so only the soak checks the examples with those. */
+const EXAMPLES = isSoak ? 'examples' : 'examples/workflows'
+/** Other files are not checked. */
 const MAY_YIELD = /\byield\b|function\s*\*|\*\w+\(|\b(defineWorkflow|Steps?|step|saga|undo)[(<]/
 
 function saveFiles(page: string, folder: string): void {
@@ -52,7 +55,7 @@ test('the lint rule finds each forgotten yield*, and none in the examples', t =>
   saveFiles('docs/guides/payments.md', join(cwd, 'payments'))
   // Without their own settings the examples are one program, whose types are loaded once.
   const filter = (path: string) => !/(tsconfig\.json|package\.json|node_modules)$/.test(path)
-  cpSync(join(root, 'examples'), join(cwd, 'examples'), { recursive: true, filter })
+  cpSync(join(root, EXAMPLES), join(cwd, EXAMPLES), { recursive: true, filter })
   writeFileSync(join(cwd, 'examples/forgetful.ts'), FORGETFUL)
   const checkout = readFileSync(join(cwd, 'checkout.ts'), 'utf8')
   writeFileSync(join(cwd, 'edited.ts'), checkout.replace("yield* step('reserve'", "step('reserve'"))
