@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -328,18 +328,32 @@ suite('the command of the README', () => {
     subscription: '{ months: 3 }',
     timer: '2026-01-05T00:00:00.000Z',
   }
-  for (const file of readdirSync(join(root, 'examples/workflows'))) {
-    const name = file.replace(/\.ts$/, '')
-    if (name === file || name === 'run') continue
-    slowTest(`runs ${file}`, async () => {
-      const { stdout } = await promisify(execFile)(process.execPath, [`dist/examples/workflows/${name}.js`], {
-        cwd: root,
-        timeout: TIMEOUT_MS,
-        env: { ...process.env, FORCE_COLOR: '0' },
-      })
-      assert.ok(stdout.includes(`result: ${results[name]}`), stdout)
-    })
-  }
+  const names = readdirSync(join(root, 'examples/workflows'))
+    .filter(file => file.endsWith('.ts') && file !== 'run.ts')
+    .map(file => basename(file, '.ts'))
+  const programOf = (name: string) => join(root, `dist/examples/workflows/${name}.js`)
+  const options = { cwd: root, timeout: TIMEOUT_MS, env: { ...process.env, FORCE_COLOR: '0' } }
+  const node = async (...args: string[]) =>
+    (await promisify(execFile)(process.execPath, args, options)).stdout
+
+  slowTest('runs an example', async () => {
+    assert.equal(await node(programOf('chained')), `result: ${results.chained}\n`)
+  })
+
+  // They share a process, since a start costs many times as much as a scenario.
+  slowTest('prints the result of each example', async () => {
+    const inTurn = `import { pathToFileURL } from 'node:url'
+    for (const program of process.argv.splice(1)) {
+      process.argv[1] = program
+      await import(pathToFileURL(program))
+    }`
+    const printed = (await node('--input-type=module', '-e', inTurn, ...names.map(programOf)))
+      .split('result: ')
+      .slice(1)
+    assert.equal(printed.length, names.length)
+    for (const [at, name] of names.entries())
+      assert.ok(printed[at]!.startsWith(results[name]!), `${name}: ${printed[at]}`)
+  })
 })
 
 /** An activity that notes its inputs, and whose first call waits for `finish`. */

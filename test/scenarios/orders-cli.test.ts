@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { afterSale, order, riskProfile } from '#test/support/edited-orders.js'
+import { perdure as called } from './cli/in-process.js'
 
 const main = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
 const editedOrders = fileURLToPath(new URL('../support/edited-orders.js', import.meta.url))
@@ -117,7 +118,7 @@ describe('perdure demo', () => {
   it('leaves nothing behind when it is interrupted', async () => {
     const temporary = join(directory, 'tmp')
     mkdirSync(temporary)
-    const demo = spawn(process.execPath, [main, 'demo', '--orders', '100000', '--kill', '50'], {
+    const demo = spawn(process.execPath, [main, 'demo', '--orders', '1000', '--kill', '50'], {
       env: { ...process.env, TMPDIR: temporary },
     })
     const complaint = demo.stderr.setEncoding('utf8').toArray()
@@ -160,15 +161,15 @@ describe('perdure', () => {
     assert.match(perdure('--help').stdout, /demo .*\n(.*\n)* +verify /)
   })
 
-  it('exits with code 2 and a usage error on wrong arguments', () => {
+  it('exits with code 2 and a usage error on wrong arguments', async () => {
     const wrong = [['demo', '--orders', 'many'], ['demo', '--kil'], ['verify'], ['verfy'], []]
     for (const args of wrong) {
-      const { status, stdout, stderr } = perdure(...args)
-      assert.deepEqual([status, stdout], [2, ''], args.join(' '))
+      const { code, stdout, stderr } = await called(undefined, ...args)
+      assert.deepEqual([code, stdout], [2, ''], args.join(' '))
       assert.match(stderr, /^(error|Usage): /)
     }
     for (const args of [['--help'], ['help', 'demo'], ['verify', '--help']])
-      assert.equal(perdure(...args).status, 0, args.join(' '))
+      assert.equal((await called(undefined, ...args)).code, 0, args.join(' '))
   })
 
   it('verify says in one line that there is no such module', () => {

@@ -18,7 +18,7 @@ function servicesIn(t: TestContext) {
     rmSync(path, { recursive: true, force: true, maxRetries: 20 })
   })
   return async (...args: string[]) => {
-    const service = new ChildProgram(SERVICE, [path, ...args])
+    const service = new ChildProgram(SERVICE, [path, ...args], { isBundled: true })
     services.push(service)
     return { service, address: JSON.parse(await service.ready()) }
   }

@@ -16,7 +16,7 @@ import { startNatsServer } from '#runtime/tools/testing/nats-server/start-server
 import { startRuntime } from '#test/support/members.js'
 import { memberLimits } from '#test/support/timeouts.js'
 import { machineV2, orderV2 as order, orderV1 } from '#test/support/versioned-orders.js'
-import { perdure } from './cli/terminal.js'
+import { perdure } from './cli/in-process.js'
 
 const module = fileURLToPath(new URL('../support/versioned-orders.js', import.meta.url))
 const limits = { ...memberLimits, leaveMsMax: 100, pageRowsMax: 4 }

@@ -15,18 +15,27 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, describe, it } from 'node:test'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { fileURLToPath } from 'node:url'
 import { until } from '#test/support/until.js'
-import { perdure, Running, shop } from './terminal.js'
+import { perdure } from './in-process.js'
+import { Running, shop } from './terminal.js'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-modules-')))
-const runtimeIndex = fileURLToPath(new URL('../../../runtime/index.js', import.meta.url))
+const PACKAGE = new URL('../../../bundle/index.js', import.meta.url)
+const PROGRAM = fileURLToPath(new URL('main.js', PACKAGE))
 const runs: Running[] = []
 
 after(async () => {
   for (const one of runs) if (one.process.exitCode === null) await one.stop('SIGKILL')
   rmSync(directory, { recursive: true, force: true, maxRetries: 20 })
 })
+
+/** Starts the package's own program. With another, tsx would load the package a second time, which takes seconds. */
+function started(data: string, ...args: string[]): Running {
+  const one = new Running(data, args, undefined, undefined, PROGRAM)
+  runs.push(one)
+  return one
+}
 
 /** Writes a user's package with a counter whose increment is imported from a second file, step.ts. */
 function userPackage(name: string, manifest: object, file = 'counter.ts'): string {
@@ -38,10 +47,7 @@ function userPackage(name: string, manifest: object, file = 'counter.ts'): strin
     join(path, 'node_modules/perdure/package.json'),
     JSON.stringify({ name: 'perdure', type: 'module', exports: './index.js' }),
   )
-  writeFileSync(
-    join(path, 'node_modules/perdure/index.js'),
-    `export * from ${JSON.stringify(pathToFileURL(runtimeIndex).href)}`,
-  )
+  writeFileSync(join(path, 'node_modules/perdure/index.js'), `export * from ${JSON.stringify(PACKAGE.href)}`)
   symlinkSync(xstateDirectory(), join(path, 'node_modules/xstate'))
   writeFileSync(
     join(path, file),
@@ -85,8 +91,7 @@ describe('perdure run', () => {
   for (const [what, name, manifest, file] of kinds)
     it(`runs TypeScript of ${what}`, async () => {
       const data = join(directory, `data-${name}`)
-      const one = new Running(data, ['run', userPackage(name, manifest, file)])
-      runs.push(one)
+      const one = started(data, 'run', userPackage(name, manifest, file))
       await one.printed(/runs counter@1 on /)
       assert.equal(await countedBy(data), 1)
       const { code, stderr } = await one.stop('SIGINT')
@@ -96,14 +101,13 @@ describe('perdure run', () => {
   it('reports the process that holds a directory, and a port that is in use', async () => {
     const module = userPackage('held', { type: 'module' })
     const data = join(directory, 'data-held')
-    const one = new Running(data, ['start', module, '--http', '0'])
-    runs.push(one)
+    const one = started(data, 'start', module, '--http', '0')
     await one.printed(/runs counter@1 on .*\n/)
     const port = /127\.0\.0\.1:(\d+)/.exec(one.seen.stdout)?.[1] ?? ''
-    const sharing = await perdure(join(directory, 'data-sharing'), 'start', module, '--http', port)
+    const sharing = await started(join(directory, 'data-sharing'), 'start', module, '--http', port).ended()
     assert.equal(sharing.code, 3, sharing.stderr)
     assert.match(sharing.stderr, new RegExp(`^perdure: --http: cannot listen on 127.0.0.1:${port} .*\n$`))
-    const other = await perdure(data, 'start', module)
+    const other = await started(data, 'start', module).ended()
     assert.equal(other.code, 3, other.stderr)
     assert.match(other.stderr, new RegExp(`^perdure: .*${one.process.pid}.*\n$`))
     await one.stop('SIGTERM')
@@ -126,8 +130,7 @@ describe('perdure run', () => {
       export const payout = defineWorkflow({ type: 'payout', version: '1', actors: { pay }, *run({ pay }) { yield* pay() } })`,
     )
     const data = join(directory, 'data-grace')
-    const one = new Running(data, ['run', module, '--grace', '1h'])
-    runs.push(one)
+    const one = started(data, 'run', module, '--grace', '1h')
     await one.printed(/runs payout@1/)
     await perdure(data, 'start', 'payout/p')
     await one.printed(/paying/)
@@ -168,8 +171,7 @@ describe('perdure dev', () => {
   it('restarts with the same actors after an edit, and stops on SIGINT', async () => {
     const module = userPackage('dev', { type: 'module' })
     const data = join(directory, 'data-dev')
-    const dev = new Running(data, ['dev', module, '--http', '0'])
-    runs.push(dev)
+    const dev = started(data, 'dev', module, '--http', '0')
     await dev.printed(/runs counter@1 on .*HTTP at/)
     assert.equal(await countedBy(data), 1)
     writeStep(dirname(module), 10)
@@ -193,8 +195,7 @@ describe('perdure dev', () => {
       export const fickle = paying('fickle', () => drawn++)`,
     )
     const data = join(directory, 'data-dev-replay')
-    const dev = new Running(data, ['dev', module])
-    runs.push(dev)
+    const dev = started(data, 'dev', module)
     await dev.printed(/pid \d+/)
     assert.equal((await perdure(data, 'create', 'steady/a')).code, 0)
     assert.match((await perdure(data, 'create', 'fickle/a')).stderr, /not replayed/)
@@ -204,8 +205,7 @@ describe('perdure dev', () => {
   it('continues the actors of an edited machine under their version', async () => {
     const module = userPackage('dev-edited', { type: 'module' })
     const data = join(directory, 'data-dev-edited')
-    const dev = new Running(data, ['dev', module])
-    runs.push(dev)
+    const dev = started(data, 'dev', module)
     await dev.printed(/pid \d+/)
     assert.equal(await countedBy(data), 1)
     writeFileSync(
@@ -222,8 +222,7 @@ describe('perdure dev', () => {
     const module = userPackage('dev-killed', { type: 'module' })
     writeFileSync(module, readFileSync(module, 'utf8').replaceAll('defineMachine', 'defineActor'))
     const data = join(directory, 'data-dev-killed')
-    const dev = new Running(data, ['dev', module])
-    runs.push(dev)
+    const dev = started(data, 'dev', module)
     await dev.printed(/pid \d+/)
     const before = pidIn(dev)
     assert.equal(await countedBy(data), 1)

@@ -10,7 +10,7 @@ import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
 import { callsOf, payments } from '#test/support/payments.js'
 import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 function shop(t: TestContext) {
   const { path, remove } = temporaryDirectory()

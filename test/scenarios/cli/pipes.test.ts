@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createRuntime } from '#runtime/index.js'
 import { cart } from './shop.js'
-import { perdure } from './terminal.js'
+import { perdure } from './in-process.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const directory = mkdtempSync(join(tmpdir(), 'perdure-pipes-'))
