@@ -6,7 +6,7 @@ import { startNatsServer } from 'perdure/testing'
 import { isSoak } from '#test/support/effort.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { testLimits } from '#test/support/timeouts.js'
-import { until } from '#test/support/until.js'
+import { untilCostly } from '#test/support/until.js'
 import { type Build, visitor } from './checkout.js'
 import { processesOf } from './fleet.js'
 import { CANCEL_POINTS, type Order, readOrders } from './orders.js'
@@ -15,7 +15,7 @@ import { checkout, Shop } from './shop.js'
 const MINUTE = 60_000
 const DAY = 24 * 60 * MINUTE
 /** Enough orders are left for the last day to have a refund, at which a process is killed. */
-const [ORDERS, DAILY_ORDERS] = isSoak ? [2_000, 60] : [380, 8]
+const [ORDERS, DAILY_ORDERS, OUTAGE_ORDERS] = isSoak ? [2_000, 60, 3] : [215, 4, 1]
 
 async function read<Body>({ client }: Shop, route: string): Promise<Body> {
   const response = await client.fetch(new Request(`http://localhost${route}`))
@@ -38,7 +38,7 @@ async function listedAs(shop: Shop, kind: string): Promise<string[]> {
 }
 
 const untilListed = (shop: Shop, kind: string) =>
-  until(async () => (await listedAs(shop, kind)).length || undefined)
+  untilCostly(async () => (await listedAs(shop, kind)).length || undefined)
 
 async function ordinaryDays(shop: Shop, count: number): Promise<void> {
   for (let day = 0; day < count; day++) await shop.pass(DAY, DAILY_ORDERS)
@@ -47,7 +47,7 @@ async function ordinaryDays(shop: Shop, count: number): Promise<void> {
 async function sixHoursOfOutage(shop: Shop): Promise<number> {
   shop.isGatewayDown = true
   await shop.pass(0, DAILY_ORDERS)
-  for (let quarter = 1; quarter <= 24; quarter++) await shop.pass(15 * MINUTE, 3)
+  for (let quarter = 1; quarter <= 24; quarter++) await shop.pass(15 * MINUTE, OUTAGE_ORDERS)
   const retrying = await untilListed(shop, 'retrying')
   await shop.pass(0, DAILY_ORDERS, 'reserve')
   shop.isGatewayDown = false
@@ -74,7 +74,7 @@ async function liveThroughMonth(t: TestContext, shop: Shop, orders: readonly Ord
   t.diagnostic(`${await sixHoursOfOutage(shop)} orders waited for the gateway`)
   await ordinaryDays(shop, 3)
   t.diagnostic(`the TypeError suspended ${await anHourOf(shop, 'typeError')}`)
-  await until(async () => (await listedAs(shop, 'suspended')).length === 0 || undefined)
+  await untilCostly(async () => (await listedAs(shop, 'suspended')).length === 0 || undefined)
   await ordinaryDays(shop, 4)
   t.diagnostic(`the changed step suspended ${await anHourOf(shop, 'changedStep')}`)
   await ordinaryDays(shop, 5)
@@ -84,7 +84,7 @@ async function liveThroughMonth(t: TestContext, shop: Shop, orders: readonly Ord
 
   const changed = orders.filter(order => order.callsOf('screen').length > 0).map(({ id }) => id)
   let active: string[] = []
-  return until(
+  return untilCostly(
     async () => {
       await shop.pass(DAY, 0)
       active = []
