@@ -8,8 +8,8 @@ import { after, before, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createRuntime } from '#runtime/index.js'
-import { cart } from './shop.js'
 import { perdure } from './in-process.js'
+import { cart } from './shop.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
 const directory = mkdtempSync(join(tmpdir(), 'perdure-pipes-'))
