@@ -243,7 +243,7 @@ for (const names of BOTH_NAMES)
     const ends = await Promise.all([audited, plain].map(key => old.actor(before, key).send({ type: 'END' })))
     assert.deepEqual(
       ends.map(({ held }) => held),
-      [names.isDeprecated || undefined, undefined],
+      [true, undefined],
     )
     // Under the new names the actor is suspended, and holds the event itself.
     assert.equal((await old.api.list({ quarantined: true })).length, names.isDeprecated ? 0 : 1)
