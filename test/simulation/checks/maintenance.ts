@@ -17,11 +17,17 @@ interface Model {
 
 export function checkMaintenance(evidence: Evidence, acknowledged: readonly string[]): void {
   const { shards, fail } = evidence
-  const ids = shards.flatMap(({ durableModel }) =>
-    durableModel.entries.filter(one => one.outcome !== 'held').map(one => one.command.commandId),
+  const entries = shards.flatMap(({ durableModel }) =>
+    durableModel.entries.filter(one => one.outcome !== 'held'),
   )
-  const times = (id: string): number => ids.filter(one => one === id).length
-  for (const id of acknowledged) if (times(id) !== 1) fail(`${id} was answered, and has ${times(id)} entries`)
+  const entriesWith = (id: string) => entries.filter(({ command }) => command.commandId === id)
+  const times = (id: string): number => entriesWith(id).length
+  for (const id of acknowledged) {
+    const [first, ...repeats] = entriesWith(id)
+    const isOnce =
+      first && repeats.every((repeat, at) => isUndoneBefore(evidence, repeats[at - 1] ?? first, repeat))
+    if (!isOnce) fail(`${id} was answered, and has ${times(id)} entries`)
+  }
   for (const { id, context, value } of actorsOf<object>(evidence, 'subscription')) {
     const { version, notes, isEnded } = modelAt(evidence, id, Number.POSITIVE_INFINITY)
     const expected = [isEnded ? 'ended' : 'idle', { [version === '1' ? 'remarks' : 'notes']: notes }]
@@ -46,6 +52,18 @@ export function checkMaintenance(evidence: Evidence, acknowledged: readonly stri
       fail(`${id} made ${times(id)} entries: ${JSON.stringify(context)}`)
   }
   for (const { context } of actorsOf<ScheduleContext>(evidence, SCHEDULE_TYPE)) checkTicks(evidence, context)
+}
+
+/** An event that a reset has undone is no longer a duplicate, so a client that has lost the reply applies it again. */
+function isUndoneBefore(evidence: Evidence, event: JournalEntry, repeat: JournalEntry): boolean {
+  const between = entriesOf(evidence, event.address).filter(({ seq }) => seq > event.seq && seq < repeat.seq)
+  return (
+    event.command.kind === 'message' &&
+    between.some(
+      ({ command }) =>
+        command.kind === 'operator' && command.order.type === 'reset' && command.order.toSeq < event.seq,
+    )
+  )
 }
 
 function modelAt(evidence: Evidence, address: Address, seq: number): Model {
