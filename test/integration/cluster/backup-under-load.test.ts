@@ -62,7 +62,9 @@ test('transfers go on during a backup, and each ends once wherever it is restore
       if (!isSoak && isBlocked) await delay(200)
     }
   })
-  await until(() => (outputs.size >= TRANSFERS_BEFORE && handled.size > 0) || undefined)
+  // Each wait has a time limit, which all transfers of the soak could exceed together.
+  for (let count = 100; count <= TRANSFERS_BEFORE; count += 100)
+    await until(() => (outputs.size >= count && handled.size > 0) || undefined)
   isBlocked = true
   await until(() => keys.size > handled.size || undefined)
   // A booking that is delivered later may not be in the backup, and is then made again under another key.
