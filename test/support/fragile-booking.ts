@@ -1,7 +1,9 @@
 import { assign, createMachine } from 'xstate'
 import { defineMachine } from '#runtime/index.js'
 
-/** A booking that a bug suspends soon after `PAY`. Once the bug is fixed, it goes on to `paid`, which ignores `CANCEL`. */
+/**
+ * A booking that a bug suspends soon after `PAY`. Once the bug is fixed, it goes on to `paid`, which ignores `CANCEL`.
+ */
 export function fragileBooking(options: { unhandled?: 'refuse' } = {}) {
   let isFixed = false
   const book = assign(() => {
