@@ -45,7 +45,9 @@ async function submit(scene: Scene, { actor, verb, name: id, isSlow, isFromWeb }
   if (verb === 'call')
     return { told: 'acknowledged', reply: await handle.call(event, { id, timeoutMs }).catch(asRejection) }
   if (verb === 'ask') return { told: (await handle.ask(event, { id })).handled ? 'acknowledged' : 'refused' }
-  await (verb === 'start' ? handle.start(inputOf(actor), { id }) : handle.send(event, { id }))
+  if (verb === 'send')
+    return { told: 'acknowledged', isIgnored: (await handle.send(event, { id })).handled === false }
+  await handle.start(inputOf(actor), { id })
   return { told: 'acknowledged' }
 }
 

@@ -1,4 +1,7 @@
-/** With `unhandled: 'record'`, an event for an actor that is done is stored once, whatever happens before its repetition. */
+/**
+ * With `unhandled: 'record'`, an event for an actor that is done is stored once, whatever happens before its repetition.
+ * A late cancellation is not stored, and its receipt says that it had no effect.
+ */
 import type { Scene } from './scene.js'
 
 export async function sendLate(scene: Scene, meanwhile: () => Promise<unknown>): Promise<string> {
@@ -11,6 +14,9 @@ export async function sendLate(scene: Scene, meanwhile: () => Promise<unknown>):
   const { handled } = await block()
   await meanwhile()
   const { duplicate } = await block()
+  const receipt = await host.awaited(handle().cancel('too late'))
+  if (receipt.handled !== false)
+    findings.push(`promise 1: a late cancellation of ${key} has the receipt ${JSON.stringify(receipt)}`)
   const { seq, status } = Object(await host.awaited(handle().getSnapshot()))
   if (handled || !duplicate || status !== 'done' || seq !== ended.snapshot.seq + 1)
     findings.push(

@@ -63,6 +63,8 @@ function* extraEffects({ requests }: Scene, { states }: View): Generator<string>
       const times = context.booked.filter(one => one === name).length
       const request = requests.find(one => one.name === name && one.actor === actor)
       if (request && isRefused(request)) yield `${name} was refused, but ${idOf(actor)} has booked it`
+      if (request?.answers.every(({ isIgnored }) => isIgnored))
+        yield `the receipt of ${name} says that it was ignored, but ${idOf(actor)} has booked it`
       if (request && times > 1) yield `${idOf(actor)} has booked ${name} ${times} times`
     }
 }

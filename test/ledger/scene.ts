@@ -15,6 +15,8 @@ export interface Answer {
   /** `refused` promises that the request has no effect; `unknown` promises nothing. */
   told: 'waiting' | 'acknowledged' | 'refused' | 'unknown'
   reply?: unknown
+  /** Whether the receipt had `handled: false`. The event can then be found, but must have no effect. */
+  isIgnored?: boolean
 }
 
 export interface Request {
