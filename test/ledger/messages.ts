@@ -41,6 +41,8 @@ async function deliver(
     host.client.actor(host.definitions.courier, `${key}-${names[0]}`)
   // Six of them fit.
   const bytes = (host.setup.limits.recordBytesMax ?? RECORD_BYTES_MAX) / 7.5
+  const { heldCommandsMax = 6 } = host.setup.limits
+  const queued = NAMES.length - (isQuarantined ? Math.min(6, heldCommandsMax) : 6)
   const send = (names: readonly string[]) => host.awaited(courier(names).start({ verb, key, names, bytes }))
   const untilQueued = (count: number) =>
     until(async () => (await queuedFor(scene, address)) === count || undefined)
@@ -54,7 +56,7 @@ async function deliver(
   const rounds = verb === 'sends' ? [NAMES] : NAMES.map(name => [name])
   for (const names of rounds) await send(names)
   await meanwhile()
-  await untilQueued(6)
+  await untilQueued(queued)
   if (isQuarantined) await until(() => tally().release())
   await host.awaited<unknown>(isOpened ? tally().send({ type: 'OPEN' }) : tally().cancel('a test'))
   await untilQueued(0)
@@ -73,5 +75,5 @@ async function deliver(
     return found.length >= lost.length ? found : undefined
   })
   expect(1, 'the dead letters', letters.map(({ command }) => Object(command).event.name).sort(), lost.sort())
-  return `${address} has 6 queued ${verb}${isQuarantined ? ' in a quarantine' : ''}, and is ${isOpened ? 'opened' : 'canceled'}`
+  return `${address} has ${queued} queued ${verb}${isQuarantined ? ' in a quarantine' : ''}, and is ${isOpened ? 'opened' : 'canceled'}`
 }
