@@ -20,14 +20,15 @@ export function checkMaintenance(evidence: Evidence, acknowledged: readonly stri
   const entries = shards.flatMap(({ durableModel }) =>
     durableModel.entries.filter(one => one.outcome !== 'held'),
   )
-  const entriesWith = (id: string) => entries.filter(({ command }) => command.commandId === id)
-  const times = (id: string): number => entriesWith(id).length
-  for (const id of acknowledged) {
-    const [first, ...repeats] = entriesWith(id)
-    const isOnce =
-      first && repeats.every((repeat, at) => isUndoneBefore(evidence, repeats[at - 1] ?? first, repeat))
-    if (!isOnce) fail(`${id} was answered, and has ${times(id)} entries`)
-  }
+  /** Leaves out the repeat of an event that a reset has undone. */
+  const times = (id: string): number =>
+    entries
+      .filter(({ command }) => command.commandId === id)
+      .filter((entry, _, all) => {
+        const before = all.findLast(({ address, seq }) => address === entry.address && seq < entry.seq)
+        return before === undefined || !isUndoneBefore(evidence, before, entry)
+      }).length
+  for (const id of acknowledged) if (times(id) !== 1) fail(`${id} was answered, and has ${times(id)} entries`)
   for (const { id, context, value } of actorsOf<object>(evidence, 'subscription')) {
     const { version, notes, isEnded } = modelAt(evidence, id, Number.POSITIVE_INFINITY)
     const expected = [isEnded ? 'ended' : 'idle', { [version === '1' ? 'remarks' : 'notes']: notes }]
@@ -54,7 +55,10 @@ export function checkMaintenance(evidence: Evidence, acknowledged: readonly stri
   for (const { context } of actorsOf<ScheduleContext>(evidence, SCHEDULE_TYPE)) checkTicks(evidence, context)
 }
 
-/** An event that a reset has undone is no longer a duplicate, so a client that has lost the reply applies it again. */
+/**
+ * An event that a reset has undone is no longer a duplicate. So it is applied again by a client that has lost the
+ * reply, or by a batch that retries its page.
+ */
 function isUndoneBefore(evidence: Evidence, event: JournalEntry, repeat: JournalEntry): boolean {
   const between = entriesOf(evidence, event.address).filter(({ seq }) => seq > event.seq && seq < repeat.seq)
   return (
