@@ -5,7 +5,7 @@ import { inspect } from 'node:util'
 import type { DeadLetter, HistoryEntry } from 'perdure'
 import { ACCOUNT, BUG, isToReject } from './actors/parts.js'
 import { isPartOf, type Kind, type Node, nodesOf, UNDONE } from './actors/programs.js'
-import { isAcknowledged, isRefused } from './clients.js'
+import { isAcknowledged } from './clients.js'
 import { textOfOutbox } from './database.js'
 import { receiptOf } from './outside.js'
 import { type Actor, groupOf, idOf, type Request, type Scene, type State, secretOf } from './scene.js'
@@ -62,9 +62,8 @@ function* extraEffects({ requests }: Scene, { states }: View): Generator<string>
     for (const name of new Set(context.booked)) {
       const times = context.booked.filter(one => one === name).length
       const request = requests.find(one => one.name === name && one.actor === actor)
-      if (request && isRefused(request)) yield `${name} was refused, but ${idOf(actor)} has booked it`
-      if (request?.answers.every(({ isIgnored }) => isIgnored))
-        yield `the receipt of ${name} says that it was ignored, but ${idOf(actor)} has booked it`
+      if (request?.answers.every(({ told, isIgnored }) => told === 'refused' || isIgnored))
+        yield `${name} was refused or ignored, but ${idOf(actor)} has booked it`
       if (request && times > 1) yield `${idOf(actor)} has booked ${name} ${times} times`
     }
 }
