@@ -8,6 +8,7 @@ import { isPartOf, type Kind, type Node, nodesOf, UNDONE } from './actors/progra
 import { isAcknowledged } from './clients.js'
 import { textOfOutbox } from './database.js'
 import { receiptOf } from './outside.js'
+import { queuedFor } from './queued-events.js'
 import { type Actor, groupOf, idOf, type Request, type Scene, type State, secretOf } from './scene.js'
 
 /** What can be read at the end. */
@@ -100,7 +101,7 @@ async function* lostCommands(scene: Scene, { states, letters }: View): AsyncGene
   }
 }
 
-/** Whether the history shows that the event came after the actor's last end, or was left unreceived at an end. */
+/** Whether the event came after the actor's last end, was left unreceived at an end, or is still queued. */
 async function isShownAsNotTaken(
   scene: Scene,
   { actor, name }: Request,
@@ -112,6 +113,8 @@ async function isShownAsNotTaken(
     ({ command }) => command.kind === 'message' && command.event.name === name,
   )
   if (index < 0) return false
+  // A retry has released it, the record had no room, and the actor has failed again.
+  if (history[index]!.outcome === 'held' && (await queuedFor(scene, idOf(actor))) > 0) return true
   // A retry after such an end only finishes compensations, and does not bring the mailbox back.
   const left = history.findLast(({ unreceived = [] }) => mentions(unreceived, name))
   if (left && (await scene.stateOf(actor, left.seq))?.error?.name === 'CompensationFailed') return true

@@ -200,9 +200,9 @@ function changed(weight: number, change: Code['changes'][string]): Row {
     const payouts = scene.actors
       .flatMap(({ program }) => nodesOf(program))
       .filter(({ kind }) => kind === 'payout')
-    const node = pick(
-      payouts.filter(({ name }) => scene.outside.calls.some(({ step }) => isPartOf(step, name))),
-    )
+    // A run whose call has failed could be retried on the changed code, and would then no longer fit the old code.
+    const done = scene.outside.calls.filter(({ isDone }) => isDone)
+    const node = pick(payouts.filter(({ name }) => done.some(({ step }) => isPartOf(step, name))))
     if (node === undefined || scene.reruns.length > 0) return undefined
     return deploy(scene, `a changed ${change} in ${node.name}`, { changes: { [node.name]: change } })
   }
