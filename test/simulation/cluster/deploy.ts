@@ -61,17 +61,19 @@ export class Deploy {
 
   check(evidence: Evidence): void {
     const { fail } = evidence
+    const { startedUnaware, refusedUnaware } = this.#deps.members
     const found = new Map([...actorsOf<ParcelContext>(evidence, 'parcel')].map(one => [one.id, one]))
     const scans = Array.from({ length: SCANS }, (_, at) => at + 1).join()
     for (const [address, release] of this.#parcels) {
       const parcel = found.get(address)
+      // The manual states this exception and the next: such a member cannot tell the deploy from a rollback.
+      if (parcel?.status === 'error' && refusedUnaware.has(`label/${parcel.key}`)) continue
       if (parcel?.status !== 'done')
         return fail(`after the deploy, ${address} is ${parcel?.status ?? 'missing'}`)
       const { context, key, durableModel } = parcel
       if (context.scans.join() !== scans) fail(`after the deploy, ${address} has the scans ${context.scans}`)
       const { version } = durableModel.records.get(address)!
-      // The manual states the exception: such a member cannot tell the deploy from a rollback.
-      if (release === 'new' && version !== '2' && !this.#deps.members.startedUnaware.has(address))
+      if (release === 'new' && version !== '2' && !startedUnaware.has(address))
         fail(`${address} was started by a client with version 2, and runs version ${version}`)
       const labels = entriesOf(evidence, `label/${key}`).filter(({ command }) => command.kind === 'start')
       if (version === '2' && (labels.length !== 1 || context.label !== `for ${key}`))
@@ -79,7 +81,7 @@ export class Deploy {
     }
     for (const { journal } of evidence.shards)
       for (const { command, error } of journal.deadLetters(undefined, Number.MAX_SAFE_INTEGER))
-        if (/^(parcel|label)\//.test(command.target))
+        if (/^(parcel|label)\//.test(command.target) && !refusedUnaware.has(command.target))
           fail(`after the deploy, ${command.commandId} is a dead letter: ${error.message}`)
   }
 }
