@@ -11,7 +11,7 @@ import type { Operated, OperatorDeps } from './operator.js'
 
 interface MaintenanceDeps extends Omit<OperatorDeps, 'process'> {
   /** The actor's shard, while a process serves it. */
-  ownerOf(address: Address): Operated | undefined
+  ownerOf(address: Address): ReturnType<OperatorDeps['process']>
   /** Whether schedules and batches run, which need a client of the whole runtime. */
   readonly hasBuiltIns: boolean
 }
@@ -51,7 +51,10 @@ export class Maintenance {
     const { random } = this.#deps
     const address = `subscription/${random.pick(this.#keys)}`
     const what = random.weighted(WEIGHTS)
-    const seq = random.between(1, this.#deps.ownerOf(address)?.shard.journal.read(address)?.record.seq ?? 1)
+    const seq = random.between(
+      1,
+      this.#deps.ownerOf(address)?.runtime.shard.journal.read(address)?.record.seq ?? 1,
+    )
     const rerun = random.chance(0.4)
     const key = `fork-${this.#requests}`
     if (what === 'fork') this.#keys.push(key)
@@ -62,7 +65,7 @@ export class Maintenance {
       if (what !== 'fork') return api.send({ address, id, event: { type: what, text: id } })
       const request = { address, id, key, atSeq: seq, rerun }
       const point = await api.restorePoint(request)
-      return this.#deps.ownerOf(`subscription/${key}`)?.service.revisions.fork({ ...request, point })
+      return this.#deps.ownerOf(`subscription/${key}`)?.runtime.service.revisions.fork({ ...request, point })
     })
   }
 
@@ -104,9 +107,11 @@ export class Maintenance {
       scheduler.schedule(REPEAT_MS, attempt)
       const owner = this.#deps.ownerOf(address)
       if (owner === undefined) return
-      send(owner, id).then(
+      send(owner.runtime, id).then(
         reply => reply !== undefined && answered('done'),
         (error: unknown) => {
+          // A simulated crash closes the journal, but cannot stop the requests that are reading it.
+          if (!owner.alive && !(error instanceof PerdureError)) return
           if (
             !(error instanceof PerdureError) ||
             error.code === 'InvalidEvent' ||

@@ -179,7 +179,7 @@ class Simulation {
     this.#record.trace(`seed ${seed}: ${JSON.stringify(this.#plan)}`)
     const { count, trace, fail } = this.#record
     const deps = { scheduler: this.#scheduler, random: new Random(seed, 'maintenance'), count, trace, fail }
-    const ownerOf = () => this.#process?.runtime
+    const ownerOf = () => this.#process
     const maintenance = new Maintenance({ ...deps, ownerOf, hasBuiltIns: true }, this.#plan.busyMs)
     try {
       this.#start()

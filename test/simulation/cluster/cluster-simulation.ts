@@ -163,7 +163,7 @@ class ClusterSimulation {
       trace,
       fail,
     }
-    const ownerOf = (address: string) => this.#members.operated(this.#shardOf(address))?.runtime
+    const ownerOf = (address: string) => this.#members.operated(this.#shardOf(address))
     const maintenance = new Maintenance({ ...deps, ownerOf, hasBuiltIns: false }, this.#plan.busyMs)
     try {
       this.#members.begin()
