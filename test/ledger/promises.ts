@@ -113,14 +113,25 @@ async function isShownAsNotTaken(
     ({ command }) => command.kind === 'message' && command.event.name === name,
   )
   if (index < 0) return false
-  // A retry has released it, the record had no room, and the actor has failed again.
-  if (history[index]!.outcome === 'held' && (await queuedFor(scene, idOf(actor))) > 0) return true
   // A retry after such an end only finishes compensations, and does not bring the mailbox back.
   const left = history.findLast(({ unreceived = [] }) => mentions(unreceived, name))
   if (left && (await scene.stateOf(actor, left.seq))?.error?.name === 'CompensationFailed') return true
   for (const entry of history.slice(index).reverse())
-    if (await isWork(scene, actor, entry)) return mentions(entry.unreceived ?? [], name)
+    if (await isWork(scene, actor, entry)) {
+      if (mentions(entry.unreceived ?? [], name)) return true
+      // A retry has released them, the record had no room, and the actor has failed again.
+      const released = lastHeldBefore(history, entry.seq)
+      const isReleased = status === 'error' && released.includes(history[index]!)
+      return isReleased && released.length <= (await queuedFor(scene, idOf(actor)))
+    }
   return true
+}
+
+/** The entries that hold an event before `seq`, which has no later entry. */
+function lastHeldBefore(history: readonly HistoryEntry[], seq: number): HistoryEntry[] {
+  const events = history.filter(({ command }) => command.kind === 'message')
+  const last = new Map(events.map(entry => [entry.command.commandId, entry]))
+  return [...last.values()].filter(entry => entry.outcome === 'held' && entry.seq < seq)
 }
 
 /** Whether the actor was active in that entry. An operator can also quarantine one that has ended, or reset it to an end. */

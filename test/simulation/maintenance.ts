@@ -11,7 +11,7 @@ import type { Operated, OperatorDeps } from './operator.js'
 
 interface MaintenanceDeps extends Omit<OperatorDeps, 'process'> {
   /** The actor's shard, while a process serves it. */
-  ownerOf(address: Address): ReturnType<OperatorDeps['process']>
+  ownerOf(address: Address): { readonly runtime: Operated; readonly hasCrashed?: boolean } | undefined
   /** Whether schedules and batches run, which need a client of the whole runtime. */
   readonly hasBuiltIns: boolean
 }
@@ -111,7 +111,7 @@ export class Maintenance {
         reply => reply !== undefined && answered('done'),
         (error: unknown) => {
           // A simulated crash closes the journal, but cannot stop the requests that are reading it.
-          if (!owner.alive && !(error instanceof PerdureError)) return
+          if (owner.hasCrashed && !(error instanceof PerdureError)) return
           if (
             !(error instanceof PerdureError) ||
             error.code === 'InvalidEvent' ||

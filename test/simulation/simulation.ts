@@ -311,7 +311,7 @@ class Simulation {
     if (process === undefined) return
     this.#record.count(`death ${why}`)
     this.#crashes++
-    process.alive = false
+    Object.assign(process, { alive: false, hasCrashed: true })
     this.#process = undefined
     this.#record.trace(`dies ${why}`)
     if (!isDone) this.#disk.crash()

@@ -62,12 +62,14 @@ export class Deploy {
   check(evidence: Evidence): void {
     const { fail } = evidence
     const { startedUnaware, refusedUnaware } = this.#deps.members
+    const isRefused = (address: string) =>
+      address.startsWith('label/') && refusedUnaware.has(address) && entriesOf(evidence, address).length === 0
     const found = new Map([...actorsOf<ParcelContext>(evidence, 'parcel')].map(one => [one.id, one]))
     const scans = Array.from({ length: SCANS }, (_, at) => at + 1).join()
     for (const [address, release] of this.#parcels) {
       const parcel = found.get(address)
       // The manual states this exception and the next: such a member cannot tell the deploy from a rollback.
-      if (parcel?.status === 'error' && refusedUnaware.has(`label/${parcel.key}`)) continue
+      if (parcel?.status === 'error' && isRefused(`label/${parcel.key}`)) continue
       if (parcel?.status !== 'done')
         return fail(`after the deploy, ${address} is ${parcel?.status ?? 'missing'}`)
       const { context, key, durableModel } = parcel
@@ -81,7 +83,7 @@ export class Deploy {
     }
     for (const { journal } of evidence.shards)
       for (const { command, error } of journal.deadLetters(undefined, Number.MAX_SAFE_INTEGER))
-        if (/^(parcel|label)\//.test(command.target) && !refusedUnaware.has(command.target))
+        if (/^(parcel|label)\//.test(command.target) && !isRefused(command.target))
           fail(`after the deploy, ${command.commandId} is a dead letter: ${error.message}`)
   }
 }
