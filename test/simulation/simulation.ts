@@ -332,7 +332,9 @@ class Simulation {
         this.#record.trace('stopped')
         this.#scheduler.schedule(this.#faults.between(0, 500), () => this.#start())
       },
-      (error: unknown) => this.#record.fail(`it could not be stopped: ${toErrorValue(error).message}`),
+      (error: unknown) => {
+        if (process.alive) this.#record.fail(`it could not be stopped: ${toErrorValue(error).message}`)
+      },
     )
   }
 
