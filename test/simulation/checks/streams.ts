@@ -21,6 +21,8 @@ export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {
   const commands = sent.flatMap(one => one.commands)
   for (const command of commands) times.set(nameOf(command), (times.get(nameOf(command)) ?? 0) + 1)
   for (const command of commands) {
+    // A member uses one id for all the times that it leaves a shard, and sends only some of those commands by a stream.
+    if (command.kind === 'operator' && command.order.type === 'away') continue
     const name = nameOf(command)
     const entries = (stepped.get(name) ?? []).filter(one => one.command.redriven === undefined)
     // A command sent outside a commit (a report on a detached attempt) may be sent again; its token identifies it.
