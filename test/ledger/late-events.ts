@@ -1,6 +1,6 @@
 /**
- * With `unhandled: 'record'`, an event for an actor that is done is stored once, whatever happens before its repetition.
- * A late cancellation is not stored, and its receipt says that it had no effect.
+ * With `unhandled: 'record'`, an event for an actor that is done is stored once, whatever happens before its
+ * repetition. A late cancellation is not stored, and its receipt says that it had no effect.
  */
 import type { Scene } from './scene.js'
 

@@ -6,9 +6,9 @@ import { until } from '#test/support/until.js'
 import { RECORD_BYTES_MAX } from './actors/parts.js'
 import { LAST_NOTE } from './actors/tally.js'
 import { deadLettersOf } from './operator.js'
-import { NAMES, queuedFor } from './queued-events.js'
+import { NAMES } from './queued-events.js'
 import type { Row } from './rows.js'
-import type { Scene } from './scene.js'
+import { queuedFor, type Scene } from './scene.js'
 
 export function messageRows(
   crash: Row['run'],

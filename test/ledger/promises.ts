@@ -8,8 +8,16 @@ import { isPartOf, type Kind, type Node, nodesOf, UNDONE } from './actors/progra
 import { isAcknowledged } from './clients.js'
 import { textOfOutbox } from './database.js'
 import { receiptOf } from './outside.js'
-import { queuedFor } from './queued-events.js'
-import { type Actor, groupOf, idOf, type Request, type Scene, type State, secretOf } from './scene.js'
+import {
+  type Actor,
+  groupOf,
+  idOf,
+  queuedFor,
+  type Request,
+  type Scene,
+  type State,
+  secretOf,
+} from './scene.js'
 
 /** What can be read at the end. */
 interface View {

@@ -4,18 +4,11 @@ import { until } from '#test/support/until.js'
 import { RECORD_BYTES_MAX } from './actors/parts.js'
 import { LAST_NOTE, refusedTallies } from './actors/tally.js'
 import { deadLettersOf } from './operator.js'
-import type { Scene } from './scene.js'
+import { queuedFor, type Scene } from './scene.js'
 import { drainStream } from './stream.js'
 
 export const QUEUE_FATES = ['opened', 'retried', 'canceled', 'erased'] as const
 export const NAMES = Array.from({ length: 12 }, (_, index) => `note-${index}`)
-
-export async function queuedFor(scene: Scene, address: string): Promise<number> {
-  const { system } = await scene.http<{
-    system: { queuedEvents?: { longest: { actor: string; count: number }[] } }
-  }>('/system')
-  return system.queuedEvents?.longest.find(({ actor }) => actor === address)?.count ?? 0
-}
 
 export async function overflow(
   scene: Scene,

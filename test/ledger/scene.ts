@@ -144,3 +144,10 @@ export class Scene {
     return result
   }
 }
+
+export async function queuedFor(scene: Scene, address: string): Promise<number> {
+  const { system } = await scene.http<{
+    system: { queuedEvents?: { longest: { actor: string; count: number }[] } }
+  }>('/system')
+  return system.queuedEvents?.longest.find(({ actor }) => actor === address)?.count ?? 0
+}
