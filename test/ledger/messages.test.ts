@@ -18,3 +18,13 @@ for (const host of ['virtual', 'directory'] as const)
       /sends, and is opened.*sends, and is canceled.*calls, and is opened.*calls, and is canceled/,
     )
   })
+
+test('calls that a quarantined actor has no room to hold are queued, and each gets its reply', async () => {
+  const { lines, findings } = await play({
+    ...drawPlan(1, 'virtual'),
+    ...{ hasNewNames: true, limits: { heldCommandsMax: 1 }, groups: [] },
+    moves: [{ row: 'quarantinedCalls', key: 'a', step: 'a', choice: 0 }],
+  })
+  assert.deepEqual(findings, [], lines.join('\n'))
+  assert.match(lines.join(), /has 11 queued calls in a quarantine, and is opened/)
+})
