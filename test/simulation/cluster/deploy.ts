@@ -1,6 +1,7 @@
 /**
  * A rolling deploy: members are replaced one by one with code that adds a type and a version, while clients of both releases use them.
- * No command may be lost, refused or reordered for it.
+ * No command may be lost, refused or reordered for it, except that an old member refuses the new type if it has started
+ * while all new members were down.
  */
 import type { Command } from '#actors/model/command.js'
 import { actorsOf, type Evidence, entriesOf } from '../checks/evidence.js'
