@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto'
 import { BlobNotFoundError, UnavailableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
 import { required } from '../util/invariant.js'
-import { isLazy, lazyBlob, lazyBlobs } from './lazy-blob.js'
+import { isLazy, lazyBlob, lazyBlobs, range } from './lazy-blob.js'
 
 /** Where stored blobs are read. */
 export interface BlobSource {
@@ -56,8 +56,7 @@ export function addBlobSource(source: BlobSource): () => void {
 }
 
 /** Equal hashes mean equal bytes, so any source that has the blob will do. */
-async function sourceOf(hash: string): Promise<BlobSource> {
-  const all = [...sources]
+async function sourceOf(hash: string, all: readonly BlobSource[]): Promise<BlobSource> {
   if (all.length === 1) return all[0]!
   if (all.length === 0)
     throw new UnavailableError(
@@ -74,10 +73,26 @@ async function sourceOf(hash: string): Promise<BlobSource> {
   })
 }
 
+/** A source may be closed during the read, although the blob came from another one. The others then supply the rest. */
+async function* readFromAny(hash: string): AsyncGenerator<Uint8Array> {
+  for (let delivered = 0; ; ) {
+    const asked = [...sources]
+    try {
+      for await (const chunk of range((await sourceOf(hash, asked)).read(hash), delivered, Infinity)) {
+        delivered += chunk.length
+        yield chunk
+      }
+      return
+    } catch (error) {
+      if (asked.every(source => sources.has(source))) throw error
+    }
+  }
+}
+
 /** The bytes of a stored blob, verified against its hash at the end. */
 export async function* readBlob(hash: string, source?: BlobSource): AsyncGenerator<Uint8Array> {
   const found = createHash('sha256')
-  for await (const chunk of (source ?? (await sourceOf(hash))).read(hash)) {
+  for await (const chunk of source?.read(hash) ?? readFromAny(hash)) {
     found.update(chunk)
     if (chunk.length > 0) yield chunk
   }

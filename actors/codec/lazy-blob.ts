@@ -100,7 +100,7 @@ export function isLazy(blob: Blob): boolean {
   return lazyBlobs.has(blob)
 }
 
-async function* range(
+export async function* range(
   chunks: AsyncIterable<Uint8Array>,
   from: number,
   size: number,

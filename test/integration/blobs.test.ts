@@ -326,6 +326,21 @@ test('a blob of another runtime is copied, and a stored one behaves as a Blob', 
   })
 })
 
+test('a blob is read to its end while another runtime with the same bytes stops', async t => {
+  await using first = await createRuntime({ actors: [shelf], path: directory(t) })
+  await using second = await createRuntime({ actors: [shelf], path: directory(t) })
+  const bytes = bytesOf('both', 3 * MB)
+  await first.actor(shelf, 'a').start({ item: new Blob([bytes]) })
+  const { snapshot } = await second.actor(shelf, 'a').start({ item: new Blob([bytes]) })
+  const chunks: Uint8Array[] = []
+  for await (const chunk of snapshot.context.item!.stream()) {
+    chunks.push(chunk)
+    await first.stop()
+  }
+  assert.ok(chunks.length > 1)
+  assert.ok(bytes.equals(Buffer.concat(chunks)))
+})
+
 test('a runtime that shares a directory stores and reads blobs, also once it is the owner', async t => {
   const options = { actors: [shelf], path: directory(t), ifHeld: 'share', limits: testLimits } as const
   await using first = await createRuntime(options)
