@@ -9,17 +9,20 @@ import { bindingsOf, EngineSystem } from './workflow-model/engine-system.js'
 import { met } from './workflow-model/interpreter.js'
 import { generateProgram } from './workflow-model/programs.js'
 
-const ALL_SEEDS = 500
-const SEEDS = isSoak ? ALL_SEEDS : 20
+/** These come first, since they are known to meet the rare cases. Outside the soak usually no other runs. */
+const FIRST_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 13, 19, 23, 27, 44, 60, 67]
+const ALL_SEEDS = [...new Set([...FIRST_SEEDS, ...Array.from({ length: 500 }, (_, at) => at + 1)])]
+const PART_SEEDS = 9
 
 test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point, and with changed code', async t => {
   const tally = { runs: 0, again: 0, input: 0, bug: 0 }
   // It goes on until it has met the rare cases too.
   const lacksCase = () => Object.values({ ...tally, ...met }).includes(0)
   // In parts, since the runner takes a test that reports nothing for many minutes as hanging.
-  for (let from = 1; from <= (lacksCase() ? ALL_SEEDS : SEEDS); from += 10) {
-    await t.test(`seeds ${from} to ${from + 9}`, () => {
-      for (let seed = from; seed < from + 10; seed++) compareSeed(seed, tally)
+  for (let from = 0; from < (isSoak || lacksCase() ? ALL_SEEDS : FIRST_SEEDS).length; from += PART_SEEDS) {
+    const seeds = ALL_SEEDS.slice(from, from + PART_SEEDS)
+    await t.test(`seeds ${seeds.join(', ')}`, () => {
+      for (const seed of seeds) compareSeed(seed, tally)
     })
     await setImmediate()
   }

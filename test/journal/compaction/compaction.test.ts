@@ -7,7 +7,7 @@ import Database from 'better-sqlite3'
 import { runToCompletion } from '#journal/common/query.js'
 import { fileBytes } from '#journal/files/database.js'
 import { openJournal, type WriterOptions } from '#journal/index.js'
-import { slowTest } from '#test/support/effort.js'
+import { isSoak, slowTest } from '#test/support/effort.js'
 import { CommitMaker, remove } from '#test/support/journal-commits.js'
 import { assertSameAsModel } from '#test/support/journal-comparison.js'
 import { openForTest, temporaryDirectory } from '#test/support/journal-files.js'
@@ -55,7 +55,7 @@ for (const durability of ['full', 'normal'] as const)
         sequence % 7 === 0 ? { removals } : {},
       )
       for (const one of [journal, model]) await one.append(commit, { incarnation: 1, sequence, hash: '' })
-      await new Promise(resolve => setTimeout(resolve, 1))
+      await new Promise(resolve => setTimeout(resolve, isSoak || sequence < 50 ? 1 : 10))
     }
     await done
     assert.equal(runToCompletion(listing).length, ROOTS.length - 2)

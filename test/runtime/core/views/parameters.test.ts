@@ -22,7 +22,7 @@ import { SystemClock } from '#runtime/core/util/system-clock.js'
 import { forwardingApi } from '#runtime/core/views/forwarding-api.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { connect, defineMachine } from '#runtime/index.js'
-import { slowTest } from '#test/support/effort.js'
+import { isSoak, slowTest } from '#test/support/effort.js'
 import { ask } from '#test/support/http-fixture.js'
 import { createRuntime } from '#test/support/runtime-here.js'
 
@@ -82,6 +82,15 @@ function mistyped(name: string): string[] {
 }
 
 const everyParameter = new Set(verbNames.flatMap(name => Object.values(partsOf(name)).flat()))
+
+/** Outside the soak, the verbs take turns with the parameters that are not their own. Each gets `child`. */
+function othersFor(name: VerbName, own: readonly string[]): string[] {
+  const turn = verbNames.indexOf(name)
+  return [...everyParameter].filter(
+    (other, index) => isSoak || other === 'child' || own.includes(other) || (index + turn) % 5 === 0,
+  )
+}
+
 const FOREIGN = [
   'access_token',
   'token',
@@ -155,7 +164,7 @@ suite('the parameters of a request', () => {
           for (const right of parts[part])
             for (const wrong of mistyped(right))
               assert.match(String(await refusal(name, part, wrong)), new RegExp(`'${wrong}'.*'${right}'`))
-          for (const other of everyParameter) {
+          for (const other of othersFor(name, own)) {
             if (parts[part].includes(other) || isEvent(other)) continue
             const expected = own.includes(other) ? `mean '${other}' in the` : `has no .* '${other}'`
             assert.match(String(await refusal(name, part, other)), new RegExp(expected))

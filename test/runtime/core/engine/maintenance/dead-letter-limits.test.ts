@@ -8,7 +8,7 @@ import type { Limits } from '#actors/limits/limits.js'
 import { IS_RARE_LETTER } from '#journal/sqlite/tables/schema.js'
 import { lettersExpireAt } from '#runtime/core/engine/maintenance/dead-letter-ages.js'
 
-import { slowTest } from '#test/support/effort.js'
+import { isSoak, slowTest } from '#test/support/effort.js'
 import {
   assertRefolds,
   crashFor,
@@ -147,11 +147,13 @@ for (const names of BOTH_NAMES)
   })
 
 slowTest('many letters stay, a start reads few of them, and all expire', async t => {
-  const { runtime, send } = await fixture(t, {})
+  // They are more than the limit of unreadable messages, which only the soak leaves at its default.
+  const count = isSoak ? 10_500 : 1_500
+  const { runtime, send } = await fixture(t, isSoak ? {} : { unreadableLettersMax: 1_000 })
   const journal = () => runtime.engine.shard.journal
-  for (let sent = 0; sent < 10_500; sent += 500) await send(500)
+  for (let sent = 0; sent < count; sent += 500) await send(500)
   await runtime.advance(60_000)
-  assert.equal(journal().countDeadLetters(), 10_500)
+  assert.equal(journal().countDeadLetters(), count)
   const reads = t.mock.method(Object.getPrototypeOf(journal()), 'deadLetters')
   await runtime.crash()
   await runtime.advance(DAY_MS)

@@ -195,7 +195,8 @@ test('a failed actor keeps its queue for a retry, beyond its retention', async t
   const { rt, actor, store, letters } = await setUp(t, definition)
   world.isRefused = true
   await store(sales(10))
-  await rt.advance('2h')
+  // It fails after an hour, and retention then sweeps at least once.
+  await rt.advance('71m')
   await store(sales(12, 10))
   world.isRefused = false
   await actor.retry()
