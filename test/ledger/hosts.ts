@@ -31,6 +31,8 @@ export interface Setup
 
 const logger = { warn() {}, error() {} }
 const COMMAND_LINE = fileURLToPath(new URL('../../runtime/tools/cli/main.js', import.meta.url))
+/** It starts in half the time, but would load a second copy of Perdure for the ledger's actors. */
+const BUNDLED_COMMAND_LINE = fileURLToPath(new URL('../../bundle/main.js', import.meta.url))
 const VERIFIED = fileURLToPath(new URL('./actors/verified.js', import.meta.url))
 /** The real clock never reaches a deadline. */
 const REAL_TIMES = { sleepMs: 2, attemptMs: '30d' } as const
@@ -261,7 +263,8 @@ export class DirectoryHost extends Host {
   }
 
   async restore(backup: string, code: Code, hasErasures: boolean): Promise<void> {
-    const perdure = (...words: string[]) => promisify(execFile)(process.execPath, [COMMAND_LINE, ...words])
+    const perdure = (...words: string[]) =>
+      promisify(execFile)(process.execPath, [BUNDLED_COMMAND_LINE, ...words])
     await this.client.stop()
     const list = `${backup}.erasures`
     if (hasErasures) writeFileSync(list, (await perdure('audit', '--erasures', '--path', this.#path)).stdout)
