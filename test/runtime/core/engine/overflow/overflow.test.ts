@@ -30,12 +30,12 @@ async function setUp(t: TestContext, definition: AnyDefinition, limits: Partial<
   t.after(() => rt.stop())
   const actor = rt.actor(definition, 'a')
   await actor.start(undefined)
-  const target = `${definition.type}/a`
   return {
     rt,
     actor,
     /** Delivers events as an outbox does. */
-    async store(events: readonly ActorEvent[]) {
+    async store(events: readonly ActorEvent[], key = 'a') {
+      const target = `${definition.type}/${key}`
       for (const event of events) {
         const command = { kind: 'message', target, commandId: `${event.type}-${event.n}`, event } as const
         const bytes = JSON.stringify(command).length
@@ -195,13 +195,33 @@ test('a failed actor keeps its queue for a retry, beyond its retention', async t
   const { rt, actor, store, letters } = await setUp(t, definition)
   world.isRefused = true
   await store(sales(10))
-  // It fails after an hour, and retention then sweeps at least once.
-  await rt.advance('71m')
+  await rt.advance('2h')
   await store(sales(12, 10))
   world.isRefused = false
   await actor.retry()
   await rt.advance(0)
   assert.deepEqual([world.booked, await letters()], [range(12), []])
+})
+
+test('failed actors that keep their queues neither hold up retention nor make it sweep more often', async t => {
+  const { world, definition } = tenant({ retainMs: 1_000 })
+  const { rt, store } = await setUp(t, definition, {
+    ...SMALL,
+    retentionPerSecond: 200,
+    retentionShareMax: 2,
+  })
+  world.isRefused = true
+  // They fail in the same millisecond, and are more than one sweep reads.
+  const keys = ['b', 'c', 'd']
+  for (const key of keys) await rt.actor(definition, key).start(undefined)
+  for (const key of keys) await store(sales(10), key)
+  await rt.advance('61m')
+  await rt.actor(definition, 'a').terminate('closed')
+  await rt.advance('20m')
+  assert.equal(await rt.count(definition), keys.length)
+  const sweeps = t.mock.method(rt.engine.shard.journal, 'ended').mock
+  await rt.advance('10m')
+  assert.ok(sweeps.callCount() < 10, `${sweeps.callCount()} sweeps`)
 })
 
 for (const undone of ['the run', 'its saga', 'an earlier saga'])
