@@ -75,16 +75,22 @@ async function sourceOf(hash: string, all: readonly BlobSource[]): Promise<BlobS
 
 /** A source may be closed during the read, although the blob came from another one. The others then supply the rest. */
 async function* readFromAny(hash: string): AsyncGenerator<Uint8Array> {
+  // If no other source has the blob, this is the cause to report: the blob has not been deleted.
+  let interruption: unknown
   for (let delivered = 0; ; ) {
     const asked = [...sources]
+    let source: BlobSource | undefined
     try {
-      for await (const chunk of range((await sourceOf(hash, asked)).read(hash), delivered, Infinity)) {
+      source = await sourceOf(hash, asked)
+      for await (const chunk of range(source.read(hash), delivered, Infinity)) {
         delivered += chunk.length
         yield chunk
       }
       return
     } catch (error) {
-      if (asked.every(source => sources.has(source))) throw error
+      const isClosed = (one: BlobSource) => !sources.has(one)
+      if (!(source === undefined ? asked.some(isClosed) : isClosed(source))) throw interruption ?? error
+      if (source !== undefined) interruption = error
     }
   }
 }

@@ -341,6 +341,15 @@ test('a blob is read to its end while another runtime with the same bytes stops'
   assert.ok(bytes.equals(Buffer.concat(chunks)))
 })
 
+test('a read that the stop of its only runtime interrupts does not call the blob deleted', async t => {
+  await using own = await createRuntime({ actors: [shelf], path: directory(t) })
+  await using _ = await createRuntime({ actors: [shelf], path: directory(t) })
+  const { snapshot } = await own.actor(shelf, 'a').start({ item: new Blob([bytesOf('own', 3 * MB)]) })
+  await assert.rejects(async () => {
+    for await (const _chunk of snapshot.context.item!.stream()) await own.stop()
+  }, /is closed/)
+})
+
 test('a runtime that shares a directory stores and reads blobs, also once it is the owner', async t => {
   const options = { actors: [shelf], path: directory(t), ifHeld: 'share', limits: testLimits } as const
   await using first = await createRuntime(options)

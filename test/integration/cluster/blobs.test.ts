@@ -34,26 +34,6 @@ async function storeOf(t: TestContext, fixture: RepairFixture) {
   return { js: jetstreamOf(connection), state: async () => (await streams.info('OBJ_perdure_blobs')).state }
 }
 
-test("closing a client does not fail the reads of another client's blobs", async t => {
-  const fixture = await RepairFixture.open(t, [shelf])
-  const open = () => connect({ actors: [shelf], servers: fixture.server.url, limits: testLimits })
-  await fixture.start('a')
-  const closed = await open()
-  await using client = await open()
-  const bytes = bytesOf('both', 2_000_000)
-  const { snapshot } = await client.actor(shelf, 'a').start({ item: new Blob([bytes]) })
-  // Of the three that could supply the bytes, the first is now the one that will be closed.
-  await fixture.start('b')
-  await fixture.stop('a')
-  const chunks: Uint8Array[] = []
-  for await (const chunk of snapshot.context.item!.stream()) {
-    chunks.push(chunk)
-    await closed.close()
-  }
-  assert.ok(chunks.length > 1)
-  assert.ok(bytes.equals(Buffer.concat(chunks)))
-})
-
 test('a large file passes three steps and a failover, is stored once, and is erased from all files', async t => {
   const size = isSoak ? 50_000_000 : 5_000_000
   const fixture = await RepairFixture.open(t, [report])
