@@ -1,7 +1,7 @@
 /**
  * A rolling deploy: members are replaced one by one with code that adds a type and a version, while clients of both releases use them.
- * No command may be lost, refused or reordered for it, except that an old member refuses the new type if it has started
- * while all new members were down.
+ * The deploy may lose, refuse or reorder no command. The exception is an old member that has started while all new
+ * members were down: that member refuses the new type, and starts actors on the old version.
  */
 import type { Command } from '#actors/model/command.js'
 import { actorsOf, type Evidence, entriesOf } from '../checks/evidence.js'
