@@ -20,8 +20,9 @@ import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
 import { REQUEST_TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
-const SHARDS = 16
-const COUNTERS = 48
+/** More shards move than `shardMovesMax`. */
+const SHARDS = isSoak ? 16 : 8
+const COUNTERS = 3 * SHARDS
 const ASK_EVERY_MS = isSoak ? 20 : 60
 const CALM_MS = 2_000
 const NAME = 'comers'

@@ -10,14 +10,15 @@ import { assign } from '#cluster/members/assignment.js'
 import type { ShardRecord } from '#cluster/members/shard-table.js'
 import { connect } from '#runtime/index.js'
 import { ChildMembers } from '#test/support/child-members.js'
+import { isSoak } from '#test/support/effort.js'
 import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
 import { type PressRun, pressOf, runsIn } from '#test/support/press.js'
 import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
 import { until } from '#test/support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
-const SHARDS = 8
-const KEYS = Array.from({ length: 16 }, (_, n) => `p-${n}`)
+const SHARDS = isSoak ? 8 : 4
+const KEYS = Array.from({ length: 2 * SHARDS }, (_, n) => `p-${n}`)
 const NAME = 'presses'
 /** A stopping member waits for activities that end only when the test says so. */
 const PATIENT_STOP = { stopMsMax: TIMEOUT_MS }

@@ -16,6 +16,8 @@ import { DEPRECATED_NAMES } from '#test/support/names.js'
 import { until } from '#test/support/until.js'
 
 const MEMBERS = ['m0', 'm1', 'm2']
+/** Those that start again with the fix. */
+const FIXED = isSoak ? MEMBERS : MEMBERS.slice(1, 2)
 const SHARDS = 4
 const INNOCENT = 24
 
@@ -68,7 +70,7 @@ test('a command that kills its process becomes the only dead letter; a redrive w
 
   const deaths = members.deaths.length
   await members.stop()
-  for (const member of MEMBERS) await members.start(member, { FAULT_FIXED: 'yes' })
+  for (const member of FIXED) await members.start(member, { FAULT_FIXED: 'yes' })
   await until(() => api.retryDeadLetter({ id: letters[0]!.id }))
   assert.equal((await until(() => poisoned.getSnapshot()))?.context.n, 100)
   assert.deepEqual(await until(() => api.deadLetters({})), [])
@@ -92,7 +94,7 @@ test('an activity that kills one member after another suspends only its actor, w
   assert.ok(deaths <= SUSPENDING_CRASHES + 2, members.deaths.join())
 
   await members.stop()
-  for (const member of MEMBERS) await members.start(member, { FAULT_FIXED: 'yes' })
+  for (const member of FIXED) await members.start(member, { FAULT_FIXED: 'yes' })
   assert.deepEqual(await until(suspended), ['worker/deadly'], 'a new owner does not try it by itself')
   await client.actor(worker, 'deadly').retry()
   assert.equal(await resultOf('deadly'), 'deadly')
@@ -153,7 +155,7 @@ for (const how of isSoak ? (['a start', 'a first message'] as const) : (['a star
     )
 
     await members.stop()
-    for (const member of MEMBERS.slice(1)) await members.start(member, { FAULT_FIXED: 'yes' })
+    for (const member of FIXED) await members.start(member, { FAULT_FIXED: 'yes' })
     await until(() => api.retryDeadLetter({ id: letters[0]!.id }))
     const { n } = (await until(() => doomed.getSnapshot()))!.context
     assert.equal(n, how === 'a start' ? 0 : 1)

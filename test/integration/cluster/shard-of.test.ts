@@ -8,9 +8,10 @@ import { shardOf } from '#cluster/connection/names.js'
 import { prepareStreams } from '#cluster/streams/setup.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { anyAddress } from '#test/support/commands.js'
+import { isSoak } from '#test/support/effort.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
 
-const ADDRESSES = 6_000
+const ADDRESSES = isSoak ? 6_000 : 1_500
 const AT_ONCE = 500
 
 for (const shards of [64, 7])

@@ -23,8 +23,9 @@ import { until } from '#test/support/until.js'
 
 const SERVERS = Number(process.env.PERDURE_TAKEOVER_SERVERS ?? 1)
 const KILLS = Number(process.env.PERDURE_TAKEOVER_KILLS ?? (isSoak ? 3 : 1))
-const SHARDS = 24
-const COUNTERS = 96
+/** A member has more shards than `shardMovesMax`. */
+const SHARDS = isSoak ? 24 : 15
+const COUNTERS = 4 * SHARDS
 /** With fewer asks, a shard's last commit lies further before the kill, which lengthens the measured pause. */
 const ASK_EVERY_MS = Number(process.env.PERDURE_TAKEOVER_EVERY_MS ?? (isSoak ? 16 : 50))
 const CALM_MS = 2_000

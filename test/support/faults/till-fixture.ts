@@ -14,6 +14,7 @@ import { commitForm } from '#journal/segment/commit-bytes.js'
 import { waitForStreams } from '#runtime/api/nats/connect-cluster.js'
 import { connect } from '#runtime/connect.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
+import { isSoak } from '../effort.js'
 import {
   checkAcknowledged,
   checkReceived,
@@ -30,7 +31,7 @@ import { TillLoad } from './till-load.js'
 import { TillMember } from './till-member.js'
 
 const NAME = 'tills'
-const SHARDS = 12
+const SHARDS = isSoak ? 12 : 6
 /** Lines of each member's output to show when a wait times out. */
 const LINES_SEEN = 20
 
