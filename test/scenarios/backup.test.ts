@@ -20,6 +20,7 @@ import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.j
 import { createRuntime } from '#runtime/index.js'
 import { order } from '#test/bench/order-machine.js'
 import { isSoak } from '#test/support/effort.js'
+import { until } from '#test/support/until.js'
 
 const IN_FLIGHT = 100
 const [ORDERS_BEFORE, ORDERS_AFTER] = isSoak ? [1_500, 300] : [400, 100]
@@ -94,7 +95,7 @@ class Load {
   }
 
   async reaches(orders: number): Promise<void> {
-    while (this.ended < orders) await new Promise(resolve => setImmediate(resolve))
+    await until(() => this.ended >= orders || undefined)
   }
 
   async stop(): Promise<void> {

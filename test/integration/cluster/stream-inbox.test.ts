@@ -94,7 +94,7 @@ suite('an inbox of commands', () => {
     })
     await read.start()
     await sendAll(fixture, eventsFor(0, 20))
-    while (waiting.length < 10) await new Promise(setImmediate)
+    await until(() => waiting.length >= 10 || undefined)
     assert.deepEqual(read.ids, [])
     const refusal = new InvalidEventError('order/o-1', 'a', 'b')
     for (const [index, decide] of waiting.reverse().entries()) decide(index === 9 ? refusal : undefined)
@@ -112,7 +112,7 @@ suite('an inbox of commands', () => {
     const read = fixture.read()
     read.isTaking = false
     await read.start()
-    while (read.inbox.size < 51) await new Promise(setImmediate)
+    await until(() => read.inbox.size >= 51 || undefined)
     // At most two pull requests of fifty messages each.
     await fixture.connection.nc.flush()
     assert.ok(read.inbox.size <= 100, `${read.inbox.size} are held`)
@@ -141,7 +141,7 @@ suite('an inbox of commands', () => {
     const read = fixture.read()
     read.isTaking = false
     await read.start()
-    while (read.inbox.size < 1) await new Promise(setImmediate)
+    await until(() => read.inbox.size >= 1 || undefined)
     await fixture.connection.nc.flush()
     assert.ok(read.inbox.size <= 4, `${read.inbox.size} are held`)
     read.isTaking = true
@@ -157,7 +157,7 @@ suite('an inbox of commands', () => {
     read.isTaking = false
     await read.start()
     await sendAll(fixture, eventsFor(0, 5))
-    while (read.inbox.size < 5) await new Promise(setImmediate)
+    await until(() => read.inbox.size >= 5 || undefined)
     await read.stop()
     assert.deepEqual([read.inbox.size, read.inbox.shift()], [0, undefined])
     await sendAll(fixture, eventsFor(0, 5, 5))

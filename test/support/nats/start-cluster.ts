@@ -8,8 +8,9 @@ import {
   type ServerOptions,
 } from '#runtime/tools/testing/nats-server/start-server.js'
 
-const readyMsMax = 60_000
-const pollMs = 20
+const readyMsMax = 240_000
+/** Each look takes eight requests, and an election takes seconds. */
+const pollMs = 200
 const startsMax = 3
 
 export interface NatsClusterOptions extends Omit<ServerOptions, 'name' | 'port' | 'storeDir' | 'cluster'> {
