@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { isSoak } from '#test/support/effort.js'
 import { until } from '#test/support/until.js'
 import { perdure } from './in-process.js'
 import { Running, shop } from './terminal.js'
@@ -37,9 +38,13 @@ function started(data: string, ...args: string[]): Running {
   return one
 }
 
-/** Writes a user's package with a counter whose increment is imported from a second file, step.ts. */
+/** For tests that are not about TypeScript, since tsx doubles the cost of a start. */
+const ANY_FILE = isSoak ? 'counter.ts' : 'counter.js'
+
+/** Writes a user's package with a counter whose increment is imported from a second file, step.ts or step.js. */
 function userPackage(name: string, manifest: object, file = 'counter.ts'): string {
   const path = join(directory, name)
+  const isTyped = file.endsWith('ts')
   mkdirSync(join(path, 'node_modules/perdure'), { recursive: true })
   writeFileSync(join(path, 'package.json'), JSON.stringify({ name, ...manifest }))
   // Simulates an installation: a package `perdure` that re-exports this build.
@@ -55,16 +60,17 @@ function userPackage(name: string, manifest: object, file = 'counter.ts'): strin
     import { defineMachine, PerdureError } from 'perdure'
     import { step } from './step.js'
     const machine = setup({
-      types: { context: {} as { n: number }, events: {} as { type: 'INC' } },
+      ${isTyped ? "types: { context: {} as { n: number }, events: {} as { type: 'INC' } }," : ''}
     }).createMachine({
       id: 'counter',
       context: { n: 0 },
       on: { INC: { actions: assign({ n: ({ context }) => context.n + step }) } },
     })
     export const counter = defineMachine({ machine, version: '1', create: () => undefined })
-    export const wrongKind: unknown = PerdureError`,
+    export const wrongKind${isTyped ? ': unknown' : ''} = PerdureError`,
   )
-  writeStep(path, 1)
+  if (isTyped) writeStep(path, 1)
+  else writeFileSync(join(path, 'step.js'), 'export const step = 1\n')
   return join(path, file)
 }
 
@@ -99,7 +105,7 @@ describe('perdure run', () => {
     })
 
   it('reports the process that holds a directory, and a port that is in use', async () => {
-    const module = userPackage('held', { type: 'module' })
+    const module = userPackage('held', { type: 'module' }, ANY_FILE)
     const data = join(directory, 'data-held')
     const one = started(data, 'start', module, '--http', '0')
     await one.printed(/runs counter@1 on .*\n/)
@@ -184,12 +190,12 @@ describe('perdure dev', () => {
   })
 
   it('replays each workflow, and names a value that is not replayed', async () => {
-    const module = userPackage('dev-replay', { type: 'module' })
+    const module = userPackage('dev-replay', { type: 'module' }, ANY_FILE)
     writeFileSync(
       module,
       `import { defineWorkflow, step } from 'perdure'
       let drawn = 0
-      const paying = (type: string, draw: () => number) =>
+      const paying = (type, draw) =>
         defineWorkflow({ type, version: '1', *run() { yield* step('pay', async () => {}, { input: draw() }) } })
       export const steady = paying('steady', () => Math.random())
       export const fickle = paying('fickle', () => drawn++)`,
@@ -203,7 +209,7 @@ describe('perdure dev', () => {
   })
 
   it('continues the actors of an edited machine under their version', async () => {
-    const module = userPackage('dev-edited', { type: 'module' })
+    const module = userPackage('dev-edited', { type: 'module' }, ANY_FILE)
     const data = join(directory, 'data-dev-edited')
     const dev = started(data, 'dev', module)
     await dev.printed(/pid \d+/)
@@ -219,7 +225,7 @@ describe('perdure dev', () => {
   })
 
   it('restarts after a kill, gives a changed defineActor a new version, and leaves no child behind', async () => {
-    const module = userPackage('dev-killed', { type: 'module' })
+    const module = userPackage('dev-killed', { type: 'module' }, ANY_FILE)
     writeFileSync(module, readFileSync(module, 'utf8').replaceAll('defineMachine', 'defineActor'))
     const data = join(directory, 'data-dev-killed')
     const dev = started(data, 'dev', module)
