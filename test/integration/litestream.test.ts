@@ -91,7 +91,7 @@ async function setUp(t: TestContext) {
 const note = (runtime: Pick<Runtime, 'actor'>, key: string, text: string) =>
   runtime.actor(person, key).send({ type: 'NOTE', text })
 const uploadOf = (runtime: Runtime) =>
-  until(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
+  untilCostly(async () => /{kind="litestream"} \d/.test(await runtime.metrics()) || undefined)
 const contextOf = async (runtime: Runtime, key: string) =>
   (await runtime.actor(person, key).getSnapshot())?.context
 
