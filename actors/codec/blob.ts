@@ -56,7 +56,8 @@ export function addBlobSource(source: BlobSource): () => void {
 }
 
 /** Equal hashes mean equal bytes, so any source that has the blob will do. */
-async function sourceOf(hash: string, all: readonly BlobSource[]): Promise<BlobSource> {
+async function sourceOf(hash: string): Promise<BlobSource> {
+  const all = [...sources]
   if (all.length === 1) return all[0]!
   if (all.length === 0)
     throw new UnavailableError(
@@ -69,28 +70,27 @@ async function sourceOf(hash: string, all: readonly BlobSource[]): Promise<BlobS
     return source
   }
   return Promise.any(all.map(has)).catch(({ errors }: AggregateError) => {
-    throw errors.find(error => !(error instanceof BlobNotFoundError)) ?? errors[0]
+    const ofOpenSources = errors.filter((_, at) => sources.has(all[at]!))
+    throw ofOpenSources.find(error => !(error instanceof BlobNotFoundError)) ?? ofOpenSources[0] ?? errors[0]
   })
 }
 
-/** A source may be closed during the read, although the blob came from another one. The others then supply the rest. */
+/** If the source is closed during the read, another one that has the blob supplies the rest. */
 async function* readFromAny(hash: string): AsyncGenerator<Uint8Array> {
-  // If no other source has the blob, this is the cause to report: the blob has not been deleted.
   let interruption: unknown
   for (let delivered = 0; ; ) {
-    const asked = [...sources]
     let source: BlobSource | undefined
     try {
-      source = await sourceOf(hash, asked)
+      source = await sourceOf(hash)
       for await (const chunk of range(source.read(hash), delivered, Infinity)) {
         delivered += chunk.length
         yield chunk
       }
       return
     } catch (error) {
-      const isClosed = (one: BlobSource) => !sources.has(one)
-      if (!(source === undefined ? asked.some(isClosed) : isClosed(source))) throw interruption ?? error
-      if (source !== undefined) interruption = error
+      if (source !== undefined && !sources.has(source)) interruption = error
+      // A blob that only the closed source had is not deleted, so the interruption is the cause to report.
+      else throw error instanceof BlobNotFoundError ? (interruption ?? error) : error
     }
   }
 }
