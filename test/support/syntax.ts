@@ -11,10 +11,13 @@ export interface SyntaxNode {
   readonly [field: string]: unknown
 }
 
-export interface Source {
+export interface SourceText {
   /** From the project's root, with `/`: `journal/codec.ts`. */
   readonly path: string
   readonly text: string
+}
+
+export interface Source extends SourceText {
   readonly program: SyntaxNode
   readonly comments: readonly Comment[]
 }
@@ -29,12 +32,16 @@ export function parseSource(path: string, text: string): Source {
 }
 
 /** Every TypeScript file in these folders of the project; a folder that is not there has none. */
-export function readSources(root: string, folders: readonly string[]): Source[] {
+export function readTexts(root: string, folders: readonly string[]): SourceText[] {
   return folders.flatMap(folder =>
     filesUnder(root, folder)
       .filter(path => path.endsWith('.ts'))
-      .map(path => parseSource(path, readFileSync(join(root, path), 'utf8'))),
+      .map(path => ({ path, text: readFileSync(join(root, path), 'utf8') })),
   )
+}
+
+export function readSources(root: string, folders: readonly string[]): Source[] {
+  return readTexts(root, folders).map(({ path, text }) => parseSource(path, text))
 }
 
 /**
