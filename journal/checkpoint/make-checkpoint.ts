@@ -17,9 +17,9 @@ import { type Connection, connect, fileBytes, listedTables } from '../files/data
 import { journalFiles } from '../files/directory.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { FACT, readMetadata, writeFact } from '../sqlite/tables/facts.js'
+import { markOf } from '../sqlite/tables/legacy-schemas.js'
 import { migrate } from '../sqlite/tables/migrate.js'
 import { wholeRecord } from '../sqlite/tables/record-chunks.js'
-import { schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { uninterrupted } from '../threads/termination.js'
 
@@ -29,6 +29,8 @@ export interface MakeJob {
   readonly from: string
   /** The checkpoint file to write. */
   readonly file: string
+  /** An earlier schema with the same tables, so that its release can open the checkpoint. */
+  readonly schema?: number | undefined
 }
 
 /** Tables that are copied in full. SQLite does that in bulk if there is no filter and no trigger. */
@@ -68,7 +70,7 @@ const LEVEL = 1
 
 type JournalSummary = Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
 
-export async function makeCheckpoint({ from, file }: MakeJob): Promise<CheckpointMetadata> {
+export async function makeCheckpoint({ from, file, schema }: MakeJob): Promise<CheckpointMetadata> {
   const copy = unpackedName(file)
   removeDatabase(copy)
   try {
@@ -78,7 +80,7 @@ export async function makeCheckpoint({ from, file }: MakeJob): Promise<Checkpoin
       // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
       db.pragma('synchronous = OFF')
-      migrate(db, false)
+      migrate(db, false, schema)
       db.run('ATTACH ? AS live', journalFiles(from).journal)
       metadata = db.transaction(() => copyState(db, copy))()
     } finally {
@@ -157,7 +159,7 @@ function metadataOf(db: Connection, file: string): JournalSummary {
     historyFrom: (segments.base()?.last ?? 0) + 1,
     log,
     actors: db.value('SELECT count(*) FROM main.actor') as number,
-    schema: schemaVersion,
+    schema: markOf(db),
   }
 }
 

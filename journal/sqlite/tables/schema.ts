@@ -524,6 +524,8 @@ export const migrations: readonly string[] = [
   commandIds + hasWorkColumn + recordChunks + sortedAttributes,
   // No table changes. The number makes earlier releases refuse the journal, since they would drop what format 7 adds to records.
   '',
+  // Likewise for format 11: earlier releases would lose deferred events.
+  '',
 ]
 
 /** The schema this code reads and writes. */

@@ -127,7 +127,7 @@ test('a journal of schema 12 is read as it is, and is migrated when it is opened
   reader.close()
   assert.deepEqual(schemaOf(path), [12, 0])
   const journal = openForTest(path)
-  assert.deepEqual([schemaOf(path), journal.read('order/1')?.record.seq], [[14, 1], 1])
+  assert.deepEqual([schemaOf(path), journal.read('order/1')?.record.seq], [[15, 1], 1])
   journal.close()
 })
 

@@ -129,17 +129,18 @@ describe('a journal that the previous release may get back', () => {
       )
     })
 
-  it('is refused by the release of schema 13 only once the upgrade is final', async () => {
-    const kept = openForTest(directory.path, { downgradeTo: () => 13 })
-    await kept.append(new CommitMaker(0).make([{ address: 'order/1' }]))
-    kept.close()
-    assert.equal(checkIntegrity(directory.path).position, 1)
-    assertSchema(13, 3)
-    const final = openForTest(directory.path)
-    assert.equal(final.read('order/1')?.record.seq, 1)
-    final.close()
-    assertSchema(14, 3)
-  })
+  for (const schema of [13, 14])
+    it(`is refused by the release of schema ${schema} only once the upgrade is final`, async () => {
+      const kept = openForTest(directory.path, { downgradeTo: () => schema })
+      await kept.append(new CommitMaker(0).make([{ address: 'order/1' }]))
+      kept.close()
+      assert.equal(checkIntegrity(directory.path).position, 1)
+      assertSchema(schema, 3)
+      const final = openForTest(directory.path)
+      assert.equal(final.read('order/1')?.record.seq, 1)
+      final.close()
+      assertSchema(15, 3)
+    })
 
   it('has the previous schema when it is closed, until the upgrade is final', async () => {
     let isAllowed = true
