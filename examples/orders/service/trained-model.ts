@@ -27,11 +27,15 @@ const Model = z
 
 /**
  * The stricter of its verdict and the bundled one counts, since a model knows only the fraud that it was trained on.
+ * @param withBundled false lets it decide alone
  */
-export function scorerOf(path: string, log: (line: string) => void): Services['score'] {
+export function scorerOf(path: string, log: (line: string) => void, withBundled = true): Services['score'] {
   const model = readModel(path)
-  log(`The fraud model ${model.name} scores the orders.`)
-  return async facts => stricter(scoreCurves(model, inputsOf(facts)), scoreBundled(facts))
+  log(`The fraud model ${model.name} scores the orders${withBundled ? '' : ', without the bundled one'}.`)
+  return async facts => {
+    const verdict = scoreCurves(model, inputsOf(facts))
+    return withBundled ? stricter(verdict, scoreBundled(facts)) : verdict
+  }
 }
 
 /** @throws if the file is missing, or is no such model */
