@@ -57,9 +57,6 @@ const assess = [
   }),
 ] as const
 
-/** A guest has no profile, and counts as a new customer. */
-const isGuest = ({ context }: { context: OrderContext }): boolean =>
-  context.purchase!.intake?.isGuest === true
 const asNewCustomer = update(({ at }) => ({ features: featuresAt([], at, at) }))
 
 const riskQuestion = ({ context: { orderId, purchase } }: { context: OrderContext }) => ({
@@ -81,7 +78,7 @@ function answerIn(event: OrderEvent): Review['answer'] {
 
 /** The first answer counts. It is recorded like a fact, since it may come while the request is still being sent. */
 const onAnswer = {
-  guard: ({ context }: { context: OrderContext }) => context.review?.answer === undefined,
+  guard: 'isUnanswered',
   actions: [
     advanceTime,
     update(({ review }, event) => ({ review: { ...review!, answer: answerIn(event) } })),
@@ -95,11 +92,8 @@ export const judging = {
     on: {
       'order.cancelled': '#order.compensating',
       'order.purchased': [
-        {
-          guard: ({ context }) => context.purchase!.intake?.signals !== undefined,
-          target: 'enrichingWithSignals',
-        },
-        { guard: isGuest, target: 'assessed', actions: [asNewCustomer, ...assess] },
+        { guard: 'hasSignals', target: 'enrichingWithSignals' },
+        { guard: 'isGuest', target: 'assessed', actions: [asNewCustomer, ...assess] },
         { target: 'enriching' },
       ],
     },
@@ -124,7 +118,7 @@ export const judging = {
         initial: 'asking',
         states: {
           asking: {
-            always: { guard: isGuest, target: 'answered' },
+            always: { guard: 'isGuest', target: 'answered' },
             invoke: {
               src: 'askRiskProfile',
               input: riskQuestion,
@@ -188,7 +182,7 @@ export const judging = {
     entry: update(({ at }) => ({ at: Math.max(at, Date.now()) })),
     always: [
       { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: ({ context }) => context.verdict === undefined, target: 'assessing' },
+      { guard: 'needsVerdict', target: 'assessing' },
       { guard: { type: 'isVerdict', params: 'accept' }, ...accept },
       { guard: { type: 'isVerdict', params: 'review' }, target: 'reviewing' },
       reject,
@@ -222,7 +216,7 @@ export const judging = {
         ...waiting,
         on: {
           'order.cancelled': '#order.compensating',
-          'order.answered': [{ guard: ({ context }) => context.review!.answer!.approved, ...accept }, reject],
+          'order.answered': [{ guard: 'isApproved', ...accept }, reject],
         },
       },
     },

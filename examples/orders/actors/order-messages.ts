@@ -1,6 +1,5 @@
 /** The transitions that record the shop's messages as facts. They leave no state. */
 import { closableCases } from './cases.js'
-import type { MachineEvent } from './order-conclusions.js'
 import type { OrderContext } from './order-context.js'
 import type { OrderEntryType, OrderEvent } from './order-events.js'
 import { cents, factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './order-facts.js'
@@ -8,10 +7,8 @@ import { charged } from './order-money.js'
 import { advanceTime, operator, orderSetup, publish, update } from './order-setup.js'
 import { isFullyCharged } from './sale.js'
 
-type Step<Type extends MachineEvent['type'] = OrderEvent['type']> = {
-  readonly context: OrderContext
-  readonly event: Extract<MachineEvent, { type: Type }>
-}
+type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
+type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: Type }>>
 
 /** Records the event under its type, and its shipment if it names one. */
 export const recordFact = update((context, event) => {
@@ -30,7 +27,15 @@ const recordPurchase = update(({ facts }, event) => {
 })
 
 const isNewFact = ({ context, event }: Step): boolean => isNew(context.facts, context.purchase, event)
-const isEarlyFact = ({ context, event }: Step): boolean => isEarly(withHandover(context.facts, event), event)
+const isEarlyFact = (step: Step): boolean =>
+  isNewFact(step) && isEarly(withHandover(step.context.facts, step.event), step.event)
+const isShipmentFact = (step: Step): boolean => isNewFact(step) && shipmentOf(step.event) !== undefined
+const isWholeCancel = (step: StepOf<'CANCEL'>): boolean =>
+  isNewFact(step) && step.event.onlyShipment === undefined
+const isNewPartCancel = (step: StepOf<'CANCEL'>): boolean =>
+  isNewFact(step) && step.event.onlyShipment !== step.context.partCancel?.shipment
+const isOpenCase = ({ context, event }: StepOf<'CLOSE_CASE'>): boolean =>
+  closableCases(context).some(({ id }) => id === event.case)
 
 /** Records a fact once, publishes the entries, and raises what follows. */
 export const onFact = (...entries: ReturnType<typeof publish>[]) =>
@@ -39,13 +44,13 @@ export const onFact = (...entries: ReturnType<typeof publish>[]) =>
 /** A fact that has overtaken one which it depends on. */
 const onEarlyFact = {
   ...onFact(publish('FACT_EARLY', 'shop', (_, event) => ({ fact: factOf(event) }))),
-  guard: (step: Step) => isNewFact(step) && isEarlyFact(step),
+  guard: isEarlyFact,
 }
 
 /** A fact about a single shipment. */
 const onShipmentFact = (entry: OrderEntryType) => ({
   ...onFact(publish(entry, 'carrier', (_, event) => ({ shipment: shipmentOf(event) }))),
-  guard: (step: Step) => isNewFact(step) && shipmentOf(step.event) !== undefined,
+  guard: isShipmentFact,
 })
 
 const cancelAccepted = publish('CANCEL_ACCEPTED', 'customer', ({ reason }) => ({ reason }))
@@ -81,7 +86,7 @@ export const onMessages = orderSetup.createStateConfig({
     DELIVERED: [onEarlyFact, onShipmentFact('SHIPMENT_DELIVERED'), onFact()],
     CANCEL: [
       {
-        guard: step => isNewFact(step) && step.event.onlyShipment === undefined,
+        guard: isWholeCancel,
         actions: [
           recordFact,
           orderSetup.assign(({ event }) => ({ reason: 'reason' in event ? event.reason : undefined })),
@@ -90,7 +95,7 @@ export const onMessages = orderSetup.createStateConfig({
         ],
       },
       {
-        guard: step => isNewFact(step) && step.event.onlyShipment !== step.context.partCancel?.shipment,
+        guard: isNewPartCancel,
         actions: [
           advanceTime,
           update(({ at }, event) =>
@@ -117,7 +122,7 @@ export const onMessages = orderSetup.createStateConfig({
       ],
     },
     CLOSE_CASE: {
-      guard: ({ context, event }) => closableCases(context).some(({ id }) => id === event.case),
+      guard: isOpenCase,
       actions: [
         advanceTime,
         update(({ closedCases = [] }, event) => ({

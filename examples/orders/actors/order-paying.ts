@@ -18,7 +18,6 @@ import {
   stepFailed,
   waiting,
 } from './order-setup.js'
-import { isFullyCharged } from './sale.js'
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {
@@ -43,7 +42,7 @@ export const paying = {
       next: {
         always: [
           { guard: 'isCancelled', target: '#order.compensating' },
-          { guard: ({ context }) => isFullyCharged(context), target: '#order.open.stage.notifying' },
+          { guard: 'isFullyCharged', target: '#order.open.stage.notifying' },
           { target: 'instrument' },
         ],
       },

@@ -6,7 +6,7 @@
  *   booking ─all booked→ awaitingCarrier ─one handed over→ partlyShipped ─all→ inTransit ─all delivered→ delivered
  *                               └──────────────all handed over───────────────↗
  */
-import { assign } from 'xstate'
+import { assign, type DoneActorEvent } from 'xstate'
 import type { OrderContext } from './order-context.js'
 import { addCompensations, messageOf, publish, setReason, state, stepFailed, waiting } from './order-setup.js'
 
@@ -14,6 +14,9 @@ const requestsOf = ({ orderId, purchase }: OrderContext) =>
   purchase!.shipments.map(({ seller }) => ({ key: `${orderId}:book:${seller}`, orderId, seller }))
 
 const isRejected = (result: PromiseSettledResult<unknown>) => result.status === 'rejected'
+
+const hasFailedBooking = ({ event }: { event: DoneActorEvent<readonly PromiseSettledResult<unknown>[]> }) =>
+  event.output.some(isRejected)
 
 export const shipping = {
   booking: state({
@@ -26,7 +29,7 @@ export const shipping = {
       input: ({ context }) => requestsOf(context),
       onDone: [
         {
-          guard: ({ event }) => event.output.some(isRejected),
+          guard: hasFailedBooking,
           target: '#order.compensating',
           actions: [
             assign({ failure: ({ event }) => messageOf(event.output.find(isRejected)?.reason) }),
