@@ -72,6 +72,10 @@ export const WhyView = object(
     until: described(number, 'The time that the sentence names, in ms since 1970.'),
     call: described(CallView, 'The call of `actor` that is paused or stuck, for `settle`.'),
     queuedEvents: described(integer, 'Stored events that wait until it has room.'),
+    deferredEvents: described(
+      array(string),
+      'The types of the events that it holds while it is busy, oldest first. A cancellation is `$cancel`.',
+    ),
     isPartial: described(boolean, 'Not all of its children and linked actors were read.'),
   },
 )
@@ -159,7 +163,7 @@ export type Wait = Described<typeof Wait>
 /** What an actor and its children wait for. Never empty. */
 export const ActorWaits = object(
   { id: string, waits: array(Wait), isPartial: boolean },
-  { queuedEvents: integer },
+  { queuedEvents: integer, deferredEvents: array(string) },
 )
 export type ActorWaits = Described<typeof ActorWaits>
 

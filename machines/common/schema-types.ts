@@ -64,10 +64,26 @@ type FieldsOf<Event, Type> = Event extends { type: infer Own }
     : never
   : never
 
+/** The event types that a descriptor such as `order.*` matches. A list of unknown strings says nothing. */
+type TypesOf<Descriptor> = string extends Descriptor
+  ? never
+  : Descriptor extends `${infer Prefix}.*`
+    ? Prefix | `${Prefix}.${string}`
+    : Descriptor extends '*'
+      ? string
+      : Descriptor
+
+type ExternalEvents<Event, Internal> = [Internal] extends [never]
+  ? Event
+  : Exclude<Event, { type: TypesOf<Internal> }>
+
 /** The machine with the input and events that senders pass. */
-export type MachineForSenders<Machine extends AnyStateMachine, InputSchema, EventSchemas> = [
-  InputSchema | EventSchemas,
-] extends [undefined]
+export type MachineForSenders<
+  Machine extends AnyStateMachine,
+  InputSchema,
+  EventSchemas,
+  Internal = never,
+> = [InputSchema | EventSchemas | Internal] extends [undefined]
   ? Machine
   : Machine extends StateMachine<
         infer Context,
@@ -87,7 +103,7 @@ export type MachineForSenders<Machine extends AnyStateMachine, InputSchema, Even
       >
     ? StateMachine<
         Context,
-        SchemaEvents<EventSchemas, 'input', Event>,
+        ExternalEvents<SchemaEvents<EventSchemas, 'input', Event>, Internal>,
         Children,
         Actor,
         Action,

@@ -154,3 +154,8 @@ export function matchesEvent(descriptor: string, type: string): boolean {
   if (descriptor === type || descriptor === '*') return true
   return descriptor.endsWith('.*') && `${type}.`.startsWith(descriptor.slice(0, -1))
 }
+
+/** Whether one of the descriptors matches the type. */
+export function listsEvent(descriptors: readonly string[] | undefined, type: string): boolean {
+  return descriptors?.some(descriptor => matchesEvent(descriptor, type)) === true
+}

@@ -183,7 +183,7 @@ export class FetchHandle {
     })
     return this.#within({ ...options, id }, async deadline => {
       const submit = this.#submitter(id, deadline)
-      const applied = await this.#inOrder(async () => {
+      let applied = await this.#inOrder(async () => {
         for (const [blob, reference] of blobs)
           Object.assign(reference, await connection.upload(blob, deadline))
         return submit(verb === 'call' ? request('send', { isCall: true }) : request(verb, { delayMs }))
@@ -197,6 +197,16 @@ export class FetchHandle {
           isRepeat: (applied.handled && !applied.held) || undefined,
         })
         return connection.reviveReply(await submit(call), call)
+      }
+      // `until` counts from when a deferred event is applied. Its repeat tells that, and must not start a new actor.
+      while (test && applied.held) {
+        const held = connection.revive(applied).snapshot as ActorView
+        if (held.status !== 'active') break
+        await this.#first(held, ({ seq }) => seq > held.seq, deadline)
+        applied = {
+          ...(await submit(request(verb, { ifActive: !applied.granted || undefined }))),
+          duplicate: applied.duplicate,
+        }
       }
       const { ok: _ok, granted: _granted, seq: _seq, snapshot, ...receipt } = connection.revive(applied)
       if (verb === 'send') return receipt

@@ -24,6 +24,8 @@ export class StepCounts {
   readonly durations = new ActorDurations()
   /** The receiver's type for each message that it could not take. */
   readonly lost: string[] = []
+  /** The receiver's type for each event that it has ignored while it was busy. */
+  readonly early: string[] = []
   #hadFailed = false
   total = 0
 
@@ -51,6 +53,7 @@ export class StepCounts {
     this.total++
     this.#count(command, outcome)
     if (stepResult.kind === 'applied') this.durations.note(stepResult.instance.record)
+    if ('isEarly' in stepResult) this.early.push(typeOf(command.target))
     if ('isLost' in stepResult) this.lost.push(typeOf(command.target))
     if (stepResult.kind === 'applied' && stepResult.unreceivedCount)
       this.unreceived.push({ type: typeOf(command.target), count: stepResult.unreceivedCount })

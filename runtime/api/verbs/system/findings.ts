@@ -12,6 +12,7 @@ import type { ActorCount } from '#actors/ports/journal.js'
 import { unservedText } from '#runtime/core/views/wait-sentence.js'
 import { PENDING_MAX } from '#runtime/features/consumer-groups/group-offsets.js'
 import { catchUpFindings } from './catching-up.js'
+import { earlyEventFindings } from './early-events.js'
 import { type BatchState, batchFindings, recentBatches } from './failed-batches.js'
 import { queuedEventFindings } from './queued-events.js'
 import { sourceFindings } from './sources.js'
@@ -257,6 +258,7 @@ export async function groupFindingsOf(api: Pick<Api, 'system'>): Promise<Finding
       ...ofGroups,
       ...sourceFindings(system),
       ...queuedEventFindings(system),
+      ...earlyEventFindings(system),
       ...catchUpFindings(system),
     ]
   } catch (error) {

@@ -154,7 +154,7 @@ function droppedBy(how: Dropping, before: ActorInstance, step: Applied, queued: 
 
 function droppedEvents(how: Dropping, before: ActorInstance, step: Applied, queued: QueuedEvents): Debt[] {
   const { instance: after, entry } = step
-  const { address, status, quarantine } = before.record
+  const { address, status, quarantine, earlyEvents } = before.record
   const { reopen } = before.binding.behavior
   const gone = (events: readonly TypedEvent[]): Debt[] => eventDebts(address, events)
   const returning = (events: readonly TypedEvent[]): Debt[] =>
@@ -172,12 +172,16 @@ function droppedEvents(how: Dropping, before: ActorInstance, step: Applied, queu
   // A shield or a compensation may still receive.
   if (!isOver) return returning([...own, ...queue])
   // Held events are stepped after the end, so they may become dead letters or reopen the actor.
-  const held = new Set(eventsIn(quarantine?.held))
+  const early = eventsIn(earlyEvents)
+  const held = new Set([...early, ...eventsIn(quarantine?.held)])
   // A client's event that has suspended the actor did reach its code, and is kept as a dead letter.
   const unreceived = quarantine?.held.filter(
     ({ commandId, sender }) => sender !== undefined || commandId !== quarantine.suspension?.commandId,
   )
-  return [...gone(own.filter(event => !held.has(event))), ...returning([...eventsIn(unreceived), ...queue])]
+  return [
+    ...gone(own.filter(event => !held.has(event))),
+    ...returning([...early, ...eventsIn(unreceived), ...queue]),
+  ]
 }
 
 function isOfErasure({ command }: JournalEntry): boolean {

@@ -8,13 +8,24 @@ import { type ActorInstance, recordBytesOf } from '../step/actor-instance.js'
 /** Events may fill this share of a state or record. A mailbox that was refilled to the limit would fail the actor's next step. */
 const EVENTS_SHARE = 7 / 8
 
-/** Whether that many more events fit into the hold of a stopped actor, or into the mailbox of a workflow. Other actors store none. */
+/** Less than a step allows (step/early-events.ts), since a schema may make an event larger. */
+const EARLY_EVENTS_SHARE = 1 / 2
+
+/**
+ * Whether that many more events fit into the hold of a stopped actor, into the mailbox of a workflow, or among the
+ * deferred events of a machine. Other actors store none.
+ */
 export function hasRoom(actor: ActorInstance, count: number, bytes: number, limits: Limits): boolean {
-  const { state, quarantine } = actor.record
+  const { state, quarantine, earlyEvents } = actor.record
   if (quarantine !== undefined)
     return (
       quarantine.held.length + count <= limits.heldCommandsMax &&
       isRecordWithin(actor, EVENTS_SHARE * limits.recordBytesMax - bytes)
+    )
+  if (actor.binding.defer !== undefined)
+    return (
+      (earlyEvents?.length ?? 0) + count <= limits.heldCommandsMax &&
+      isRecordWithin(actor, EARLY_EVENTS_SHARE * limits.recordBytesMax - bytes)
     )
   const mailbox = actor.binding.logic.mailbox?.(actor.state)
   if (mailbox === undefined) return true

@@ -8,7 +8,7 @@
 import { digest } from '#actors/codec/digest.js'
 import { InvalidEventError } from '#actors/errors/errors.js'
 import type { Limits } from '#actors/limits/limits.js'
-import type { ActorEvent, ReparsedValues } from '#actors/model/command.js'
+import type { ActorEvent, Command, ReparsedValues } from '#actors/model/command.js'
 import { type Behavior, type Conversion, upgradesByReplay } from '#actors/model/definition.js'
 import type { Parsed, Parser } from '#actors/model/logic.js'
 import { type ActorRecord, plainRecord, type Timer } from '#actors/model/record.js'
@@ -163,6 +163,7 @@ export async function awaitReparsing({ record, binding }: ActorInstance, to: Beh
   }
   to.migration.workflow?.convert(old, checking, upgradesByReplay(old.behavior, to))
   convertDelayed(old.record.timers, checking)
+  convertEarly(record.earlyEvents ?? [], checking)
   await Promise.all(checks)
 }
 
@@ -172,5 +173,14 @@ export function convertDelayed(timers: readonly Timer[], conversion: Conversion)
     isDelayedEvent(timer)
       ? { ...timer, event: conversion.event(timer.event, 'that was sent with a delay') }
       : timer,
+  )
+}
+
+/** The commands that a machine has deferred, with their events converted. */
+export function convertEarly(commands: readonly Command[], conversion: Conversion): readonly Command[] {
+  return commands.map(command =>
+    command.kind === 'message'
+      ? { ...command, event: conversion.event(command.event, 'that was deferred') }
+      : command,
   )
 }

@@ -21,6 +21,7 @@ import {
 import { ControlConnection } from '#runtime/api/control/connection.js'
 import { runningHolder } from '#runtime/api/control/socket-path.js'
 import { TIMERS } from '#runtime/api/verbs/system/catching-up.js'
+import { EARLY_EVENTS } from '#runtime/api/verbs/system/early-events.js'
 import { recentBatchesIn } from '#runtime/api/verbs/system/failed-batches.js'
 import {
   type ActorFigures,
@@ -100,7 +101,9 @@ async function liveFindings(path: string): Promise<Finding[]> {
   try {
     const live = await findRuntime(path, new SystemClock())
     const findings = (await live?.doctor().finally(() => live.close())) ?? []
-    return findings.filter(({ about }) => [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS].includes(about))
+    return findings.filter(({ about }) =>
+      [REPLICA, OUTBOX, QUEUES, SOURCES, TIMERS, EARLY_EVENTS].includes(about),
+    )
   } catch (error) {
     return [{ about: REPLICA, verdict: 'note', found: `not checked: ${toErrorValue(error).message}` }]
   }

@@ -20,7 +20,7 @@ export function takenEvents(actor: ActorView, definition: DefinitionView | undef
     path === '' || leaves.some(leaf => `${leaf}.`.startsWith(`${path}.`))
       ? [...children.flatMap(takenIn), ...transitions.map(({ event }) => event)]
       : []
-  return [...new Set(takenIn(chart))].filter(type => !/^$|^xstate\.|\*$/.test(type))
+  return [...new Set(takenIn(chart))].filter(type => events.some(sendable => sendable.type === type))
 }
 
 /** An event to fill in. Without a type, the form asks for one. */

@@ -1,0 +1,54 @@
+/** Tells whether an event may have come too early for a machine (runtime/core/engine/step/early-events.ts). */
+
+import type { ActorLogic } from '#actors/model/logic.js'
+import { required } from '#actors/util/invariant.js'
+import { listsEvent } from './interpreter/state-tree.js'
+import { storedNodes } from './interpreter/stored-state.js'
+import { type AnyStateNode, statesById } from './interpreter/types.js'
+import { machineOf } from './machine-of.js'
+
+/** Makes a state busy although it invokes nothing, such as one that waits before it tries a call again. */
+const BUSY_TAG = 'defer'
+
+/** The states that have a transition for an event, if the machine is busy for that event. */
+export interface BusyMachine {
+  /** An active state has one, so it depends on the guards whether the event is taken now. */
+  readonly mayTakeNow: boolean
+  readonly mayTakeInOtherState: boolean
+}
+
+/**
+ * Returns undefined unless the machine is busy for that type of event. An `invoke` of the root does not count, since it
+ * may never end. Nor does a busy state in another region: an idle region that ignores an event means to ignore it.
+ *
+ * @param isRunning whether the invocation or child with that id still runs
+ */
+export function findBusy(
+  logic: ActorLogic,
+  value: unknown,
+  type: string,
+  isRunning: (id: string) => boolean,
+): BusyMachine | undefined {
+  const machine = required(machineOf(logic), 'only a machine can be busy')
+  const active = storedNodes(machine, value)
+  const busy = active.filter(
+    ({ tags, parent, invoke }) =>
+      tags.includes(BUSY_TAG) || (parent !== undefined && invoke.some(({ id }) => isRunning(id))),
+  )
+  if (busy.length === 0) return undefined
+  const takers = [...statesById(machine).values()].filter(({ transitions }) =>
+    listsEvent([...transitions.keys()], type),
+  )
+  const blocked = takers.filter(taker => busy.some(state => !areInOtherRegions(state, taker)))
+  if (blocked.length === 0) return undefined
+  return {
+    mayTakeNow: takers.some(taker => active.includes(taker)),
+    mayTakeInOtherState: blocked.some(taker => !active.includes(taker)),
+  }
+}
+
+function areInOtherRegions(a: AnyStateNode, b: AnyStateNode): boolean {
+  let common = a
+  while (common.path.some((key, depth) => key !== b.path[depth])) common = common.parent!
+  return common.type === 'parallel' && common !== a && common !== b
+}

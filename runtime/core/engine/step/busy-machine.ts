@@ -1,0 +1,81 @@
+/** Reads whether a machine is busy, and whether an event of its `defer` list must wait (early-events.ts). */
+
+import { copyKnown } from '#actors/codec/codec.js'
+import type { ActorEvent, Command } from '#actors/model/command.js'
+import type { ActorSnapshot } from '#actors/model/logic.js'
+import { itemIn } from '#actors/util/shared-list.js'
+import {
+  type BusyMachine,
+  findBusy,
+  isReservedType,
+  listsEvent,
+  runDeterministically,
+} from '#machines/index.js'
+import { type ActorInstance, copiedSnapshot, snapshotOf } from './actor-instance.js'
+import { cancelReasonOf } from './apply-operation.js'
+import { seedOf } from './draft.js'
+
+/** Returns undefined unless the machine is busy for that type of event. */
+export function busyFor(type: string, actor: ActorInstance): BusyMachine | undefined {
+  const { status, invocations, children } = actor.record
+  if (status !== 'active') return undefined
+  const isRunning = (id: string): boolean => (itemIn(invocations, id) ?? itemIn(children, id)) !== undefined
+  return findBusy(actor.binding.logic, snapshotOf(actor).value, type, isRunning)
+}
+
+/**
+ * The event that a command brings the machine now, if `defer` could list it. That of an `asks` cannot wait, since its
+ * sender acts on the answer.
+ */
+export function deferrableEventOf(command: Command, actor: ActorInstance): ActorEvent | undefined {
+  if (command.kind === 'message')
+    return (command.ask ?? command.delayMs) === undefined ? command.event : undefined
+  if (command.kind === 'timer') {
+    const timer = actor.record.timers.find(({ number }) => number === command.timer)
+    return timer && timer.to === undefined && !isReservedType(timer.event.type) ? timer.event : undefined
+  }
+  if (command.kind !== 'operator' || command.order.type !== 'cancel') return undefined
+  const { cancelEvent } = actor.binding
+  const reason = cancelReasonOf(command.order)
+  return typeof cancelEvent === 'function'
+    ? tryUserCode(actor, actor.record.at, () => cancelEvent(reason))
+    : cancelEvent
+}
+
+/** Tests many events against one state of a machine. */
+export class Readiness {
+  readonly #actor: ActorInstance
+  readonly #now: number
+  readonly #busy = new Map<string, BusyMachine | undefined>()
+  #snapshot: (ActorSnapshot & { can?(event: ActorEvent): boolean }) | undefined
+
+  constructor(actor: ActorInstance, now: number) {
+    this.#actor = actor
+    this.#now = Math.max(actor.record.at, now)
+  }
+
+  /** Whether a new event would be deferred. Without `parsed`, its guards are assumed to let it pass. */
+  wouldDefer(type: string, parsed?: ActorEvent): boolean {
+    return listsEvent(this.#actor.binding.defer, type) && this.mustWait(type, parsed)
+  }
+
+  /** Whether the machine is busy, and would not take the event. */
+  mustWait(type: string, parsed: ActorEvent | undefined): boolean {
+    if (!this.#busy.has(type)) this.#busy.set(type, busyFor(type, this.#actor))
+    const busy = this.#busy.get(type)
+    if (busy === undefined) return false
+    if (!busy.mayTakeNow) return true
+    if (parsed === undefined) return false
+    this.#snapshot ??= copiedSnapshot(this.#actor)
+    return tryUserCode(this.#actor, this.#now, () => this.#snapshot?.can?.(copyKnown(parsed))) === false
+  }
+}
+
+/** Returns undefined if the code throws. The command's own step runs it again, and reports the error. */
+function tryUserCode<Result>({ record }: ActorInstance, at: number, code: () => Result): Result | undefined {
+  try {
+    return runDeterministically({ at, seed: seedOf(record.incarnation, record.seq) }, code)
+  } catch {
+    return undefined
+  }
+}

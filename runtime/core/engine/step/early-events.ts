@@ -1,0 +1,187 @@
+/**
+ * Lets a machine defer an event that comes early, such as `CONFIRM` while a booking still charges its deposit.
+ *
+ * 1. `markIfListed` gives `listedAt` to a command whose event is in the definition's `defer`.
+ * 2. If a busy machine does not take that event, `deferIfEarly` holds the command in `ActorRecord.earlyEvents`.
+ * 3. After each step the stepper asks `nextUndefer` for a command that need not wait any longer, and steps it.
+ *
+ * Invariants: an event that the state takes is never held. A replay does not read the option, since the history has all
+ * three decisions: the mark, the entry with the outcome `held`, and the operation `undefer`.
+ */
+
+import { encodedLength } from '#actors/codec/codec.js'
+import { PerdureError } from '#actors/errors/errors.js'
+import type { Address } from '#actors/model/address.js'
+import type { Command, OperationOf, OperatorCommand } from '#actors/model/command.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import type { ActorRecord } from '#actors/model/record.js'
+import { carried } from '#actors/model/trace-context.js'
+import { required } from '#actors/util/invariant.js'
+import { listsEvent } from '#machines/index.js'
+import { type ActorInstance, recordBytesOf } from './actor-instance.js'
+import { busyFor, deferrableEventOf, Readiness } from './busy-machine.js'
+import { Draft } from './draft.js'
+import { contentHash } from './recent-commands.js'
+import type { Applied, StepDeps, StepResult } from './step-result.js'
+
+export const DOUBLE_CLICK_MS = 10_000
+/** Deferred events may fill the record up to this share. The rest is left to the machine's own steps. */
+const RECORD_SHARE = 3 / 4
+
+export class NoRoomToDeferError extends PerdureError {
+  constructor(actorId: Address, event: string, count: number) {
+    const message = `${actorId} is busy, and has no room to defer '${event}' after ${count} other events: try again later`
+    super('Overloaded', message, { actorId, retryable: true, details: { event, count } })
+  }
+}
+
+/**
+ * The mark stays with the command wherever it waits, as in a quarantine. Otherwise two requests that came hours apart
+ * would look like a double click when they are released together.
+ *
+ * @param storedAt when the command was stored, if that was before now
+ */
+export function markIfListed(
+  command: Command,
+  actor: ActorInstance,
+  { format, now }: StepDeps,
+  storedAt: number | undefined,
+): Command {
+  if (command.listedAt !== undefined || format < FORMAT_OF.deferredEvents) return command
+  const event = actor.binding.defer && deferrableEventOf(command, actor)
+  if (event === undefined || !listsEvent(actor.binding.defer, event.type)) return command
+  const { timers, at } = actor.record
+  const dueAt =
+    command.kind === 'timer' ? timers.find(({ number }) => number === command.timer)?.dueAt : undefined
+  return { ...command, listedAt: dueAt ?? storedAt ?? command.at ?? Math.max(at, now) }
+}
+
+/** Machines rely on a busy state to ignore a second click on a refund. */
+function isDoubleClick(record: ActorRecord, command: Command): boolean {
+  const { listedAt, deferredSeq, redriven } = command
+  if (record.lastListed === undefined || listedAt === undefined || (deferredSeq ?? redriven) !== undefined)
+    return false
+  const [hash, storedAt] = record.lastListed
+  return Math.abs(listedAt - storedAt) <= DOUBLE_CLICK_MS && hash === clickHash(record, command)
+}
+
+/** Equal events of different actors, such as two children, are no double click. */
+function clickHash(record: ActorRecord, command: Command): string {
+  return contentHash(timerAsMessage(record, command)) + (command.sender ?? '')
+}
+
+/** Notes a listed event that the machine takes or holds. A deferred event was noted when it arrived. */
+export function noteListed(draft: Draft, command: Command): void {
+  if (
+    command.listedAt !== undefined &&
+    draft.mayUse(FORMAT_OF.deferredEvents) &&
+    command.deferredSeq === undefined
+  )
+    draft.record.lastListed = [clickHash(draft.before.record, command), command.listedAt]
+}
+
+/** Holds a marked command that the machine has not taken, if it is early. @param command as its schema has returned it */
+export function deferIfEarly(actor: ActorInstance, command: Command, deps: StepDeps): StepResult | undefined {
+  const { record } = actor
+  const type = deferrableEventOf(command, actor)?.type
+  if (type === undefined || !busyFor(type, actor) || isDoubleClick(record, command)) return undefined
+  if (hasRoomFor(command, record, deps)) return holdEarly(actor, command, deps)
+  return {
+    kind: 'refused',
+    error: new NoRoomToDeferError(record.address, type, record.earlyEvents?.length ?? 0),
+  }
+}
+
+function hasRoomFor(command: Command, record: ActorRecord, { limits }: StepDeps): boolean {
+  const { earlyEvents = [] } = record
+  // These were in the record already.
+  if (command.kind === 'timer' || (command.deferredSeq !== undefined && command.redriven === undefined))
+    return true
+  const isCancellation = ({ kind }: Command): boolean => kind === 'operator'
+  if (isCancellation(command) && !earlyEvents.some(isCancellation)) return true
+  return (
+    earlyEvents.length < limits.heldCommandsMax &&
+    recordBytesOf(record) + encodedLength(command) <= RECORD_SHARE * limits.recordBytesMax
+  )
+}
+
+/** A command that comes back, as after a suspension, regains its place. */
+export function holdEarly(before: ActorInstance, command: Command, deps: StepDeps): Applied {
+  const draft = new Draft(before, command, deps)
+  const { record } = draft
+  const { earlyEvents = [] } = record
+  const { deferredSeq = record.seq, listedAt } = command
+  const kept = { ...heldForm(timerAsMessage(record, command)), deferredSeq, listedAt }
+  const index = earlyEvents.findLastIndex(held => held.deferredSeq! <= deferredSeq) + 1
+  record.earlyEvents = earlyEvents.toSpliced(index, 0, kept)
+  if (command.kind === 'timer') record.timers = record.timers.filter(({ number }) => number !== command.timer)
+  noteListed(draft, command)
+  draft.addSize(kept)
+  return draft.finish(draft.entry(command, 'held'))
+}
+
+function timerAsMessage({ timers }: ActorRecord, command: Command): Command {
+  if (command.kind !== 'timer') return command
+  const { commandId, target, timer, trace } = command
+  const { event } = required(
+    timers.find(({ number }) => number === timer),
+    'a timer that fires is set',
+  )
+  return { kind: 'message', commandId, sender: target, target, event, ...carried(trace) }
+}
+
+/**
+ * With `sentHash` the event is not parsed again, since its release cannot wait for a schema. Without `start` it cannot
+ * reopen an actor that has ended meanwhile.
+ */
+function heldForm({ attempts: _, ...command }: Command): Command {
+  if (command.kind !== 'message') return command
+  const { start: __, place: ___, ...message } = command
+  return { ...message, sentHash: contentHash(command) }
+}
+
+/** The operation that releases the oldest command which need not wait any longer, if there is one. */
+export function nextUndefer(actor: ActorInstance, now: number): OperatorCommand | undefined {
+  const { address, incarnation, seq, earlyEvents, quarantine } = actor.record
+  if (earlyEvents === undefined || quarantine !== undefined || actor.binding.hasNoCode) return undefined
+  const readiness = new Readiness(actor, now)
+  const ready = earlyEvents.find(command => {
+    const event = deferrableEventOf(command, actor)
+    return event === undefined || !readiness.mustWait(event.type, event)
+  })
+  if (ready === undefined) return undefined
+  const order = { type: 'undefer', commandId: ready.commandId } as const
+  const commandId = `${address}.${incarnation}.${seq}.undefer`
+  return { kind: 'operator', commandId, sender: address, target: address, ...carried(ready.trace), order }
+}
+
+export function undefer(draft: Draft, { commandId }: OperationOf<'undefer'>): void {
+  const { earlyEvents = [] } = draft.record
+  const ready = earlyEvents.find(held => held.commandId === commandId)
+  draft.mayUse(FORMAT_OF.deferredEvents)
+  if (ready === undefined) return
+  draft.released = [ready]
+  if (earlyEvents.length > 1) draft.record.earlyEvents = earlyEvents.filter(held => held !== ready)
+  else delete draft.record.earlyEvents
+}
+
+/** A machine that has ended gets all of them, so they are treated like any event that comes after its end. */
+export function releaseAllEarly(draft: Draft): void {
+  draft.released = [...(draft.record.earlyEvents ?? []), ...draft.released]
+  delete draft.record.earlyEvents
+}
+
+/**
+ * The record for a reset or retry to that entry. Deferred events stay, except those of timers that have fired since:
+ * the earlier state has those timers again. An undone event may be sent again at once, so the last click is forgotten.
+ */
+export function withEarlyEventsFor(seq: number, { lastListed: _, ...record }: ActorRecord): ActorRecord {
+  const isKept = ({ sender, deferredSeq = 0 }: Command): boolean =>
+    sender !== record.address || deferredSeq <= seq
+  for (const field of ['earlyEvents', 'undelivered'] as const) {
+    const kept = record[field]?.filter(isKept)
+    if (kept?.length) record[field] = kept
+    else if (kept !== undefined) delete record[field]
+  }
+  return record
+}
