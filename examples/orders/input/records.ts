@@ -40,7 +40,7 @@ export function recordsOf(rows: readonly Row[]): OrderRecord[] {
 
 /** As `recordsOf`, one at a time, for a reader that wants further columns of a record's row. */
 export function* recordsWithRows(given: readonly Row[]): Generator<[OrderRecord, Row]> {
-  const rows = withoutFurtherItems(withoutUnrelatedTypes(given))
+  const rows = withoutRefunds(withoutFurtherItems(withoutUnrelatedTypes(given)))
   const spelling: Spelling = {}
   for (const row of rows) learn(row, spelling)
   const ts = rows.some(mayHaveTime) ? undefined : UNDATED
@@ -83,6 +83,22 @@ function withoutUnrelatedTypes(rows: readonly Row[]): readonly Row[] {
   )
     return rows
   return rows.map(row => ({ ...row, fields: { ...row.fields, type: undefined } }))
+}
+
+/**
+ * WooCommerce's analytics give each refund a row under the number of its order, which may be older than the export. Its
+ * net sales are negative, or 0 if only the shipping was refunded.
+ */
+function withoutRefunds(rows: readonly Row[]): readonly Row[] {
+  const idOf = ({ fields }: Row): unknown => plainOrderIn(fields)?.id
+  const signOf = ({ fields }: Row): number | undefined => {
+    if (!isThere(fields.net_sales) || plainOrderIn(fields)?.amount !== fields.net_sales) return undefined
+    const text = String(fields.net_sales)
+    if (!/[1-9]/.test(text)) return 0
+    return /^\D*[-−]/.test(text) ? -1 : 1
+  }
+  const sold = new Set(rows.filter(row => signOf(row) === 1).map(idOf))
+  return rows.filter(row => !(signOf(row) === -1 || (signOf(row) === 0 && sold.has(idOf(row)))))
 }
 
 /** A time under an unknown name counts too: to ignore it would make a burst of each customer's orders. */

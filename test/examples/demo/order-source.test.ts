@@ -160,6 +160,12 @@ const EXPORTS: Readonly<Record<string, string>> = {
 #1,2026-03-20 10:00,ann@example.com,12.50,Tea
 #1,2026-03-20 10:00,ann@example.com,12.50,Cup
 #2,2026-03-20 10:05,,80,Pot`,
+  "WooCommerce's analytics, with rows for refunds": `Date,"Order #",Status,Customer,"Items sold","Net Sales"
+2026-03-23 09:00:00,#0,refunded,bob,'-1,'-7.5
+2026-03-22 09:00:00,#2,completed,,0,0
+2026-03-21 09:00:00,#1,refunded,ann@example.com,-1,-12.5
+2026-03-20 10:00:00,#1,refunded,ann@example.com,1,12.5
+2026-03-20 10:05:00,#2,completed,,1,80`,
   'amounts in cents': `id,customer,amount_cents,time
 #1,ann@example.com,1250,2026-03-20 10:00
 #2,Guest,8000,2026-03-20 10:05`,
