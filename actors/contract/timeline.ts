@@ -85,6 +85,10 @@ const TimelineRow = object(
       'Who asked for the event or operation.',
     ),
     isOneWay: described(typed<true>({ const: true }), 'For an `ask`: it is a `sends`, which has no answer.'),
+    isExpected: described(
+      typed<true>({ const: true }),
+      "For an `unhandled` event: the actor has no code for its type, and its definition's `unhandled` allows that.",
+    ),
     input: anything,
     output: anything,
     isShortened: described(

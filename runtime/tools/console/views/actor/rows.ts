@@ -40,7 +40,8 @@ export const OUTCOMES: Readonly<
 }
 
 /** States, waits, timers and events do not succeed, so they are not green. */
-export function outcomeOf({ kind, status }: TimelineRow): { label: string; tone: Tone } {
+export function outcomeOf({ kind, status, isExpected }: TimelineRow): { label: string; tone: Tone } {
+  if (isExpected) return { label: 'Recorded', tone: 'neutral' }
   const isWork = kind === 'activity' || kind === 'ask' || kind === 'actor' || kind === 'child'
   if (isWork || kind === 'end' || (status !== 'done' && status !== 'running')) return OUTCOMES[status]
   if (status === 'running') return { label: kind === 'state' ? 'Current' : 'Waiting', tone: 'info' }

@@ -306,7 +306,7 @@ function Length({ row, end }: { row: TimelineRow; end: number }) {
   const { seq, endSeq, startedAt, endedAt = end, dueAt, status } = row
   if (dueAt !== undefined && isOpen(row)) return <Countdown to={dueAt} />
   if (status === 'unhandled' || status === 'unreceived' || status === 'held')
-    return <>{OUTCOMES[status].label.toLowerCase()}</>
+    return <>{outcomeOf(row).label.toLowerCase()}</>
   if (startedAt === undefined || (seq !== undefined && seq === endSeq) || row.kind === 'end') return null
   return <>{formatDuration(endedAt - startedAt)}</>
 }
