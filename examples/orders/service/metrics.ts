@@ -4,7 +4,7 @@ import { Gauge, Registry } from 'prom-client'
 import { counters } from './counters.js'
 import { countCases, waitingOrders } from './staff/open-cases.js'
 
-/** Anyone may ask, and the cases take some twenty queries. */
+/** Anyone may ask, and the cases take a query for each kind. */
 const freshMs = 5_000
 /** Each label is a series of its own in Prometheus, so a case that is answered soon gets none. */
 const namedFromSeconds = 3_600
