@@ -10,6 +10,7 @@ import { type Seen, transcript } from './terminal.js'
 const commands = [
   ...[
     'demo',
+    'init',
     'run',
     'dev',
     'start',

@@ -24,7 +24,7 @@ export interface Measured extends Seen {
 
 /** They serve until they are stopped, or show nothing of actors. `create` is `start`. */
 const LEFT_OUT =
-  /^(demo|run|dev|console|members|shards|drain|format|accept-history-loss|permissions|create|complet\w+)$/
+  /^(demo|init|run|dev|console|members|shards|drain|format|accept-history-loss|permissions|create|complet\w+)$/
 const READS =
   /^(get|why|history|timeline|watch|export|list|audit|stats|system|doctor|verify|backup|restore|problems (list|show)|dead (list|count|show))$/
 /** Their lines are cut to a terminal's width, so they run with and without one. */

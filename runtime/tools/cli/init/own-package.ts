@@ -1,0 +1,46 @@
+/** Reads and packs the files of the running copy of Perdure, which is an installed package or a built checkout. */
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { dirname, join, posix } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { gzipSync } from 'node:zlib'
+import { createTar } from 'nanotar'
+import { SetupError } from '#actors/errors/errors.js'
+
+/** Contents by path, with slashes. */
+export type Files = Map<string, Buffer>
+
+/** npm packs these although `files` does not name them. */
+const ALWAYS_PACKED = ['package.json', 'README.md', 'LICENSE']
+/** A fixed time gives the same files the same checksum in a lock file. */
+const PACKED_AT = Date.UTC(2000, 0)
+
+/** The files that npm would pack. */
+export function readOwnPackage(): Files {
+  const root = findRoot(dirname(fileURLToPath(import.meta.url)))
+  const { files }: { files: string[] } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const paths = [...ALWAYS_PACKED, ...files].flatMap(pattern => listFiles(root, pattern))
+  return new Map(paths.sort().map(path => [path, readFileSync(join(root, path))]))
+}
+
+/** `npm pack` would not do: npm 10 runs `prepare` even with `--ignore-scripts`, and an installed copy cannot be built. */
+export function pack(files: Files): Buffer {
+  const entries = [...files].map(([path, data]) => ({ name: `package/${path}`, data }))
+  return gzipSync(createTar(entries, { attrs: { mode: '644', mtime: PACKED_AT } }))
+}
+
+/** Searches upwards, because the depth of the compiled files varies. */
+function findRoot(directory: string): string {
+  if (existsSync(join(directory, 'examples/orders/project'))) return directory
+  if (dirname(directory) !== directory) return findRoot(dirname(directory))
+  throw new SetupError('Unsupported', "this copy of Perdure lacks its folder 'examples': install it again")
+}
+
+/** @param pattern a file, a folder, or `folder/*.ending` */
+function listFiles(root: string, pattern: string): string[] {
+  const [path = '', ending = ''] = pattern.split('*')
+  const stats = statSync(join(root, path), { throwIfNoEntry: false })
+  if (!stats?.isDirectory()) return stats ? [path] : []
+  return readdirSync(join(root, path))
+    .filter(name => name.endsWith(ending) && !name.startsWith('.'))
+    .flatMap(name => listFiles(root, posix.join(path, name)))
+}
