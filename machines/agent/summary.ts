@@ -1,6 +1,6 @@
 /** The setting `summarize`: replaces the messages that leave the window by a summary. */
 import { generateText, InvalidArgumentError, type LanguageModelUsage, type ModelMessage } from 'ai'
-import { isPromptTooLong } from './model-error.js'
+import { isPromptTooLong, PromptBlockedError } from './model-error.js'
 import type { Settings } from './settings.js'
 import type { AgentScope } from './types.js'
 
@@ -76,6 +76,7 @@ async function summarizeOnce(
   const { text, usage, finishReason } = typeof result === 'string' ? { text: result } : Object(result)
   if (usage !== undefined) count(usage)
   if (typeof text !== 'string') throw invalid(`expected a string or { text }, found ${typeof result}`)
+  if (finishReason === 'content-filter' && text === '') throw new PromptBlockedError()
   if (finishReason === 'interrupted' || (finishReason !== undefined && text === ''))
     throw new Error('the model returned no complete summary')
   const [bytes, bytesMax] = [Buffer.byteLength(text), Math.floor(messageBytesMax / 4)]

@@ -1,0 +1,50 @@
+/**
+ * What one call of `modelActivity` tells the later ones. The activity has no state, so it writes a note into the
+ * response's message, as `providerOptions.perdure`. A machine then only appends messages, and a result does not repeat
+ * the conversation. Notes are stored, and hold no positions, since a machine may drop its oldest messages.
+ */
+import type { ModelMessage } from 'ai'
+import { findUnanswered, withoutItemIds, withoutRefusedContent } from './refusals.js'
+
+export type Note = {
+  /** The provider's id for each tool call of this response. */
+  providerIds?: Record<string, string>
+  /** Set if the messages before this response are sent without item ids. */
+  areItemsForgotten?: true
+  /** How many of the unanswered messages before this response are left out, counted from the newest. */
+  refused?: number
+}
+
+export function addNote(response: readonly ModelMessage[], note: Note): ModelMessage[] {
+  return response.map(message =>
+    message.role === 'assistant' && Object.keys(note).length > 0
+      ? { ...message, providerOptions: { ...message.providerOptions, perdure: note } }
+      : message,
+  )
+}
+
+/** Returns the messages to send, without their notes, and the provider's ids of their tool calls. */
+export function readNotes(stored: readonly ModelMessage[]): {
+  messages: ModelMessage[]
+  providerIds: Map<string, string>
+} {
+  let messages: ModelMessage[] = []
+  const providerIds = new Map<string, string>()
+  for (const { providerOptions: { perdure = {}, ...providerOptions } = {}, ...message } of stored) {
+    const note: Note = perdure
+    for (const [own, id] of Object.entries(note.providerIds ?? {})) providerIds.set(own, id)
+    messages = applyNote(messages, note)
+    messages.push({ ...message, ...(Object.keys(providerOptions).length > 0 && { providerOptions }) })
+  }
+  return { messages, providerIds }
+}
+
+/** @param messages those before the response that has the note */
+export function applyNote(messages: ModelMessage[], { areItemsForgotten, refused }: Note): ModelMessage[] {
+  let sent = messages
+  if (refused !== undefined) {
+    const left = new Set(findUnanswered(messages).slice(-refused))
+    sent = messages.flatMap(message => (left.has(message) ? withoutRefusedContent(message) : message))
+  }
+  return areItemsForgotten ? withoutItemIds(sent) : sent
+}

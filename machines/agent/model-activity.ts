@@ -1,0 +1,211 @@
+/** `modelActivity(settings)`: one call of a model, for a machine or workflow that runs an agent's loop itself. */
+import {
+  type FinishReason,
+  getTotalTimeoutMs,
+  type InferGenerateOutput,
+  type InferToolInput,
+  InvalidArgumentError,
+  type LanguageModelUsage,
+  type ModelMessage,
+  modelMessageSchema,
+  NoObjectGeneratedError,
+  type OutputInterface,
+  type ToolResultPart,
+  type ToolSet,
+} from 'ai'
+import type { PromiseActorLogic } from 'xstate'
+import { normalize } from '#actors/codec/codec.js'
+import type { ActivitySource } from '#actors/model/logic.js'
+import { type ActivityArguments, activity } from '../invoke/activity.js'
+import { sourceStructure, sourceTag, tagged } from '../invoke/source-tag.js'
+import { withOwnIds } from './call-ids.js'
+import { blobsAsBytes, unpackFiles } from './files.js'
+import { type Generated, generateStep, mismatchOf } from './generate-step.js'
+import { packMessage } from './inputs.js'
+import { addNote, applyNote, type Note, readNotes } from './message-notes.js'
+import {
+  FAILED,
+  isFiltered,
+  isItemForgotten,
+  ModelCallError,
+  PromptBlockedError,
+  REJECTED,
+} from './model-error.js'
+import { INVALID_OUTPUTS_MAX, isPastBilledRetries, modelOptions, withTimeoutLimit } from './model-policy.js'
+import { findUnanswered, isBlocked, warnOfRefusals } from './refusals.js'
+import { type ActivitySettingName, checkedActivitySettings, type Settings } from './settings.js'
+import { addUsage, noUsage } from './state.js'
+import { inputAsJson } from './tool-input.js'
+import type { AgentSettings } from './types.js'
+
+/** The settings of an agent that concern one call, such as `model`, `instructions`, `temperature` and `maxRetries`. */
+export interface ModelActivitySettings<Tools extends ToolSet, Output extends OutputInterface>
+  extends Pick<
+    AgentSettings<ToolSet, OutputInterface>,
+    Exclude<ActivitySettingName, 'tools' | 'output' | 'timeout'>
+  > {
+  /** The tools that a call may offer. Their `execute` is never called. */
+  tools?: Tools
+  /** The form of the answer, such as `Output.object({ schema })`. Default: text. */
+  output?: Output
+  /** In milliseconds. `stepMs` limits an attempt (default: 10 minutes), and a number or `totalMs` all together. */
+  timeout?: number | { stepMs?: number; totalMs?: number }
+}
+
+export interface ModelActivityInput<Tools extends ToolSet = ToolSet> {
+  /** The conversation so far, with a result for each of its tool calls. */
+  messages: readonly ModelMessage[]
+  /** The names of the tools to offer. Default: all. */
+  activeTools?: readonly (keyof Tools & string)[]
+}
+
+/** A call of an offered tool, whose schema has accepted the input. No other call has its `toolCallId`. */
+export type ModelToolCall<Tools extends ToolSet = ToolSet> = {
+  [Name in keyof Tools & string]: { toolCallId: string; toolName: Name; input: InferToolInput<Tools[Name]> }
+}[keyof Tools & string]
+
+export interface ModelActivityOutput<Tools extends ToolSet = ToolSet, Output = string> {
+  /** The text of the response. */
+  text: string
+  /** The complete answer, if the setting `output` is given. */
+  output?: Output
+  /** The calls for you to run or refuse. An invalid call is not among them: `messages` has its error. */
+  toolCalls: ModelToolCall<Tools>[]
+  /** Whether the answer has ended. If not, add the results of `toolCalls`, if any, and call the model again. */
+  isFinal: boolean
+  /** Why the response has ended, such as `stop`, `tool-calls`, `length` or `content-filter`. */
+  finishReason: FinishReason
+  /** The tokens of all attempts. */
+  usage: LanguageModelUsage
+  /** The new messages. Append them to the conversation as they are. */
+  messages: ModelMessage[]
+}
+
+type Call = ActivityArguments<ModelActivityInput>
+type Result = ModelActivityOutput<ToolSet, unknown>
+
+/** What a failed attempt passes on to the next, as its heartbeat's details. */
+interface Progress {
+  usage: LanguageModelUsage
+  invalidOutputs: number
+}
+
+const CUT_OFF = {
+  type: 'error-text',
+  value: 'The tool has not run, since the response was cut off.',
+} as const
+
+/**
+ * Defines an activity that calls a model once, and runs no tool. It retries as an agent does, no sooner than the
+ * provider allows. Any other failure reaches `onError` as a `ModelCallError`.
+ * @throws SetupError `InvalidDefinition`
+ * @example
+ * const think = modelActivity({ model: 'openai/gpt-5', instructions: 'Answer questions about orders.' })
+ */
+export function modelActivity<
+  Tools extends ToolSet = Record<never, never>,
+  Output extends OutputInterface = OutputInterface<string, string>,
+>(
+  settings: ModelActivitySettings<Tools, Output>,
+): PromiseActorLogic<ModelActivityOutput<Tools, InferGenerateOutput<Output>>, ModelActivityInput<Tools>> {
+  const checked = checkedActivitySettings(settings as unknown as Settings)
+  const options = { ...modelOptions(checked), overallMs: getTotalTimeoutMs(checked.timeout) }
+  const logic = activity((call: Call) => runAttempt(checked, call), options)
+  // As for an agent, a model call owes nothing, and has no idempotency key that could expire.
+  const source = withTimeoutLimit({ ...(sourceTag(logic) as ActivitySource), isInternal: true }, checked)
+  return tagged({ ...logic }, source, sourceStructure(logic)!) as never
+}
+
+async function runAttempt(settings: Settings, call: Call): Promise<Result> {
+  const progress = { usage: noUsage(), invalidOutputs: 0, ...(call.lastHeartbeat as Progress | undefined) }
+  const onLanguageModelCallEnd: Settings['onLanguageModelCallEnd'] = event => {
+    progress.usage = addUsage(progress.usage, event.usage)
+  }
+  try {
+    return { ...(await generate({ ...settings, onLanguageModelCallEnd }, call)), usage: progress.usage }
+  } catch (error) {
+    if (call.signal.aborted) throw error
+    const isMismatch = NoObjectGeneratedError.isInstance(error)
+    if (isMismatch) progress.invalidOutputs++
+    if (isMismatch || progress.usage.totalTokens !== 0) call.heartbeat(progress)
+    if (isMismatch)
+      throw new ModelCallError(
+        mismatchOf(error),
+        progress.invalidOutputs < INVALID_OUTPUTS_MAX ? FAILED : REJECTED,
+      )
+    throw new ModelCallError(error, isPastBilledRetries(settings, call.attempt, error) ? REJECTED : undefined)
+  }
+}
+
+/** Asks again with less, as long as the provider refuses something that can be left out. */
+async function generate(settings: Settings, call: Call): Promise<Omit<Result, 'usage'>> {
+  const input = await blobsAsBytes(await unpackFiles(call.input))
+  const message = inputProblem(input, Object.keys(settings.tools ?? {}))
+  if (message !== undefined) throw new InvalidArgumentError({ parameter: 'input', value: undefined, message })
+  const { messages, providerIds } = readNotes(input.messages)
+  const unanswered = findUnanswered(messages).length
+  const note: Note = {}
+  const refusals: unknown[] = []
+  while (true) {
+    const canLeaveOut = (note.refused ?? 0) < unanswered
+    try {
+      const model = withOwnIds(settings.model, call.idempotencyKey, providerIds)
+      const generated = await generateStep(
+        { ...settings, model, activeTools: input.activeTools },
+        { messages: applyNote(messages, note), signal: call.signal },
+      )
+      if (!isBlocked(generated.step)) warnOfRefusals(refusals, call.log)
+      else if (canLeaveOut) throw new PromptBlockedError()
+      return resultOf(generated, note, providerIds)
+    } catch (error) {
+      if (isItemForgotten(error) && !note.areItemsForgotten) note.areItemsForgotten = true
+      else if (isFiltered(error) && canLeaveOut) note.refused = note.refused === undefined ? 1 : unanswered
+      else throw error
+      refusals.push(error)
+    }
+  }
+}
+
+function inputProblem(input: ModelActivityInput | undefined, tools: readonly string[]): string | undefined {
+  if (!Array.isArray(input?.messages)) return 'expected { messages, activeTools }, with an array of messages'
+  const { messages, activeTools = [], ...others } = input
+  // A misspelled `activeTools` would offer all tools.
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) return `unknown field '${unknown}'; expected messages and activeTools`
+  if (!Array.isArray(activeTools) || activeTools.some(name => !tools.includes(name)))
+    return `activeTools: expected some of ${JSON.stringify(tools)}, found ${JSON.stringify(activeTools)}`
+  const index = messages.findIndex(message => !modelMessageSchema.safeParse(message).success)
+  if (index === -1) return undefined
+  return `messages[${index}]: expected a ModelMessage of the AI SDK, such as { role: 'user', content: 'Hello' }`
+}
+
+function resultOf(
+  { step, isLast, output }: Generated,
+  note: Note,
+  providerIds: ReadonlyMap<string, string>,
+): Omit<Result, 'usage'> {
+  const ownCalls = step.toolCalls.filter(call => call.providerExecuted !== true)
+  const toolCalls = ownCalls
+    .filter(call => call.invalid !== true)
+    .map(({ toolCallId, toolName, input }) => ({ toolCallId, toolName, input }))
+  // Throws for what a schema has made unstorable, so that this reaches `onError` too.
+  normalize({ toolCalls, output })
+  const messages = inputAsJson(step.response.messages) as ModelMessage[]
+  if (isLast && toolCalls.length > 0) {
+    const content = toolCalls.map(
+      ({ input: _, ...call }): ToolResultPart => ({ type: 'tool-result', ...call, output: CUT_OFF }),
+    )
+    messages.push({ role: 'tool', content })
+  }
+  const ids = Object.fromEntries(ownCalls.map(({ toolCallId: id }) => [id, providerIds.get(id) ?? id]))
+  return {
+    text: step.text,
+    ...(output !== undefined && { output }),
+    toolCalls: isLast ? [] : toolCalls,
+    isFinal: isLast,
+    finishReason: step.finishReason,
+    messages: addNote(messages, { ...note, ...(ownCalls.length > 0 && { providerIds: ids }) }).map(
+      packMessage,
+    ),
+  }
+}

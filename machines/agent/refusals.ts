@@ -1,0 +1,97 @@
+/**
+ * What to leave out of a conversation that the provider refuses because of an earlier message. Each request repeats
+ * those messages, so the conversation could otherwise never go on.
+ */
+import type { ModelMessage, ToolResultPart } from 'ai'
+import { storedError } from '#actors/errors/wire-error.js'
+import type { Logger } from '#actors/model/logger.js'
+import { isFiltered, isItemForgotten, ModelCallError } from './model-error.js'
+import type { SdkStep } from './step-parts.js'
+
+type MessagePart = Exclude<ModelMessage['content'], string>[number]
+
+/** Not an error, since the model would then call the tool again. */
+const RESULT_REFUSED = '(A content filter has refused the result of this call. Do not repeat the call.)'
+
+/**
+ * OpenAI's package sends a part with an item id as a reference to the provider's copy, and any other with its content.
+ * Reasoning and the calls of the provider's own tools can only be sent as references, so they are left out.
+ */
+export function withoutItemIds(messages: readonly ModelMessage[]): ModelMessage[] {
+  const providerCalls = new Set(
+    messages
+      .flatMap(partsOf)
+      .flatMap(part => (part.type === 'tool-call' && part.providerExecuted ? part.toolCallId : [])),
+  )
+  return messages.flatMap(message =>
+    replaceParts(message, part => {
+      if (part.type === 'tool-result' && message.role === 'assistant')
+        return [
+          { type: 'text', text: `(I have called ${part.toolName}. Its result is no longer available.)` },
+        ]
+      if (part.type === 'tool-approval-response') return part.providerExecuted ? [] : [part]
+      if ('toolCallId' in part && providerCalls.has(part.toolCallId)) return []
+      const options = Object.entries(('providerOptions' in part && part.providerOptions) || {})
+      if (options.every(([, { itemId }]) => itemId === undefined)) return [part]
+      if (part.type === 'reasoning' || part.type === 'custom') return []
+      const others = options.map(([provider, { itemId: _, ...rest }]) => [provider, rest])
+      return [{ ...part, providerOptions: Object.fromEntries(others) }]
+    }),
+  )
+}
+
+/**
+ * The messages that a filter may have refused before the user wrote the last one, oldest first. Whatever precedes a
+ * response of the model has passed the filter.
+ */
+export function findUnanswered(messages: readonly ModelMessage[]): ModelMessage[] {
+  if (messages.at(-1)?.role !== 'user') return []
+  return messages
+    .slice(messages.findLastIndex(message => message.role === 'assistant') + 1, -1)
+    .filter(message => message.role === 'user' || partsOf(message).some(hasToolOutput))
+}
+
+/** What is sent in place of a refused message. A tool call needs a result, so that is replaced by a note. */
+export function withoutRefusedContent(message: ModelMessage): ModelMessage[] {
+  if (message.role !== 'tool') return message.role === 'user' ? [] : [message]
+  return replaceParts(message, part => [
+    hasToolOutput(part) ? { ...part, output: { type: 'text', value: RESULT_REFUSED } } : part,
+  ])
+}
+
+/** Whether a filter has refused the prompt by an empty response, as those of Anthropic and Google do. */
+export function isBlocked({ finishReason, response }: SdkStep): boolean {
+  return finishReason === 'content-filter' && response.messages.length === 0
+}
+
+/** To be called when the provider has accepted a request after these refusals. */
+export function warnOfRefusals(refusals: readonly unknown[], log: Logger): void {
+  for (const [subject, refusal] of new Map(refusals.map(refusal => [subjectOf(refusal), refusal]))) {
+    const { message: reason } = storedError(new ModelCallError(refusal)).error
+    log.warn({ reason }, `the provider has refused ${subject}, so the conversation goes on without them`)
+  }
+}
+
+function subjectOf(refusal: unknown): string {
+  if (isItemForgotten(refusal)) return 'the ids of earlier items'
+  return isFiltered(refusal) ? 'parts of earlier messages' : 'earlier files'
+}
+
+function hasToolOutput(part: MessagePart): part is ToolResultPart {
+  return (
+    part.type === 'tool-result' &&
+    part.output.type !== 'execution-denied' &&
+    part.output.value !== RESULT_REFUSED
+  )
+}
+
+function partsOf({ content }: ModelMessage): readonly MessagePart[] {
+  return typeof content === 'string' ? [] : content
+}
+
+/** Returns no message if no part is left, since providers refuse an empty one. */
+function replaceParts(message: ModelMessage, replace: (part: MessagePart) => MessagePart[]): ModelMessage[] {
+  if (typeof message.content === 'string') return [message]
+  const content = partsOf(message).flatMap(replace)
+  return content.length === 0 ? [] : [{ ...message, content } as ModelMessage]
+}
