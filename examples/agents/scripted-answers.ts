@@ -53,6 +53,18 @@ const roles: Readonly<Record<string, Role>> = {
       ? callsTools([name, { address }])
       : says(`Too late. I can only offer: ${offered}`)
   },
+  'support agent': (prompt, _, { messages }) => {
+    const ids = prompt.match(/o-\d+/g) ?? []
+    const callFor = (name: string, orders: string[]) =>
+      callsTools(...orders.map(order => [name, { order }] as const))
+    if (ids.length === 0) return says('I am glad to help with any order.')
+    if (messages.at(-1)?.role === 'user') return callFor('findOrder', ids)
+    const results = messages
+      .slice(messages.findLastIndex(({ role }) => role !== 'tool') + 1)
+      .map(({ content }) => content)
+    const lost = ids.filter((_, index) => results[index]?.includes('"lost"'))
+    return lost.length > 0 ? callFor('refund', lost) : says(results.join(' '))
+  },
   'risk assessor': prompt => json({ risk: /delete/i.test(prompt) ? 'high' : 'low' }),
   operator: prompt => says(`Runbook for: ${prompt}`),
   researcher: () => says('Three competitors sell tea online.'),
