@@ -1,4 +1,4 @@
-/** An agent answers around a crash. It must publish that answer, with its tokens. */
+/** An agent and a machine with `modelActivity` answer around a crash. Each must publish its answer, with its tokens. */
 import type { Row } from './rows.js'
 
 export function answerRow(crash: Row['run']): Row {
@@ -9,18 +9,21 @@ export function answerRow(crash: Row['run']): Row {
     async run(scene, draw) {
       const { host, outside, findings } = scene
       const key = scene.newId('echo')
-      const handle = () => host.client.actor(host.definitions.echo, key)
+      const handles = () =>
+        [host.definitions.echo, host.definitions.thinker].map(type => host.client.actor(type, key))
       // Late responses may hold all slots.
       await host.awaited(outside.repair(host.client))
-      await host.awaited(handle().start({ prompt: key }))
+      for (const handle of handles()) await host.awaited(handle.start({ prompt: key }))
       const crashed = await crash(scene, draw)
-      await host.awaited(handle().output())
-      const events = handle().events({ after: '0' })[Symbol.asyncIterator]()
-      const { text, usage } = Object((await host.awaited(events.next())).value?.event)
-      await events.return?.()
-      if (text !== key || usage.totalTokens !== 2)
-        findings.push(`promise 5: ${key} has published '${text}' with ${usage?.totalTokens} tokens`)
-      return `the outside world recovers, and echo/${key} answers while ${crashed}`
+      for (const handle of handles()) {
+        await host.awaited(handle.output())
+        const events = handle.events({ after: '0' })[Symbol.asyncIterator]()
+        const { text, usage } = Object((await host.awaited(events.next())).value?.event)
+        await events.return?.()
+        if (text !== key || usage.totalTokens !== 2)
+          findings.push(`promise 5: ${handle.id} has published '${text}' with ${usage?.totalTokens} tokens`)
+      }
+      return `the outside world recovers, and echo/${key} and thinker/${key} answer while ${crashed}`
     },
   }
 }

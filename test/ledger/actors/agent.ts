@@ -1,8 +1,9 @@
 /** An agent whose prompt is the name of a node. It pays by a tool, and answers with its receipts as JSON. */
 import { tool } from 'ai'
 import { MockLanguageModelV4 } from 'ai/test'
-import type { AnyDefinition } from 'perdure'
-import { agent, defineAgent } from 'perdure/agents'
+import { type AnyDefinition, defineMachine } from 'perdure'
+import { agent, defineAgent, modelActivity } from 'perdure/agents'
+import { emit, setup } from 'xstate'
 import { z } from 'zod'
 import type { Outside } from '../outside.js'
 
@@ -51,14 +52,38 @@ export function payingAgent(outside: Outside, hasNewNames: boolean): AnyDefiniti
   })
 }
 
+const echoModel = () =>
+  new MockLanguageModelV4({
+    doGenerate: async ({ prompt }) => generated({ type: 'text', text: Object(prompt[0]?.content[0]).text }),
+  })
+
 /** Answers with its prompt, and emits that. */
 export function echoAgent(): AnyDefinition {
-  const doGenerate: Generate = async ({ prompt }) =>
-    generated({ type: 'text', text: Object(prompt[0]?.content[0]).text })
-  return defineAgent({
-    type: 'echo',
-    version: '1',
-    model: new MockLanguageModelV4({ doGenerate }),
-    emitAnswers: true,
+  return defineAgent({ type: 'echo', version: '1', model: echoModel(), emitAnswers: true })
+}
+
+/** The same as a machine. */
+export function echoMachine(): AnyDefinition {
+  const machine = setup({
+    types: { input: {} as { prompt: string }, context: {} as { prompt: string } },
+    actors: { think: modelActivity({ model: echoModel() }) },
+  }).createMachine({
+    id: 'thinker',
+    context: ({ input }) => input,
+    initial: 'thinking',
+    states: {
+      thinking: {
+        invoke: {
+          src: 'think',
+          input: ({ context }) => ({ messages: [{ role: 'user', content: context.prompt }] }),
+          onDone: {
+            target: 'answered',
+            actions: emit(({ event }) => ({ type: 'answered', ...event.output })),
+          },
+        },
+      },
+      answered: { type: 'final' },
+    },
   })
+  return defineMachine({ machine, version: '1' })
 }

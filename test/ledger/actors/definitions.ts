@@ -11,7 +11,7 @@ import {
   workflow,
 } from 'perdure'
 import type { Outside } from '../outside.js'
-import { echoAgent, payingAgent } from './agent.js'
+import { echoAgent, echoMachine, payingAgent } from './agent.js'
 import { errandWorkflow } from './errand.js'
 import { invoiceParts } from './invoice.js'
 import {
@@ -42,6 +42,7 @@ export type Definitions = Record<
   | 'letter'
   | 'errand'
   | 'echo'
+  | 'thinker'
   | 'teller'
   | 'charge'
   | 'tally'
@@ -101,6 +102,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         run: (steps: unknown, input: Input) => serve(steps as Steps, input, code, old !== undefined),
       }),
       echo: old?.echo ?? echoAgent(),
+      thinker: old?.thinker ?? echoMachine(),
       errand: old?.errand ?? errandWorkflow(outside),
       teller: asWorkflow({
         ...shared,
