@@ -1,6 +1,6 @@
 /** The context of the order machine, and its output. */
 import type { FraudVerdict } from './fraud-scoring.js'
-import type { AfterSaleNote } from './order-events.js'
+import type { AfterSaleNote, Amount } from './order-events.js'
 import type { Facts, Purchase } from './order-facts.js'
 import { type Booking, type Charge, type Compensation, charged } from './order-money.js'
 import type { RiskFeatures } from './risk-features.js'
@@ -28,6 +28,14 @@ export interface OrderContext {
   readonly withheld?: number
   /** Absent until the order has a refund or chargeback. */
   readonly afterSale?: AfterSaleNote
+  /** Those refunds took all of its money while no carrier had a part of it. */
+  readonly isRefundedUnshipped?: boolean
+  /** How much of them has failed or was refused since the cancellation made its plan. */
+  readonly lapsed?: number
+  /** What the cancellation has planned to refund, and the gateway had no longer. */
+  readonly shortfalls?: readonly Shortfall[]
+  /** A part was delivered before the cancellation, and the order cannot tell what the customer owes for that. */
+  readonly isRefundUnclear?: boolean
   /** The latest CANCEL that named a shipment. */
   readonly partCancel?: { readonly shipment: string; readonly reason: string; readonly at: number }
   /** The ids of the cases that the staff has closed. */
@@ -38,6 +46,11 @@ export interface OrderContext {
   readonly failure: string | undefined
   /** The final result. */
   readonly outcome: OrderOutcome | undefined
+}
+
+export interface Shortfall extends Amount {
+  /** A REFUNDED has told where the money went. */
+  readonly isRefundedElsewhere?: boolean
 }
 
 /** A requested review and its answer. */

@@ -3,9 +3,9 @@ import { closableCases } from './cases.js'
 import type { OrderContext } from './order-context.js'
 import type { OrderEntryType, OrderEvent } from './order-events.js'
 import { cents, factOf, isEarly, isNew, purchaseOf, shipmentOf, withHandover } from './order-facts.js'
-import { charged } from './order-money.js'
+import { charged, less, partsOf, spread } from './order-money.js'
 import { advanceTime, operator, orderSetup, publish, update } from './order-setup.js'
-import { isFullyCharged } from './sale.js'
+import { isFullyCharged, shippedOf } from './sale.js'
 
 type Step<Event = OrderEvent> = { readonly context: OrderContext; readonly event: Event }
 type StepOf<Type extends OrderEvent['type']> = Step<Extract<OrderEvent, { type: Type }>>
@@ -69,6 +69,22 @@ const decidePartCancel = orderSetup.enqueueActions(
   },
 )
 
+/** Notes the refunds that count, and reserves the wanted one if it fits. */
+const noteAfterSale = update((context, event) => {
+  if (event.type !== 'AFTER_SALE') return {}
+  const { charges, isRefundedUnshipped: wasUnshipped = false } = context
+  const left = less(charges, partsOf(event, charges))
+  const wanted = isFullyCharged(context) && event.wanted <= charged(left) ? event.wanted : 0
+  const parts = event.parts && [...event.parts, ...spread(left, wanted)]
+  const refunded = cents(event.refunded + wanted)
+  const isRefundedUnshipped =
+    refunded > 0 && wanted === charged(left) && (wasUnshipped || shippedOf(context).length === 0)
+  return {
+    afterSale: { refunded, isChargedBack: event.isChargedBack, ...(parts && { parts }) },
+    ...(isRefundedUnshipped !== wasUnshipped && { isRefundedUnshipped }),
+  }
+})
+
 export const onMessages = orderSetup.createStateConfig({
   on: {
     PURCHASED: {
@@ -108,19 +124,7 @@ export const onMessages = orderSetup.createStateConfig({
         ],
       },
     ],
-    AFTER_SALE: {
-      actions: [
-        update((context, event) => {
-          if (event.type !== 'AFTER_SALE') return {}
-          const wanted = cents(event.refunded + event.wanted)
-          const fits = isFullyCharged(context) && wanted <= charged(context.charges)
-          return {
-            afterSale: { refunded: fits ? wanted : event.refunded, isChargedBack: event.isChargedBack },
-          }
-        }),
-        'conclude',
-      ],
-    },
+    AFTER_SALE: { actions: [noteAfterSale, 'conclude'] },
     CLOSE_CASE: {
       guard: isOpenCase,
       actions: [

@@ -8,6 +8,7 @@
  */
 import { assign } from 'xstate'
 import type { OrderContext } from './order-context.js'
+import { paymentAt } from './order-money.js'
 import {
   addCompensations,
   cancelBy,
@@ -21,8 +22,7 @@ import {
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {
-  const { type: instrument, amount } = purchase!.instruments[charges.length]!
-  return { key: `${orderId}:charge:${charges.length + 1}`, instrument, amount }
+  return paymentAt(orderId, purchase!, charges.length)
 }
 
 export const paying = {

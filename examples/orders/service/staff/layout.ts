@@ -47,6 +47,10 @@ export const kindTitles: Readonly<Record<CaseKind, string>> = {
   reversal: 'Chargeback reversed',
   unpaidRefund: 'Refund not paid',
   unmatched: 'No charge found',
+  gatewayRefund: 'Refund at the gateway',
+  refundedUnshipped: 'Refunded, but not canceled',
+  unclearRefund: 'Refund may be wrong',
+  unreleased: 'Payment not released',
 }
 
 export function page(title: string, { signedIn, notice }: Visit, body: Html): Html {

@@ -71,7 +71,7 @@ test('a chargeback stops an order that has not shipped, and its reversal is a ca
   await using shop = await openShop()
   await shop.send('o', ...bought(), chargeback, refund('r1', 10))
   assert.deepEqual([await shop.state('o'), shop.refunded('o')], ['cancelled', [0, 0]])
-  assert.deepEqual(await shop.cases('o'), ['chargeback:cb', 'unpaidRefund:r1'])
+  assert.deepEqual(await shop.cases('o'), ['chargeback:cb', 'unpaidRefund', 'unpaidRefund:r1'])
   await shop.close('after-sale', 'o', 'unpaidRefund:r1')
   await shop.send('o', reversed)
   assert.deepEqual(await shop.cases('o'), ['reversal:cb'])

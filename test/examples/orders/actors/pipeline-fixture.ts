@@ -3,6 +3,7 @@
  * of the runtime, and a call repeated under the same key gets the same answer.
  */
 
+import type { Claims } from '#examples/orders/actors/after-sale-activities.js'
 import type { FraudVerdict } from '#examples/orders/actors/fraud-scoring.js'
 import type { FraudCase } from '#examples/orders/actors/fraud-signals.js'
 import { orderMachine } from '#examples/orders/actors/order.js'
@@ -61,7 +62,7 @@ export class PipelineFixture {
           ),
           findChargeback: activity(
             ({ input }: { input: string }) =>
-              this.#ask('findChargeback', input, answer => answer === 'found'),
+              this.#ask('findChargeback', input, (answer): Claims => answer === 'found'),
             untilDeclined,
           ),
         },

@@ -1,0 +1,89 @@
+/** Hands a message that has come over HTTP to its actor. Unlike the stream's `route`, this can wait for an answer. */
+import type { Client, DurableSnapshot, PerdureError } from 'perdure'
+import type { Refund } from '../actors/after-sale-context.js'
+import type { orderMachine } from '../actors/order.js'
+import { afterSale, order } from './definitions.js'
+import { passOnEnding } from './feeds.js'
+import {
+  BadMessage,
+  type ClaimMessage,
+  checkOptions,
+  digestOfReferences,
+  type OrderMessage,
+  referenceCheckOptions,
+} from './intake.js'
+
+type Order = DurableSnapshot<typeof orderMachine>
+
+export type Delivery =
+  /** The message is durable. A purchase gets its `order`, and a REFUND its status. */
+  | { readonly status: 202; readonly order?: Order; readonly refund?: Refund['status'] }
+  /** After a 503, the message must be repeated. */
+  | { readonly status: 409 | 503; readonly error: string }
+
+/** @throws BadMessage, or a PerdureError after which the message must be repeated */
+export function deliver(client: Client, message: OrderMessage | ClaimMessage): Promise<Delivery> {
+  return 'claim' in message ? deliverClaim(client, message) : deliverEvent(client, message)
+}
+
+const mayComeLate = ['PURCHASED', 'HANDED_TO_CARRIER', 'DELIVERED']
+
+async function deliverEvent(
+  client: Client,
+  { orderId, event, check, referenceCheck }: OrderMessage,
+): Promise<Delivery> {
+  const actor = client.actor(order, orderId)
+  if (event.type === 'CANCEL' && event.onlyShipment) assertOneShipment(await actor.getSnapshot())
+  const [{ handled }, , referenceReceipt] = await Promise.all([
+    actor.send(event),
+    check && actor.send(check, checkOptions).catch(unlessConflict),
+    referenceCheck && actor.send(referenceCheck, referenceCheckOptions).catch(unlessConflict),
+  ])
+  if (handled === false && mayComeLate.includes(event.type))
+    await passOnEnding(client, orderId, 'holds', 'lateShipments')
+  if (!check) return { status: 202 }
+
+  // Two requests may interleave, so only the order knows which purchase it took.
+  const now = await actor.getSnapshot()
+  const taken = now?.context.purchase
+  if ((taken?.intake?.digest ?? check.digest) !== check.digest)
+    return { status: 409, error: 'this order has another purchase already, which stays: use a new order id' }
+  if (
+    referenceCheck &&
+    (taken ? digestOfReferences(taken.instruments) !== referenceCheck.digest : !referenceReceipt)
+  )
+    return { status: 409, error: 'this order has another reference already, which stays: use a new order id' }
+  return { status: 202, order: now }
+}
+
+/** Waits a moment for the order's answer, so that a refund which is refused at once gets that as its own answer. */
+async function deliverClaim(client: Client, { orderId, claim, options }: ClaimMessage): Promise<Delivery> {
+  const actor = client.actor(afterSale, orderId)
+  const isTaken = await actor.send(claim, options).then(() => true, unlessConflict)
+  if (!isTaken)
+    return { status: 409, error: `this order has another ${claim.type} with this id, which stays` }
+  const answered = await actor
+    .waitFor(now => now.matches({ order: 'idle' }) || now.matches({ order: 'waiting' }), { timeoutMs: '5s' })
+    .catch(() => actor.getSnapshot())
+  const refund =
+    claim.type === 'REFUND' ? answered?.context.refunds.find(({ id }) => id === claim.id) : undefined
+  if (refund?.status === 'refused') return { status: 409, error: `the refund is refused: ${refund.problem}` }
+  const isKept =
+    answered?.status === 'active' && !answered.context.isErasing && (refund || claim.type !== 'REFUND')
+  if (!isKept && refund?.status !== 'paid')
+    return { status: 503, error: 'the order is being erased or repaired: repeat the message' }
+  return { status: 202, refund: refund?.status }
+}
+
+function assertOneShipment(snapshot: Order | undefined): void {
+  const count = snapshot?.context.purchase?.shipments.length ?? 0
+  if (count > 1)
+    throw new BadMessage(
+      `shipment: a CANCEL undoes the whole order, which has ${count} shipments. To pay one of them back, send a ` +
+        'REFUND with its amount. Its booking stays, so cancel that with the carrier',
+    )
+}
+
+function unlessConflict(error: PerdureError): void {
+  if (error.code !== 'IdConflict') throw error
+}
