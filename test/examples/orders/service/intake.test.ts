@@ -84,7 +84,7 @@ test('items and payments as shops write them are those of a clean message', () =
     payments: [{ payment_type: 'card', payment_value: '10.00', installments: null }],
   })
   assert.deepEqual(items, [
-    { sku: '1', seller: 's1', price: 5, freight: 1 },
+    { sku: '1', seller: 's1', price: 5, quantity: 2, freight: 1 },
     { sku: 'b', seller: 'shop', price: 4, freight: 0 },
   ])
   assert.deepEqual(payments, [{ type: 'card', installments: 1, value: 10 }])
