@@ -214,7 +214,7 @@ async function applyToOne(
   { apply, done }: LetterAction,
 ): Promise<void> {
   const receipt = await apply(api, id, flags.reason)
-  const isUnhandled = 'handled' in receipt && !receipt.handled
+  const isUnhandled = 'handled' in receipt && !receipt.handled && !receipt.held
   if (isUnhandled) process.exitCode = exitCodes.no
   if (flags.json) printJson({ letter: id, ...receipt })
   else

@@ -1,0 +1,56 @@
+/** A held event is stored, so a script must not take it for a failure and send it again. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { assign, createMachine } from 'xstate'
+import { defineMachine, defineWorkflow, sends } from '#runtime/index.js'
+import { BackupFixture } from '#test/support/bank.js'
+import { until } from '#test/support/until.js'
+import { perdure } from './in-process.js'
+
+test('send and dead retry end with 0 for a held event, and with 1 for an ignored one', async t => {
+  let rates: { cents: number } | undefined
+  const wallet = defineMachine({
+    version: '1',
+    machine: createMachine({
+      id: 'wallet',
+      context: { cents: 0 },
+      initial: 'new',
+      on: { CREDIT: { actions: assign({ cents: ({ context }) => context.cents + rates!.cents }) } },
+      states: {
+        new: { on: { OPEN: 'opening' } },
+        opening: { after: { 1: { guard: () => rates!.cents > 0, target: 'open' } } },
+        open: {},
+      },
+    }),
+  })
+  const sale = defineWorkflow({
+    type: 'sale',
+    version: '1',
+    actors: { credit: sends(wallet) },
+    *run({ credit }) {
+      yield* credit({ key: 'ann', event: { type: 'CREDIT' } })
+    },
+  })
+  const fixture = await BackupFixture.open(t, [wallet, sale])
+  const run = (...words: string[]) => perdure(fixture.path('data'), ...words)
+  const reports: string[] = []
+  const runtime = await fixture.start('data', { onActorError: ({ kind }) => void reports.push(kind) })
+  const ann = runtime.actor(wallet, 'ann')
+  await ann.start()
+  await runtime.actor(sale, 's').start()
+  await until(() => reports[0])
+  await ann.send({ type: 'OPEN' })
+  await until(() => reports.includes('suspended') || undefined)
+  for (const words of [
+    ['send', 'wallet/ann', 'CREDIT'],
+    ['dead', 'retry', '--all'],
+  ]) {
+    const { code, stdout, stderr } = await run(...words)
+    assert.equal(code, 0, stdout + stderr)
+    assert.match(stdout, /is held until/)
+  }
+  rates = { cents: 100 }
+  await ann.retry()
+  await ann.waitFor(({ context }) => context.cents === 200)
+  assert.equal((await run('send', 'wallet/ann', 'OPEN')).code, 1)
+})
