@@ -3,6 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { limits } from '#actors/limits/limits.js'
+import { openJournal } from '#journal/index.js'
+import { Bindings, checkDefinitions, verifyJournal } from '#runtime/core/engine/index.js'
 import { defineMachine, type RuntimeOptions } from '#runtime/index.js'
 import { fickleDice } from '#test/support/faulty-machines.js'
 import { createRuntime } from '#test/support/runtime-here.js'
@@ -16,8 +19,11 @@ const dice = defineMachine({
   snapshotEvery: 10,
 })
 
-async function running(t: TestContext, verify: RuntimeOptions['verify']) {
-  const path = mkdtempSync(join(tmpdir(), 'perdure-sampler-'))
+async function running(
+  t: TestContext,
+  verify: RuntimeOptions['verify'],
+  path = mkdtempSync(join(tmpdir(), 'perdure-sampler-')),
+) {
   const logged: { actor?: string; seq?: number }[] = []
   const runtime = await createRuntime({
     actors: [dice],
@@ -34,7 +40,7 @@ async function running(t: TestContext, verify: RuntimeOptions['verify']) {
   })
   const counted = async (name: string) =>
     Number(new RegExp(`^${name}(?:{.*})? (\\d+)$`, 'm').exec(await runtime.metrics())?.[1] ?? 0)
-  return { runtime, logged, counted }
+  return { runtime, path, logged, counted }
 }
 
 test('an actor whose replay differs is logged once with its entry and counted; others are not', async t => {
@@ -60,6 +66,23 @@ test('an actor whose replay differs is logged once with its entry and counted; o
   // The first entry is the actor's start, and the last was sent after the difference was found.
   const { seq = 0 } = logged[0]!
   assert.ok(seq >= 2 && seq <= rolls + 1, `entry ${seq} of ${rolls + 2}`)
+})
+
+test('entries of an earlier process, which may have had other constants, differ only for `perdure verify`', async t => {
+  const first = await running(t, false)
+  await first.runtime.actor(dice, 'old').send({ type: 'ROLL' })
+  await first.runtime.stop()
+  const { runtime, path, logged, counted } = await running(t, undefined, first.path)
+  await runtime.actor(dice, 'old').send({ type: 'PASS' })
+  await until(async () => (await counted('perdure_verified_entries_total')) > 0 || undefined)
+  await runtime.stop()
+  assert.deepEqual(logged, [])
+  const journal = openJournal({ path, readOnly: true })
+  const bindings = new Bindings([dice])
+  checkDefinitions(bindings, journal)
+  const { differences } = verifyJournal(journal, bindings, limits)
+  journal.close()
+  assert.equal(differences.length, 1)
 })
 
 test('with `quarantine: true`, only the actor that differs is quarantined', async t => {
