@@ -21,6 +21,9 @@ type Order = ActorDefinition<AnyStateMachine>
 
 export const HOUR_MS = 3_600_000
 
+/** With these fields, a step that keeps the state value gets a digest only by sampling. */
+export const LARGE = { notes: 'x'.repeat(1024) }
+
 export interface OrderEdit {
   readonly id?: string
   readonly actions?: object

@@ -8,7 +8,7 @@ import { holdFormat } from '#cluster/members/written-format.js'
 import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code.js'
 import { connectionFor } from '#test/support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
-import { orderWith } from '#test/support/edited-code.js'
+import { LARGE, orderWith } from '#test/support/edited-code.js'
 import { DEPRECATED_NAMES } from '#test/support/names.js'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -115,6 +115,7 @@ test('after an edit, a former standby infers the past, and a batch finds the act
   const deploy = await deployments(t)
   const orderIn = (inside: object, total: () => number) =>
     orderWith({
+      context: LARGE,
       open: { initial: 'new', states: { new: inside } },
       on: { ADD: { actions: assign({ total }) } },
       options: { snapshotEvery: 1000 },
@@ -126,20 +127,23 @@ test('after an edit, a former standby infers the past, and a batch finds the act
   await owningAll(old, other)
   const key = keyOn(old, 'order')
   const keys = [key, keyOn(other, 'order')]
-  for (const key of keys) await old.actor(before, key).send({ type: 'ADD' }, { start: undefined })
+  for (const key of [...keys, ...keys])
+    await old.actor(before, key).send({ type: 'ADD' }, { start: undefined })
   await Promise.all([old.stop(), other.stop()])
 
   const reworded = orderIn({}, () => 3 + 3)
   const first = await deploy('b', [reworded], options)
   await owningAll(first)
-  assert.equal((await first.actor(reworded, key).getSnapshot({ atSeq: 1 }))?.inferred, true)
-  await assert.rejects(first.actor(reworded, key).fork('copy', { atSeq: 1 }), /only inferred/)
+  assert.equal((await first.actor(reworded, key).getSnapshot({ atSeq: 2 }))?.inferred, true)
+  await assert.rejects(first.actor(reworded, key).fork('copy', { atSeq: 2 }), /only inferred/)
+  await first.actor(reworded, key).fork('copy', { atSeq: 2, acceptInferred: true })
+  keys.push('copy')
   await first.stop()
 
   const after = orderIn({ initial: 'valid', states: { valid: {} } }, () => 6)
   const member = await deploy('b', [after], options)
   const batch = await member.batch('pay', after, { state: 'open.new.valid' }, { send: { type: 'PAY' } })
   assert.equal((await batch.output()).applied, keys.length)
-  const then = (await member.actor(after, key).getSnapshot({ atSeq: 1 }))!
-  assert.deepEqual([then.value, then.context.total, then.inferred], [{ open: 'new' }, 5, true])
+  const then = (await member.actor(after, key).getSnapshot({ atSeq: 2 }))!
+  assert.deepEqual([then.value, then.context.total, then.inferred], [{ open: 'new' }, 6, true])
 })

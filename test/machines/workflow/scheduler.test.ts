@@ -388,7 +388,10 @@ test('a restart warns if it interrupts the finally block of code that has thrown
       yield* steps.refund()
     }
   })
-  assert.match(JSON.stringify(run.finish('renew').logs), /interrupted a catch or finally block/)
+  assert.match(
+    JSON.stringify(run.finish('renew').logs),
+    /interrupted a catch or finally block.*skipped.*shield/,
+  )
 })
 
 test('the error of a clean-up is logged when that of the code around it fails too', () => {

@@ -77,7 +77,7 @@ export function EntryCard({ actor, seq, row, isAgent, isWorkflow }: EntryProps) 
       <div ref={element} class="entry-section">
         {row !== undefined && <RowHeading row={row} />}
         {then.data && <p class="small muted">{formatTime(then.data.at)}</p>}
-        {then.data && (isWorkflow || !then.data.inferred) && parentOf(address) === undefined && (
+        {then.data && parentOf(address) === undefined && (
           <div class="row">
             {seq < actor.seq && (
               <Button isSmall verb="reset" icon="undo" onClick={() => setRevision('reset')}>
@@ -105,6 +105,7 @@ export function EntryCard({ actor, seq, row, isAgent, isWorkflow }: EntryProps) 
           kind={revision}
           actor={actor}
           then={then.data}
+          isInferred={!isWorkflow && then.data.inferred === true}
           onClose={() => setRevision(undefined)}
         />
       )}

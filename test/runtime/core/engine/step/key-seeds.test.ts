@@ -144,7 +144,7 @@ test('equal inputs get distinct keys across blocks, and in lists that overlap', 
   assert.equal(new Set(keys).size, lists.flat().length)
 })
 
-test('a step that is repeated without input and reads its key gets one warning', async t => {
+test('a step that is repeated without input and has once or reads its key gets one warning', async t => {
   const payout = defineWorkflow({
     type: 'payout',
     version: '1',
@@ -154,6 +154,7 @@ test('a step that is repeated without input and reads its key gets one warning',
         yield* step('with input', note, { input })
         yield* step('without key', () => input)
         yield* step('pay', note)
+        yield* step('wire', () => input, { once: true })
       }
     },
   })
@@ -165,7 +166,10 @@ test('a step that is repeated without input and reads its key gets one warning',
     await rt.actor(payout, key).start()
     await rt.actor(payout, key).output()
   }
-  assert.deepEqual(warnings, [{ actor: 'payout/a', step: 'pay' }])
+  assert.deepEqual(warnings, [
+    { actor: 'payout/a', step: 'pay' },
+    { actor: 'payout/a', step: 'wire' },
+  ])
 })
 
 test('each tick of a schedule keeps its keys, also at another position in the journal', async () => {

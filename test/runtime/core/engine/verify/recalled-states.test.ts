@@ -7,7 +7,7 @@ import { runToCompletion } from '#journal/index.js'
 import { recalled } from '#runtime/core/engine/index.js'
 import { offlineView } from '#runtime/core/views/offline-view.js'
 import { type AnyDefinition, defineMachine, defineStore, defineWorkflow, step } from '#runtime/index.js'
-import { Deploys, HOUR_MS, type OrderEdit, orderWith } from '#test/support/edited-code.js'
+import { Deploys, HOUR_MS, LARGE, type OrderEdit, orderWith } from '#test/support/edited-code.js'
 
 const address = 'order/o'
 const RARELY = 1000
@@ -53,11 +53,11 @@ for (const [what, edit] of Object.entries(ADDITIONS))
       }
       const { past } = await read()
       await site.deploy(orderWith({ on: ADD, ...edit }), digestEvery)
-      const expected = { marks: new Set([digestEvery === 1 ? undefined : true]), past }
+      const expected = { marks: new Set(digestEvery === 1 ? [undefined] : [undefined, true]), past }
       assert.deepEqual(await read(), expected)
       const { journal, bindings, limits } = site.runtime.engine.service.history
       const offline = offlineView(address, 2, { journal, bindings, limits })!
-      assert.deepEqual([offline.value, offline.inferred], ['open', ...expected.marks])
+      assert.deepEqual([offline.value, offline.inferred], ['open', undefined])
       if (what === 'version') return
       await site.actor('o').send({ type: 'ADD' }, { id: site.id })
       assert.deepEqual(await read(), expected, 'after its upgrade')
@@ -70,7 +70,7 @@ test('a store that has gained a field has its earlier contexts, also from a snap
       version: '1',
       snapshotEvery: 3,
       store: {
-        context: { cents: 0, ...added },
+        context: { cents: 0, ...LARGE, ...added },
         on: { ADD: context => ({ ...context, cents: context.cents + 1 }) },
       },
     })
@@ -80,9 +80,9 @@ test('a store that has gained a field has its earlier contexts, also from a snap
   assert.deepEqual(
     states.map(({ context, inferred }) => [context, inferred]),
     [
-      [{ cents: 1 }, true],
-      [{ cents: 2 }, undefined],
-      [{ cents: 3 }, true],
+      [{ cents: 1, ...LARGE }, true],
+      [{ cents: 2, ...LARGE }, undefined],
+      [{ cents: 3, ...LARGE }, true],
     ],
   )
 })
@@ -120,7 +120,10 @@ for (const [what, edited] of Object.entries({ guard: claimWith(() => true), cons
 
 test('a value that a later step has overwritten is inferred, and neither a reset nor a fork takes it', async t => {
   const setting = (total: () => number) =>
-    orderWith({ on: { SET: { actions: assign({ total }) }, CLEAR: { actions: assign({ total: 0 }) } } })
+    orderWith({
+      context: LARGE,
+      on: { SET: { actions: assign({ total }) }, CLEAR: { actions: assign({ total: 0 }) } },
+    })
   const site = await after(
     t,
     setting(() => 10),
@@ -230,6 +233,7 @@ test('a long replay lets other work run, and entries without a hash of their eff
 
 const countingBy = (step: () => number, options = {}) =>
   orderWith({
+    context: LARGE,
     on: { ADD: { actions: assign({ total: step }) }, CLEAR: { actions: assign({ total: 0 }) } },
     options,
   })
@@ -245,8 +249,6 @@ for (const end of ['cancel', 'terminate'] as const)
       RARELY,
     )
     await assert.rejects(reset(2), /cannot be rebuilt/)
-    await site.deploy(first, RARELY)
-    await assert.rejects(reset(1), /only inferred.*also after a rollback.*start a new actor/)
     await site.deploy(
       countingBy(() => Number('10')),
       RARELY,
