@@ -49,6 +49,8 @@ export class ReplicaGuard {
   isPassed = false
   /** Whether files of the replica were missing at the check. */
   hasFoundGaps = false
+  /** Whether the replica has files that may hold commits which this directory lacks and must not give up. */
+  mayBeStale = false
   readonly #litestream: Litestream
   readonly #replicaId: string
   readonly #files: JournalFiles
@@ -105,6 +107,7 @@ export class ReplicaGuard {
     this.hasFoundGaps = state === 'incomplete'
     const isRestored = !existsSync(this.#note)
     if (state !== 'complete' || (!isRestored && writtenAt <= Number(readFileSync(this.#note, 'utf8')))) return
+    this.mayBeStale = !isRestored || existsSync(this.#files.keepReplica)
     // Erasures and Litestream's start remove what a killed process has left there.
     const folder = join(this.#files.litestreamPages, 'download')
     const file = join(folder, 'replica.db')

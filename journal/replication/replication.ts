@@ -35,6 +35,12 @@ const UPLOAD_MS_MAX = 24 * 3_600_000
 const GUARD_MS_MAX = 5_000
 /** Syncs after which a replica that was incomplete at the start is checked again. */
 const RECHECK_SYNCS = 10
+/** How often a start tries to download a replica that it must compare. */
+const DOWNLOADS_MAX = 3
+/** Each snapshot uploads the whole journal, and gets past only one or two of `Litestream.reusedNumbers`. */
+const REUSED_NUMBERS_MAX = 16
+const PARTLY_DELETED =
+  'files of the replica are missing, and a restore would prefer the remaining ones to new commits: if this lasts, make a backup and delete the rest, or name an empty replica'
 const BUSY = 'it cannot start during a backup, a compaction or another long read of the journal'
 const NO_SNAPSHOT = 'a snapshot was not completed, and will be repeated'
 const INCOMPLETE = 'files of the replica are missing, so it cannot be restored until the next snapshot'
@@ -45,7 +51,14 @@ function briefly<Result>(work: Promise<Result>): Promise<Result | undefined> {
   return Promise.race([work, delay(GUARD_MS_MAX, undefined, { ref: false })])
 }
 
-export interface ReplicationDeps {
+export interface ReplicationListener {
+  onError(reason: string): void
+  onSlowStart(): void
+  /** A check that ended after the start has found that the journal must not be used with this replica. */
+  onRefused(error: SetupError): void
+}
+
+export interface ReplicationDeps extends ReplicationListener {
   readonly directory: string
   readonly journal: string
   readonly limits: JournalLimits
@@ -56,7 +69,6 @@ export interface ReplicationDeps {
   lockAgain(): boolean
   /** Whether the files are still this journal's. If not, it accepts no more commits. */
   hasFiles(): boolean
-  onError(reason: string): void
 }
 
 export class Replication {
@@ -82,6 +94,7 @@ export class Replication {
   #lastError: { readonly at: number; readonly reason: string } | undefined
   /** The result of the last periodic check. */
   #hasFoundGaps: boolean | undefined
+  #isPartlyDeleted = false
   #checkTimer: NodeJS.Timeout | undefined
   #uploadTimer: NodeJS.Timeout | undefined
   #abortedUploads = 0
@@ -102,7 +115,7 @@ export class Replication {
   }
 
   get #isIncomplete(): boolean {
-    return this.#hasFoundGaps ?? this.#guard.hasFoundGaps
+    return this.#isPartlyDeleted || (this.#hasFoundGaps ?? this.#guard.hasFoundGaps)
   }
 
   /** When the replica was last up to date, in ms since 1970; undefined while it is not known to be restorable. */
@@ -112,7 +125,7 @@ export class Replication {
 
   /** Why recent commits may not be in the replica, if so. */
   get problem(): string | undefined {
-    if (this.#isIncomplete) return INCOMPLETE
+    if (this.#isIncomplete) return this.#isPartlyDeleted ? PARTLY_DELETED : INCOMPLETE
     const since = this.#uploadedAt ?? this.#begunAt
     if (this.#lastError !== undefined && this.#lastError.at >= since) return this.#lastError.reason
     return Date.now() - since > LAG_MS_MAX
@@ -124,12 +137,7 @@ export class Replication {
   begin(journal: Pick<Journal, 'fingerprint'>, uniqueId: string): Promise<void> {
     return this.#inTurn(async () => {
       await this.#guard.claim(journal, uniqueId)
-      // A replica that is slow or unreachable does not keep the runtime from starting.
-      await briefly(this.#guard.check()).catch(async (error: Error) => {
-        if (error instanceof SetupError) throw error
-        await this.#litestream.reset()
-        this.#report(error.message)
-      })
+      await this.#checkAtStart()
       if (this.#guard.hasFoundGaps) this.#schedule.request()
       // After a crash, the connections may have mapped a longer index than Litestream would build.
       this.#deps.lockAgain()
@@ -138,12 +146,30 @@ export class Replication {
     }).catch(refuseStart)
   }
 
+  /** An unreachable replica does not keep the runtime from starting. One that may have later commits does. */
+  async #checkAtStart(tries = 1): Promise<void> {
+    const guard = this.#guard
+    try {
+      await briefly(guard.check())
+      if (guard.isPassed || !guard.mayBeStale) return
+      this.#deps.onSlowStart()
+      await guard.check()
+    } catch (error) {
+      if (error instanceof SetupError || tries === DOWNLOADS_MAX) throw error
+      await this.#litestream.reset()
+      this.#report((error as Error).message)
+      if (guard.mayBeStale)
+        await delay(this.#deps.limits.replicaSyncMs).then(() => this.#checkAtStart(tries + 1))
+    }
+  }
+
   /** Stops Litestream, runs `work`, which must open new connections, and starts Litestream anew: later, if `work` fails. */
   restartAround(work: () => Promise<void>): Promise<void> {
     if (this.#isEnded) return this.#inTurn(work)
     return this.#inTurn(async () => {
       try {
         await this.#stop()
+        await this.#listAfterStop()
         await work()
       } catch (error) {
         this.#retryLater(error as Error)
@@ -194,6 +220,7 @@ export class Replication {
   async #inspect(): Promise<'intact' | 'incomplete' | 'foreign'> {
     const base = this.#baseSnapshot
     if ((await this.#litestream.replica()).state !== 'complete') return 'incomplete'
+    if (this.#isEnded && this.#litestream.reusedNumbers > 0) return 'incomplete'
     const isKnown = base !== 0 && base === this.#baseSnapshot
     return isKnown && this.#litestream.newestSnapshot !== base ? 'foreign' : 'intact'
   }
@@ -202,8 +229,14 @@ export class Replication {
   async #runOnce({ maySnapshot = false } = {}): Promise<void> {
     await briefly(this.#guard.check())
     if (!this.#guard.isPassed) throw new Error('the check of the replica has not ended')
+    await this.#listAfterStop()
     if (!this.#deps.lockAgain()) throw new Error(BUSY)
     await this.#start(maySnapshot).finally(() => this.#stop())
+  }
+
+  /** Tells the next start what has been deleted. If the replica is unreachable, that start reports it. */
+  async #listAfterStop(): Promise<void> {
+    await briefly(this.#litestream.replica().catch(() => {}))
   }
 
   #inTurn(change: () => Promise<void>): Promise<void> {
@@ -218,10 +251,11 @@ export class Replication {
     const isCurrent = () => stops === this.#stops && !this.#isEnded
     try {
       await this.#guard.check()
-      // The snapshot may have been deleted.
+      // During an outage, a restart could not succeed.
       await this.#litestream.replica()
     } catch (error) {
-      if (isCurrent()) this.#retryLater(error as Error)
+      if (error instanceof SetupError && error.code === 'JournalMissing') this.#deps.onRefused(error)
+      else if (isCurrent()) this.#retryLater(error as Error)
       return
     }
     if (!isCurrent()) return
@@ -251,13 +285,17 @@ export class Replication {
 
   async #start(maySnapshot = !this.#isEnded): Promise<void> {
     if (!this.#guard.isPassed) return this.#restartLater()
+    const { newestSnapshot, reusedNumbers } = this.#litestream
+    this.#isPartlyDeleted = reusedNumbers > 0
+    if (reusedNumbers > REUSED_NUMBERS_MAX) return this.#retryLater(new Error(PARTLY_DELETED))
     // Otherwise Litestream may find its last position in the log, and continue there although it has missed commits.
     if (this.#deps.writing.run({ kind: 'empty-wal' }) === 0) return this.#retryLater(new Error(BUSY))
     this.#pin = this.#newPin()
-    const { newestSnapshot } = this.#litestream
     this.#baseSnapshot ||= newestSnapshot
     const needsSnapshot = newestSnapshot === 0 || this.#schedule.isDue(newestSnapshot)
-    await (needsSnapshot && maySnapshot ? briefly(this.#beginSnapshot()) : this.#startDaemon())
+    await (this.#isPartlyDeleted || (needsSnapshot && maySnapshot)
+      ? briefly(this.#beginSnapshot())
+      : this.#startDaemon())
   }
 
   /** Replaces the running daemon by a snapshot. Call it between two syncs. */
@@ -301,6 +339,8 @@ export class Replication {
     await litestream.reset()
     const listed = litestream.replica().then(() => {})
     await (this.#isEnded ? briefly(listed) : listed)
+    this.#isPartlyDeleted = litestream.reusedNumbers > 0
+    if (this.#isPartlyDeleted) throw new Error(PARTLY_DELETED)
     const newest = litestream.newestSnapshot
     this.#baseSnapshot = newest
     if (newest === 0 && !this.#isEnded) throw new Error(NO_SNAPSHOT)

@@ -24,7 +24,7 @@ import { promisify } from 'node:util'
 import { openDatabase } from '#journal/files/database.js'
 import { replicaId } from '#journal/replication/litestream.js'
 import { readByThread } from '#journal/threads/reading-threads.js'
-import { connect, type Runtime } from '#runtime/index.js'
+import { activity, connect, defineWorkflow, type Runtime } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
 import { BackupFixture, report } from '#test/support/bank.js'
 import { ChildProgram } from '#test/support/child-program.js'
@@ -460,6 +460,98 @@ test('a replica that is deleted is noticed and written again', async t => {
   await fixture.stopAll()
   await report('restore', await download(), fixture.path('restored'))
   assert.equal(await (await fixture.start('restored')).count(person), 2)
+})
+
+for (const [outcome, transactions] of Object.entries({ repaired: 1, reported: 17 }))
+  test(`a replica whose deletion has left an old snapshot is ${outcome}, and hides no new commit`, async t => {
+    const { fixture, options, restore } = await setUp(t)
+    const first = await fixture.start('data', options)
+    await uploadOf(first)
+    await untilCostly(async () => {
+      await note(first, 'ann', 'before')
+      return readdirSync(fixture.path('replica/ltx/0')).length >= transactions || undefined
+    })
+    await fixture.stopAll()
+    rmSync(fixture.path(`data/snapshot-${replicaId(options.litestream.replica).slice(0, 16)}`))
+    await uploadOf(await fixture.start('data', options))
+    await fixture.stopAll()
+    rmSync(fixture.path('replica/ltx/0'), { recursive: true })
+
+    const runtime = await fixture.start('data', options)
+    await note(runtime, 'bob', 'after')
+    if (outcome === 'reported') {
+      assert.match(await runtime.metrics(), /{kind="litestream"} \+Inf/)
+      assert.match(
+        (await perdure(fixture.path('data'), 'doctor')).stdout,
+        /bad +replica .*delete\s+the\s+rest/s,
+      )
+      rmSync(fixture.path('replica'), { recursive: true })
+    }
+    await uploadOf(runtime)
+    await fixture.stopAll()
+    await restore(fixture.path('restored'))
+    assert.equal(await (await fixture.start('restored')).count(person), 2)
+  })
+
+test('a host that comes back after it was replaced', async t => {
+  const { fixture, options, restore } = await setUp(t)
+  const { program } = options.litestream
+  const script = readFileSync(program, 'utf8')
+  const before = (verb: string, command: string) =>
+    writeFileSync(
+      program,
+      script.replace('exec ', () => `[ "$1" = ${verb} ] && ${command}\nexec `),
+    )
+  let attempts = 0
+  const refund = activity(({ signal }) => {
+    attempts++
+    return once(signal, 'abort').then(() => signal.throwIfAborted())
+  })
+  const booking = defineWorkflow({
+    type: 'booking',
+    version: '1',
+    actors: { refund },
+    *run({ refund }) {
+      yield* refund()
+    },
+  })
+  const start = (name: string, more = {}) => fixture.start(name, { ...options, actors: [booking], ...more })
+  const old = await start('old')
+  await old.actor(booking, 'b').start()
+  await uploadOf(old)
+  await old.stop({ graceMs: 0 })
+  // Litestream lists times in seconds.
+  const nextSecond = Date.now() + 1000
+  await restore(fixture.path('new'))
+  await until(() => Date.now() >= nextSecond || undefined)
+  const successor = await start('new')
+  await successor.actor(booking, 'b').terminate('confirmed')
+  await uploadOf(successor)
+  await fixture.stopAll()
+  attempts = 0
+
+  await t.test('runs nothing, however long the download takes', async () => {
+    const gate = fixture.path('gate')
+    before('restore', `until [ -e '${gate}' ]; do sleep 0.2; done`)
+    const warn = (_: object, message: string) =>
+      message.includes('the start waits') && writeFileSync(gate, '')
+    await assert.rejects(start('old', { logger: { warn, error() {} } }), { code: 'JournalMissing' })
+    assert.equal(attempts, 0)
+  })
+  await t.test('runs nothing if the download fails', async () => {
+    before('restore', 'exit 1')
+    await assert.rejects(start('old'), /cannot read the replica/)
+    assert.equal(attempts, 0)
+  })
+  await t.test('starts while the replica is unreachable, and fails once it is back', async () => {
+    before('ltx', 'exit 1')
+    const failures: Error[] = []
+    const runtime = await start('old', { onFailed: (error: Error) => failures.push(error) })
+    await until(() => attempts || undefined)
+    writeFileSync(program, script)
+    assert.match((await until(() => failures[0])).message, /lacks commits/)
+    await assert.rejects(runtime.actor(booking, 'c').start(), { code: 'Unavailable' })
+  })
 })
 
 test('the restore of a replica replaces later commits only if the operator says so', async t => {
