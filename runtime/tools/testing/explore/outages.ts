@@ -6,7 +6,6 @@
 import { endRequestIn } from '#actors/contract/command-verbs.js'
 import { type Address, isBuiltIn } from '#actors/model/address.js'
 import type { Command } from '#actors/model/command.js'
-import type { Commit } from '#actors/model/commit.js'
 import { invocationIn } from '#actors/model/record.js'
 import { currentTask } from '#runtime/core/engine/index.js'
 import { beginsHere, type Points } from './points.js'
@@ -35,7 +34,7 @@ export class Outages {
   readonly #deps: OutagesDeps
   readonly #calls: EndedCall[] = []
   readonly #callCounts = new Map<string, number>()
-  /** The scenario's events and cancellations, by actor and id, since a held message has two entries. */
+  /** The scenario's events and cancellations, by actor and id, since a held message is stepped twice. */
   readonly #messages = new Set<string>()
   #withheld: { readonly result: Command; readonly untilMessages: number } | undefined
   #isClosed = false
@@ -53,9 +52,10 @@ export class Outages {
     })
   }
 
-  /** Withholds the command if it ends the call that has the run's label, and returns whether it has. */
+  /** Sees each command before its step. Returns true, and keeps it, if it ends the call that has the run's label. */
   withhold(command: Command, read: ReadRecord): boolean {
     const { trace, points, label } = this.#deps
+    this.#countIfMessage(command)
     const activity = activityEndedBy(command, read)
     if (activity === undefined) return false
     const actor = command.target
@@ -71,11 +71,11 @@ export class Outages {
     return true
   }
 
-  countMessages({ entries }: Commit): void {
-    if (this.#isClosed) return
-    for (const { address, command } of entries)
-      if (command.sender === undefined && (command.kind === 'message' || endRequestIn(command) !== undefined))
-        this.#messages.add(`${address} ${command.commandId}`)
+  /** A refused message counts too: during an outage, it may find its actor still active. */
+  #countIfMessage(command: Command): void {
+    if (this.#isClosed || command.sender !== undefined) return
+    if (command.kind !== 'message' && endRequestIn(command) === undefined) return
+    this.#messages.add(`${command.target} ${command.commandId}`)
     if (this.#withheld !== undefined && this.#messages.size >= this.#withheld.untilMessages) this.release()
   }
 
