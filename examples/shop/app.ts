@@ -41,9 +41,11 @@ export function shopApp(runtime: Pick<Client, 'actor' | 'fetch'>): Hono {
   // A real shop verifies the provider's signature first.
   app.post('/webhooks/payment', async c => {
     const { id, orderKey, cents } = await c.req.json()
-    const { duplicate, handled } = await runtime
+    const { duplicate, handled, held } = await runtime
       .actor(order, orderKey)
       .ask({ type: 'PAYMENT', cents }, { id })
+    // The order is in the middle of a call. If it ends without collecting the payment, that becomes a dead letter.
+    if (held) return c.json({ duplicate }, 202)
     // Not handled: the amount is wrong, or the order waits for no payment. A 409 is no reason to refund: the order may have
     // collected this very payment after a webhook with another id. Only an authorization that no charge uses may be released.
     return c.json({ duplicate }, handled ? 200 : 409)

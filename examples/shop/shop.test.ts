@@ -88,6 +88,17 @@ test('a paid order fails with its shipment, and a retry delivers it without a se
   assert.equal(charge.mock.callCount(), 1)
 })
 
+test('a payment that comes while the stock is unreachable is collected afterwards', async t => {
+  const { stock, runtime, request } = await openShop(t)
+  t.mock.method(stock, 'reserve', () => assert.fail('the database is locked'), { times: 1 })
+  const handle = runtime.actor(order, 'o-1')
+  await handle.start({ ...TEAPOT, key: 'o-1' })
+  const payment = { id: 'payment-1', orderKey: 'o-1', cents: 4500 }
+  assert.equal((await request('POST', '/webhooks/payment', payment)).status, 202)
+  await runtime.advance('1m')
+  assert.equal((await handle.select('status')).state, 'shipping')
+})
+
 test('a wrong order is refused with the field that is wrong', async t => {
   const { request } = await openShop(t)
   const { status, error } = await request('PUT', '/orders/o-1', { ...TEAPOT, quantity: 0 })

@@ -289,6 +289,42 @@ suite("the guide's checkout as a machine", () => {
     assert.deepEqual(await endOf(it), SHIPPED)
   })
 
+  for (const [type, expected] of [
+    ['PAYMENT_CHANGED', 'shipped'],
+    ['CANCEL', 'closed'],
+  ] as const)
+    test(`ends as ${expected}, whichever call outlasts ${type}`, async () => {
+      const tried = await explore(
+        () => ({
+          ...options(),
+          async scenario(runtime) {
+            resetWorld()
+            await page.buy(runtime, 'o-1', { ...CART, ...AUTHENTICATED })
+            await runtime.advance('1m')
+            // The customer can authenticate only once the bank has asked.
+            const authenticate = () =>
+              account.intents
+                .filter(({ status }) => status === 'requires_action')
+                .map(intent => account.pay(intent))
+            authenticate()
+            await runtime.actor(page.checkout, 'o-1').send({ type })
+            await runtime.advance('1m')
+            if (authenticate().length > 0) await runtime.actor(page.checkout, 'o-1').send({ type })
+          },
+          async check(runtime) {
+            const { value } = (await runtime.actor(page.checkout, 'o-1').getSnapshot())!
+            const balance = account.movements.reduce((sum, cents) => sum + cents, 0)
+            assert.deepEqual([value, balance, ...held], expected === 'shipped' ? SHIPPED : ['closed', 0])
+          },
+        }),
+        { outages: true, only: ({ kind }) => kind === 'outage' },
+      )
+      assert.deepEqual(
+        tried.map(({ activity }) => activity),
+        ['reserve', 'create', 'charge', 'check'],
+      )
+    })
+
   test('gives up after an hour without authentication', async () => {
     await using it = await purchase(AUTHENTICATED)
     await it.runtime.advance('59m')

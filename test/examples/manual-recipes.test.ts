@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type ActorDefinition, type Client, NonRetryableError } from 'perdure'
-import { createTestRuntime } from 'perdure/testing'
+import { createTestRuntime, explore } from 'perdure/testing'
 import type { AnyStateMachine } from 'xstate'
 import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
 
@@ -76,6 +76,41 @@ test('a unit stays taken during a charge that outlasts its hold, and comes back 
     order === 'ann' ? 'paid' : Promise.reject(new NonRetryableError('declined'))
   await it.runtime.advance('1h')
   assert.deepEqual(await it.look('ann', 'bob'), ['booked', 'declined', 1])
+})
+
+test('a booking keeps a payment or a cancellation that comes before its hold', async () => {
+  await using it = await inventory(2)
+  page.gateway.charge = () => 'paid'
+  await it.room.quarantine('so that it answers late')
+  for (const key of ['ann', 'bob']) await it.book(key)
+  assert.equal((await it.booking('ann').send({ type: 'PAY' })).held, true)
+  await it.booking('bob').cancel('changed his mind')
+  await it.room.release()
+  assert.deepEqual(await it.look('ann', 'bob'), ['booked', 'canceled', 1])
+})
+
+test('a booking is charged once, if its charge outlasts a second payment and a cancellation', async () => {
+  page.gateway.charge = () => 'paid'
+  await explore(
+    () => ({
+      actors: [page.stock, page.booking],
+      logger,
+      async scenario(runtime) {
+        await runtime.actor(page.stock, 'room').send({ type: 'add', count: 1 })
+        const booking = runtime.actor(page.booking, 'ann')
+        await booking.start({ article: 'room', count: 1 })
+        for (const type of ['PAY', 'PAY', 'CANCEL']) {
+          await runtime.advance('1m')
+          await booking.send({ type }).catch(error => assert.equal(error.code, 'NotHandled'))
+        }
+      },
+      async check(runtime) {
+        assert.equal((await runtime.actor(page.booking, 'ann').getSnapshot())?.value, 'booked')
+        assert.equal(runtime.calls('charge').length, 1)
+      },
+    }),
+    { outages: true, only: ({ kind }) => kind === 'outage' },
+  )
 })
 
 test('an order whose hold has expired takes its units only if no other order holds them', async () => {

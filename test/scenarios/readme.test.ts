@@ -77,7 +77,7 @@ suite('the tutorials', () => {
       for (const command of local(block(MACHINE, 'terminal 2')).split('\n'))
         shown.push((await shell(command, folder, env)).stdout)
       const [created = '', asked = '', history = '', list = ''] = shown
-      assert.match(created, /approval/)
+      assert.match(created, /screening/)
       assert.match(asked, /paid/)
       for (const what of ['APPROVE', 'charging', 'paid']) assert.ok(history.includes(what), history)
       assert.match(list, /order\/o-1/)
