@@ -1,4 +1,5 @@
 /** The reasons of a verdict, in words for the staff. */
+import { shopPrefix } from './fraud-curves.js'
 import type { Reason } from './fraud-scoring.js'
 
 /** Of the purchase and its customer: the bundled model's signals, a trained model's inputs, and the rules. */
@@ -52,10 +53,13 @@ const signalNames = new Map([
 /**
  * For example `Accounts in about a month with this card: 10`. A name that only a shop's own model knows stays as it is.
  */
-export function reasonInWords({ signal, value }: Reason): string {
+export function reasonInWords({ signal, value, category }: Reason): string {
   const [, name = '', feature = ''] = /^(\w+)\.(\w+)$/.exec(signal) ?? []
   const ofSignal = signalWords.get(feature)
-  const text = ofSignal ? `${ofSignal} ${signalNames.get(name) ?? name}` : (words.get(signal) ?? signal)
+  const text = ofSignal
+    ? `${ofSignal} ${signalNames.get(name) ?? name}`
+    : (words.get(signal) ?? signal.replace(shopPrefix, "The shop's input "))
+  if (category !== undefined) return category === '' ? `${text} is missing` : `${text}: ${category}`
   if (value === undefined || signal === 'night' || signal === 'hastyNewcomer') return text
   return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
 }

@@ -25,6 +25,8 @@ export interface Reason {
   readonly weight: number
   /** The value of the feature, where that helps a person. */
   readonly value?: number
+  /** The value of a risk input that is a text, which a customer may have written. Empty if the input is missing. */
+  readonly category?: string
 }
 
 export interface FraudVerdict {

@@ -23,14 +23,17 @@ const SEPARATORS = [',', ';', '\t', '|']
 /** Maximum number of lines above the header, such as a title or a date from a spreadsheet. */
 const TITLE_LINES_MAX = 20
 
-/** @throws InputError with file and line. */
-export function rowsOf(given: string, path: string): Row[] {
+/**
+ * @param anyHeader also reads a table whose columns have unknown names
+ * @throws InputError with file and line.
+ */
+export function rowsOf(given: string, path: string, { anyHeader = false } = {}): Row[] {
   // Comment lines and Markdown fences are emptied, so that the other lines keep their numbers.
   const text = given.replace(/^(\/\/.*|```\w*)$/gm, '')
   const start = text.trimStart()[0]
   if (start === undefined) throw new InputError(path, 'orders', 'an empty file')
   if (start === '[') return arrayRows(text, path)
-  return start === '{' ? lineRows(text, path) : tableRows(text, path)
+  return start === '{' ? lineRows(text, path) : tableRows(text, path, anyHeader)
 }
 
 function arrayRows(text: string, path: string): Row[] {
@@ -97,18 +100,23 @@ function rowOf(item: unknown, place: string): Row {
   }
 }
 
-function tableRows(text: string, path: string): Row[] {
+function tableRows(text: string, path: string, anyHeader: boolean): Row[] {
   const lines = text.split(/\r\n|\n|\r/, TITLE_LINES_MAX)
-  const separator = SEPARATORS.find(separator => lines.some(line => isHeader(line.split(separator))))
+  const known = SEPARATORS.find(separator => lines.some(line => isHeader(line.split(separator))))
+  const guess = known === undefined && anyHeader ? guessHeader(lines) : undefined
+  const separator = known ?? guess?.separator
   if (separator === undefined) throw withoutHeader(lines, path)
+  let header: string[] = []
   const rows: Row[] = []
   let columns: string[] | undefined
   /** Keeps nothing else of a record, which halves the memory for a large file. */
   const take = (record: string[], { lines }: { lines: number }): null => {
     const place = `${path}:${lines}`
-    if (columns === undefined) columns = isHeader(record) ? record.map(plainName) : undefined
-    else if (record.some(cell => cell !== '') && !repeatsHeader(record))
-      rows.push({ place, columns, fields: cellsOf(columns, record, place) })
+    if (columns === undefined) {
+      header = record
+      if (guess ? lines >= guess.line : isHeader(record)) columns = record.map(plainName)
+    } else if (record.some((cell, index) => cell !== '' && cell !== header[index]) && !repeatsHeader(record))
+      rows.push({ place, columns, fields: cellsOf(columns, record, place, guess !== undefined) })
     return null
   }
   try {
@@ -127,6 +135,17 @@ function tableRows(text: string, path: string): Row[] {
     throw error instanceof InputError ? error : new InputError(path, 'a table', (error as Error).message)
   }
   return rows
+}
+
+/** The first of the lines that have the most cells that begin with a letter. */
+function guessHeader(lines: readonly string[]): { separator: string; line: number } | undefined {
+  const candidates = lines.flatMap((line, index) =>
+    SEPARATORS.map(separator => {
+      const cells = line.replace(/"(\p{L}?)[^"]*"/gu, '$1').split(separator)
+      return { separator, line: index + 1, names: cells.filter(cell => /^\s*\p{L}/u.test(cell)).length }
+    }),
+  )
+  return candidates.sort((a, b) => b.names - a.names).find(({ names }) => names > 1)
 }
 
 /** The names that make a header have no digits, so most rows need no closer look. */
@@ -163,7 +182,12 @@ function withoutHeader(lines: readonly string[], path: string): InputError {
 }
 
 /** Empty cells are left out. Lists are JSON in their cells. */
-function cellsOf(names: readonly string[], cells: readonly string[], place: string): Row['fields'] {
+function cellsOf(
+  names: readonly string[],
+  cells: readonly string[],
+  place: string,
+  isPlain: boolean,
+): Row['fields'] {
   const fields: Record<string, unknown> = {}
   for (const [index, name] of names.entries()) {
     const cell = cells[index] ?? ''
@@ -173,7 +197,7 @@ function cellsOf(names: readonly string[], cells: readonly string[], place: stri
   // An unquoted `1,250.00` would be read as 1.
   if (
     cells.slice(names.length).some(cell => cell !== '') &&
-    (plainOrderIn(fields) !== undefined || hasUnrelatedType(fields))
+    (isPlain || plainOrderIn(fields) !== undefined || hasUnrelatedType(fields))
   )
     throw new InputError(
       place,

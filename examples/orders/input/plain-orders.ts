@@ -6,11 +6,11 @@ import { isOrderCreated, namesEvent } from './event-types.js'
 
 type Fields = Readonly<Record<string, unknown>>
 
-const EMAILS = ['customer_email', 'email', 'billing_email', 'email_(billing)', 'receipt_email']
+export const EMAILS = ['customer_email', 'email', 'billing_email', 'email_(billing)', 'receipt_email']
 const CENTS = ['amount_cents', 'amount_in_cents', 'total_cents']
 
 /** Of several names in one row, the first in its list counts. */
-const NAMES = {
+export const NAMES = {
   id: ['order_id', 'orderid', 'order_number', 'order_no', 'id', 'order_#'],
   customer: ['customer_id', 'customerid', 'customer', 'user_id', 'customer_name', 'customer_user', ...EMAILS],
   amount: [
@@ -40,7 +40,7 @@ const NAMES = {
 } as const
 
 /** With one of these columns, `Name` is the order's number, as Shopify has it. */
-const SHOPIFY = ['financial_status', 'lineitem_name', 'lineitem_quantity']
+export const SHOPIFY = ['financial_status', 'lineitem_name', 'lineitem_quantity']
 
 /** The objects of Stripe's API have amounts in the smallest unit. Its CSV exports do not. */
 const STRIPE_OBJECTS = ['charge', 'payment_intent', 'checkout.session']

@@ -12,6 +12,13 @@ const Curve = z
   .refine(({ x, y }) => x.length === y.length, 'expected a y for each x')
   .refine(({ x }) => x.every((value, index) => index === 0 || value > x[index - 1]!), 'expected x to ascend')
 
+const Categories = z.object({
+  input: z.string(),
+  weights: z.array(z.tuple([z.string(), z.number()])),
+  other: z.number(),
+  missing: z.number(),
+})
+
 const Model = z
   .object({
     name: z.string().min(1).max(200),
@@ -19,6 +26,8 @@ const Model = z
     rejectFrom: z.number(),
     bias: z.number(),
     curves: z.array(Curve),
+    categories: z.array(Categories).optional(),
+    trainedUntil: z.string().optional(),
   })
   .refine(
     ({ reviewFrom, rejectFrom }) => reviewFrom <= rejectFrom,

@@ -15,3 +15,6 @@ export function progress(what: string): () => void {
     console.error(steps === 1 ? `${what} …` : `${what}: ${steps.toLocaleString('en-US')}`)
   }
 }
+
+/** A text with parts of a file, without the control characters that a terminal would obey. */
+export const printable = (text: string): string => text.replace(/[^\P{Cc}\n]/gu, ' ')

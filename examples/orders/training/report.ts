@@ -1,12 +1,10 @@
 /** What the command prints: the parts of the data, and how each model does on the test part. */
-import type { TrainedModel } from '../actors/fraud-curves.js'
-import { rankingOf } from './evaluation.js'
-import { daysOf, type Example, labeled, type Score } from './examples.js'
+import { shopPrefix, type TrainedModel } from '../actors/fraud-curves.js'
+import type { Estimate, Figure, Result } from './comparison.js'
+import { type Example, labeled } from './examples.js'
 
-/** With fewer frauds, a comparison would be chance. */
-const testFraudsMin = 10
-
-const count = (value: number): string => Math.round(value).toLocaleString('en-US')
+export const count = (value: number, digits = 0): string =>
+  value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits })
 const day = (example: Example | undefined): string => new Date(example?.at ?? 0).toISOString().slice(0, 10)
 const isFraud = (example: Example): boolean => example.isFraud === true
 
@@ -16,56 +14,39 @@ export function describePart(examples: readonly Example[]): string {
 }
 
 /** A signal's inputs are named like `card.ordersDay`. */
-export function describeSignals({ curves }: Pick<TrainedModel, 'curves'>): string {
+export function describeSignals({
+  curves,
+  categories = [],
+}: Pick<TrainedModel, 'curves' | 'categories'>): string {
   const names = new Set(curves.flatMap(({ input }) => input.split('.').slice(0, -1)))
-  return names.size > 0
-    ? `The model uses these signals, which purchases must have under the same names: ${[...names].join(', ')}.`
-    : "The model uses no signals. A file's columns are signals only if --signals names them."
+  const own = new Set([...curves, ...categories].flatMap(({ input }) => input.split(shopPrefix).slice(1)))
+  const signals =
+    names.size > 0
+      ? `The model uses these signals, which purchases must have under the same names: ${[...names].join(', ')}.`
+      : "The model uses no signals. A file's columns are signals only if --signals names them."
+  return own.size > 0
+    ? `${signals}\nThe model uses these riskInputs: ${[...own].sort().join(', ')}.`
+    : signals
 }
 
-/** A table with a column for each model. */
-export function comparison(
-  later: readonly Example[],
-  models: ReadonlyMap<string, (example: Example) => Score>,
-): string {
-  const test = labeled(later)
-  const frauds = test.filter(isFraud).length
-  if (frauds < testFraudsMin || frauds === test.length)
-    return `NOT TESTED: that needs good orders and ${testFraudsMin} frauds after the training part, which has ${frauds} after it. Choose an earlier --to.`
-  const columns = [...models].map(([name, score]) =>
-    Object.entries({ '': name, ...figuresOf(test, test.map(score)) }),
-  )
-  const lines = columns[0]!.map(([label], row) =>
-    [
-      label.padEnd(28),
-      ...columns.map(column => column[row]![1].padStart(Math.max(18, column[0]![1].length + 2))),
-    ].join(''),
-  )
-  return [`Tested on ${describePart(test)}:`, '', ...lines].join('\n')
+export function describeGain({ value, low, high }: Estimate): string {
+  const verdict =
+    low > 0 ? 'better' : high < 0 ? 'NOT CLEARLY BETTER, and probably WORSE,' : 'NOT CLEARLY BETTER'
+  return `The new model is ${verdict} than the present one: it gains ${count(value, 3)} in average precision (${count(low, 3)} to ${count(high, 3)}).`
 }
 
-function figuresOf(test: readonly Example[], scores: readonly Score[]): Record<string, string> {
-  const { averagePrecision, auc } = rankingOf(
-    test.map((example, index) => [scores[index]!.probability, isFraud(example)]),
-  )
-  const given = (decision: Score['decision']) =>
-    test.filter((_, index) => scores[index]!.decision === decision)
-  const part = (some: readonly Example[], weigh: (example: Example) => number): string => {
-    const [sum = 0, whole = 0] = [some, test].map(list =>
-      list.reduce((sum, example) => sum + weigh(example), 0),
-    )
-    return `${count(sum)} (${((100 * sum) / (whole || 1)).toFixed(1)} %)`
-  }
-  const stopped = (verb: string, some: readonly Example[]) => ({
-    [`${verb}: frauds`]: part(some, example => Number(isFraud(example))),
-    [`${verb}: amount of fraud`]: part(some, example => (isFraud(example) ? example.amount : 0)),
-    [`${verb}: good orders`]: part(some, example => Number(!isFraud(example))),
+export function formatFigure({ value, low, high, digits, whole }: Figure): [value: string, interval: string] {
+  const share = whole === undefined ? '' : ` (${count((100 * value) / (whole || 1), 1)} %)`
+  return [count(value, digits) + share, `${count(low, digits)} to ${count(high, digits)}`]
+}
+
+/** A column for each model, and two lines for each figure. */
+export function formatTable(results: readonly Result[]): string {
+  const columns = results.map(({ name, figures }) => {
+    const cells = [name, ...figures.flatMap(formatFigure)]
+    const width = Math.max(16, ...cells.map(cell => cell.length)) + 2
+    return cells.map(cell => cell.padStart(width))
   })
-  return {
-    'average precision': averagePrecision.toFixed(3),
-    AUC: auc.toFixed(3),
-    ...stopped('rejected', given('reject')),
-    ...stopped('reviewed', given('review')),
-    'reviews a day': (given('review').length / daysOf(test)).toFixed(1),
-  }
+  const labels = ['', ...results[0]!.figures.flatMap(({ label }) => [label, ''])]
+  return labels.map((label, row) => label.padEnd(28) + columns.map(cells => cells[row]).join('')).join('\n')
 }

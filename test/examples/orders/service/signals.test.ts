@@ -181,3 +181,72 @@ test('bad signals are refused without their values, and without a key all are dr
     (error: Error) => !/hidden/.test(error.message),
   )
 })
+
+test('with FRAUD_BUNDLED=off a trained model decides alone, but the rules stay', async t => {
+  const categories = [
+    {
+      input: 'shop:country',
+      weights: [
+        ['br', 0],
+        ['xx', 9],
+      ],
+      other: 5,
+      missing: 0,
+    },
+  ]
+  const model = { name: 'mine', reviewFrom: 0.2, rejectFrom: 0.9, bias: -5, curves: [], categories }
+  const FRAUD_MODEL = fileWith(t, 'model.json', JSON.stringify(model))
+  const { buy, decisions } = await openShop(t, {
+    FRAUD_MODEL,
+    FRAUD_BUNDLED: 'off',
+    REVIEW_FROM_AMOUNT: '1000',
+  })
+  assert.equal(await decisions(Array(9).fill({ customer: 'burst' })), '.........')
+  assert.equal(await decisions([{ amount: 1_000 }, { items: [{ sku: 'lamp', price: 90 }] }]), '?x')
+  assert.equal(
+    await decisions(['BR', 'XX', 'constructor'].map(country => ({ riskInputs: { country } }))),
+    '.x?',
+  )
+  assert.deepEqual((await buy({ risk_inputs: { Country: 'XX' } })).reasons.map(reasonInWords), [
+    "The shop's input country: xx",
+  ])
+  await assert.rejects(openShop(t, { FRAUD_BUNDLED: 'off' }), /leaves no fraud model/)
+})
+
+test("a shop's own model gets the risk inputs, and a repeat may have others", async t => {
+  const score = `export const score = async ({ inputs }) => ({ decision: 'accept', probability: 0,
+    model: JSON.stringify(Object.entries(inputs).filter(([name]) => name.startsWith('shop:'))) })`
+  const { buy, post } = await openShop(t, { PROVIDERS: fileWith(t, 'own.mjs', score) })
+  const { model } = await buy({ riskInputs: { age: '3.5', zip: '01234', constructor: true, none: null } })
+  assert.deepEqual(Object.fromEntries(JSON.parse(model)), {
+    'shop:age': 3.5,
+    'shop:zip': '01234',
+    'shop:constructor': 1,
+  })
+  assert.equal(await post({ orderId: 'o-1', customer: 'c-1', amount: 40, riskInputs: { age: 4 } }), 202)
+})
+
+test('an invalid risk input is dropped and reported without its value, and the others stay', () => {
+  const many = Object.fromEntries(Array.from({ length: 32 }, (_, n) => [`n${n}`, n]))
+  for (const [given, kept] of [
+    ['hidden', undefined],
+    [['hidden'], undefined],
+    [{ 'hidden@x': 1, age: 2 }, { age: 2 }],
+    [{ ...many, more: 1 }, many],
+    ...[{ hidden: 1 }, 'hidden'.repeat(20), 'hidden\u001b', 'hidden\ud800', 1e300].map(bad => [
+      { bad, age: 2 },
+      { age: 2 },
+    ]),
+  ]) {
+    const causes: string[] = []
+    const read = (riskInputs: unknown) =>
+      readMessage(Buffer.from(JSON.stringify({ orderId: 'o', amount: 1, riskInputs })), 0, {
+        onDroppedRiskInput: cause => causes.push(cause),
+      })
+    assert.deepEqual(read(given), read(kept))
+    assert.deepEqual(
+      causes.map(cause => cause.includes('hidden')),
+      [false],
+    )
+  }
+})

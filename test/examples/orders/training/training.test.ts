@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { scoreCurves } from '#examples/orders/actors/fraud-curves.js'
-import { rankingOf, thresholdsFor } from '#examples/orders/training/evaluation.js'
+import { type Inputs, scoreCurves } from '#examples/orders/actors/fraud-curves.js'
+import { compare } from '#examples/orders/training/comparison.js'
+import { chooseRejectFrom, chooseReviewFrom, rankingOf } from '#examples/orders/training/evaluation.js'
 import { Examples } from '#examples/orders/training/examples.js'
 import { fitCurves } from '#examples/orders/training/fit.js'
 import { ordersOfFile } from '#examples/orders/training/from-file.js'
@@ -14,10 +15,17 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 const { path, remove } = temporaryDirectory()
 after(remove)
 
+const warnings: string[] = []
+
 async function examplesOf(content: string | Buffer, ...flags: string[]) {
   writeFileSync(join(path, 'orders.csv'), content)
-  const examples = new Examples()
-  for await (const order of ordersOfFile(readOptions([join(path, 'orders.csv'), ...flags])!, () => () => {}))
+  const options = readOptions([join(path, 'orders.csv'), ...flags])!
+  const examples = new Examples(options['learn-rejected'])
+  for await (const order of ordersOfFile(
+    options,
+    () => () => {},
+    text => warnings.push(text),
+  ))
     examples.add(order)
   return examples
 }
@@ -31,7 +39,7 @@ const clean = `id,time,customer,amount,card,fraud,reported_at
 
 test('a chargeback is a feature only after its report, or without that time after the delay', async () => {
   const examples = await examplesOf(clean, '--signals', 'card', '--label-delay', '7d')
-  const feature = (name: string) => examples.list.map(one => examples.inputsOf(one)[name]!.toFixed(1))
+  const feature = (name: string) => examples.list.map(one => Number(examples.inputsOf(one)[name]).toFixed(1))
   assert.deepEqual(feature('card.chargebacksMonth'), ['0.0', '0.0', '1.0', '0.8', '1.8'])
   assert.deepEqual(feature('chargebacksMonth'), ['0.0', '0.0', '1.0', '0.0', '0.0'])
 
@@ -114,7 +122,7 @@ test('the fitted curves give each kind of order its share of fraud, and the reas
   const samples = [
     ...kind({ amount: 10, same: 1, shared: 1 }, 9_900, 100),
     ...kind({ amount: 500, same: 1 }, 900, 100),
-    ...kind({ amount: 10, same: 1, shared: 9 }, 100, 100),
+    ...kind({ amount: 10, same: 1, shared: 9 }, 500, 500),
   ]
   const model = { name: '', reviewFrom: 1, rejectFrom: 1, ...fitCurves(samples, () => {}) }
   assert.deepEqual(
@@ -137,13 +145,169 @@ test('average precision and AUC count equal scores as one step', () => {
     [0.5, true],
     [0.1, false],
   ] as const
-  assert.deepEqual(rankingOf(scored), { averagePrecision: (1 + 2 / 3) / 2, auc: 3.5 / 4 })
+  assert.deepEqual(rankingOf(scored.map(([probability, isFraud]) => ({ probability, isFraud }))), {
+    averagePrecision: (1 + 2 / 3) / 2,
+    auc: 3.5 / 4,
+  })
 })
 
 test('the thresholds send no more orders to a person than asked for', () => {
   const probabilities = [0.95, 0.8, 0.7, 0.4, 0.3, 0.3, ...Array(94).fill(0.001)]
-  assert.deepEqual(thresholdsFor(probabilities, 4), { reviewFrom: 0.3001, rejectFrom: 0.9 })
-  assert.deepEqual(thresholdsFor(probabilities, 1), { reviewFrom: 0.4001, rejectFrom: 0.7001 })
-  assert.deepEqual(thresholdsFor(probabilities, 0), { reviewFrom: 0.5, rejectFrom: 0.5 })
-  assert.deepEqual(thresholdsFor(probabilities, 1_000), { reviewFrom: 0.0354, rejectFrom: 0.9 })
+  const thresholdsFor = (reviews: number) => {
+    const rejectFrom = chooseRejectFrom(probabilities, reviews)
+    return { reviewFrom: chooseReviewFrom(probabilities, reviews, rejectFrom), rejectFrom }
+  }
+  assert.deepEqual(thresholdsFor(4), { reviewFrom: 0.3001, rejectFrom: 0.9 })
+  assert.deepEqual(thresholdsFor(1), { reviewFrom: 0.4001, rejectFrom: 0.7001 })
+  assert.deepEqual(thresholdsFor(0), { reviewFrom: 0.5, rejectFrom: 0.5 })
+  assert.deepEqual(thresholdsFor(1_000), { reviewFrom: 0.0354, rejectFrom: 0.9 })
+})
+
+test('rare and new categories share a weight, and a missing input has its own', () => {
+  const kind = (count: number, fraudEvery: number, valueAt: (n: number) => string | undefined) =>
+    Array.from({ length: count }, (_, n) => ({
+      inputs: inputsWith(valueAt(n)),
+      isFraud: n % fraudEvery === 0,
+      weight: 1,
+    }))
+  const inputsWith = (value?: string): Inputs => (value ? { 'shop:city': value } : {})
+  const samples = [
+    kind(2_000, 100, () => 'rio'),
+    kind(1_000, 2, n => `town ${n}`),
+    kind(1_000, 5, () => undefined),
+  ].flat()
+  const model = { name: '', reviewFrom: 1, rejectFrom: 1, ...fitCurves(samples, () => {}) }
+  assert.deepEqual(model.categories![0]!.weights, [['rio', 0]])
+  assert.deepEqual(
+    ['rio', 'town 1', 'new', undefined].map(city =>
+      scoreCurves(model, inputsWith(city)).probability.toFixed(2),
+    ),
+    ['0.01', '0.50', '0.50', '0.20'],
+  )
+})
+
+test('an interval is as wide as chance makes it, and the orders of one customer count as one draw', () => {
+  for (const size of [1, 16]) {
+    const bundled = { decision: 'reject', probability: 1 } as const
+    const orders = Array.from({ length: 1_600 }, (_, n) => ({
+      ...{ orderId: '', at: 0, amount: 1, isRejected: false, bundled, recorded: undefined, values: [] },
+      customer: String(Math.floor(n / size)),
+      isFraud: n < 800,
+    }))
+    const scores = orders.map(() => bundled)
+    const { figures, gain } = compare(
+      orders,
+      new Map([
+        ['one', scores],
+        ['same', scores],
+      ]),
+    )[1]!
+    const { value, low, high } = figures.find(({ label }) => label === 'rejected: frauds')!
+    const binomial = 2 * 1.96 * Math.sqrt(400 * size)
+    assert.ok(value === 800 && Math.abs((high - low) / binomial - 1) < 0.2, `${low} to ${high}`)
+    assert.deepEqual(gain, { value: 0, low: 0, high: 0 })
+  }
+})
+
+test('the usual names of columns are known, others can be mapped, and a file without ids is numbered', async () => {
+  const expected = await examplesOf(clean)
+  const named = (header: string) => clean.replace(/.*/, header)
+  const foreign = named('Nr,Dia,Hora,Cliente,Valor,total,Situação,Aviso')
+    .replace(/^(\d,\S+) /gm, '$1,')
+    .replaceAll('k,1', 'k,Roubo')
+    .replaceAll('k,0', 'k,ok')
+  const mapping = 'id=Nr,date=Dia,time=Hora,customer=Cliente,amount=Valor,fraud=Situação,reported_at=Aviso'
+  for (const [text, ...flags] of [
+    [named('transaction_id,transaction_date,user_id,transaction_amount,card,chargeback,chargeback_date')],
+    [`Export of March\r\n\r\n${named('TransactionID,TX_DATETIME,AccountID,amt,card,TX_FRAUD,CBK Date')}`],
+    [clean.replace(/^\w+,/gm, '')],
+    [`${foreign}\n${foreign}`.replaceAll(',', ';'), '--columns', mapping, '--fraud-label', 'roubo,golpe'],
+    [named('id,created,customer,amount,date,fraud,reported_at'), '--columns', 'time=created'],
+    [named('id,date,customer,amount,card,fraud,reported_at'), '--columns', 'time=date'],
+  ])
+    assert.deepEqual(await examplesOf(text!, ...flags), expected, text)
+})
+
+test('a further name counts only in a file without the usual one', async () => {
+  const file = clean.replace('time,customer', 'created,email')
+  for (const name of ['transaction_id', 'transaction_date', 'account_id', 'amt', 'chargeback', 'rejected'])
+    assert.deepEqual(await examplesOf(file.replace('card', name)), await examplesOf(clean), name)
+})
+
+test('a refusal shows the columns, and the option to use', async () => {
+  for (const role of ['time', 'amount'])
+    await assert.rejects(
+      examplesOf(clean.replace(role, 'x')),
+      new RegExp(`the columns id, .*x, .*--columns ${role}=`),
+    )
+  await assert.rejects(examplesOf('Valor;Dia\n1,5;2026-03-01'), /the columns valor, dia\. .*--columns fraud=/)
+  await assert.rejects(examplesOf(clean, '--columns', 'price=card'), /expected one of id, customer/)
+  await assert.rejects(
+    examplesOf(clean, '--inputs', 'age'),
+    /'age', which --inputs names, found the columns id/,
+  )
+  await assert.rejects(
+    examplesOf(clean, '--fraud-label', 'stolen'),
+    /'stolen' in the column 'fraud', found '1', '0'/,
+  )
+  await assert.rejects(
+    examplesOf(clean.replace('card', 'rejected'), '--learn-rejected'),
+    /:2: expected 1 or 0 in 'rejected'/,
+  )
+  await assert.rejects(examplesOf('time,fraud,amt\n2026-03-01,0,1,250.00'), /:2: expected 3 cells/)
+})
+
+test('an empty customer is a guest, and only without that column the email is the customer', async () => {
+  for (const [names, ordersDay] of [
+    ['customer,email', 0],
+    ['note,email', 1],
+    ['note,other', 0],
+  ] as const) {
+    const examples = await examplesOf(
+      `time,amount,fraud,${names}${'\n2026-03-01,5,0,,ann@example.com'.repeat(2)}`,
+    )
+    assert.equal(examples.inputsOf(examples.list[1]!).ordersDay, ordersDay, names)
+  }
+})
+
+test('risk inputs are read as a spreadsheet writes them', async () => {
+  for (const [cells, expected] of [
+    ['0,125|1,250|1.200,5|NA|', [0.125, 1.25, 1200.5, undefined, undefined]],
+    ['1.250|$3|-2|1e-05|unknown', [1.25, 3, -2, 0.00001, 'unknown']],
+    ['WAHR|false|NULL', [1, 0, undefined]],
+    ['NA|Mcc5411|01234', ['na', 'mcc5411', '01234']],
+  ] as const) {
+    const rows = cells.split('|').map(cell => `\n2026-03-01;5;0;${cell}`)
+    const examples = await examplesOf(`time;amount;fraud;Type${rows.join('')}`, '--inputs', 'type')
+    assert.deepEqual(
+      examples.list.map(one => examples.inputsOf(one)['shop:type']),
+      expected,
+    )
+  }
+})
+
+test('a rejected order has no chargeback that later orders could see', async () => {
+  const file = 'time,customer,amount,fraud,rejected\n2026-01-01,ann,5,1,1\n2026-02-02,ann,5,0,1'
+  const examples = await examplesOf(file, '--learn-rejected')
+  assert.deepEqual(
+    examples.list.map(one => [one.isFraud, examples.inputsOf(one).chargebacksMonth]),
+    [
+      [undefined, 0],
+      [undefined, 0],
+    ],
+  )
+})
+
+test('a short --label-delay warns only where an order could see a label early', async () => {
+  const reported = clean.replace('30,k,1', '30,k,0')
+  for (const [file, expected] of [
+    [clean, /--label-delay.*--as-of/],
+    [clean.replace('customer', 'note'), /^$/],
+    [reported, /^$/],
+    [reported.replace('03-20 12', '03-01 10'), /reported_at/],
+  ] as const) {
+    warnings.length = 0
+    await examplesOf(file, '--label-delay', '0')
+    assert.match(warnings.join(), expected)
+  }
 })

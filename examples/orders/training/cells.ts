@@ -1,0 +1,75 @@
+/** Reads the labels and risk inputs of a file, as spreadsheets and databases write them. */
+import { InputError } from '../input/input-error.js'
+import type { Row } from '../input/input-rows.js'
+import { learnNumber, numberIn, type Spelling } from '../input/spellings.js'
+
+/** Excel saves TRUE and FALSE in its own language. */
+const trueWords = /^(true|wahr|vrai|verdadero|verdadeiro|vero|waar)$/i
+const falseWords = /^(false|falsch|faux|falso|onwaar)$/i
+const nullWords = /^(|null|nan|\\n|#n\/a)$/i
+
+export const textIn = (cell: unknown): string => String(cell ?? '').trim()
+
+/** Undefined for an empty cell. */
+export function readFlag(cell: unknown): boolean | 'unknown' | undefined {
+  const text = textIn(cell)
+  if (trueWords.test(text) || /^(1([.,]0+)?|yes|y|t|ja|oui|s[ií]|sim|fraud)$/i.test(text)) return true
+  if (falseWords.test(text) || /^(0([.,]0+)?|no|n|f|nein|non|n[aã]o)$/i.test(text)) return false
+  return nullWords.test(text) ? undefined : 'unknown'
+}
+
+/**
+ * @param fraudLabels the values that mean fraud, in lower case; by default 1 and its synonyms
+ * @throws InputError if no row has one of them
+ */
+export function createLabelReader(
+  rows: readonly Row[],
+  column: string,
+  fraudLabels: readonly string[] | undefined,
+): (row: Row) => boolean | undefined {
+  const labelIn = ({ fields }: Row): string => textIn(fields[column]).toLowerCase()
+  if (fraudLabels && !rows.some(row => fraudLabels.includes(labelIn(row)))) {
+    const found = [...new Set(rows.map(labelIn))].slice(0, 10).map(label => `'${label.slice(0, 40)}'`)
+    throw new InputError('--fraud-label', `'${fraudLabels}' in the column '${column}'`, found.join(', '))
+  }
+  return row => {
+    const label = labelIn(row)
+    const flag = fraudLabels && label !== '' ? fraudLabels.includes(label) : readFlag(label)
+    if (flag !== 'unknown') return flag
+    const advice = 'Say which value means fraud with --fraud-label VALUE'
+    throw new InputError(row.place, `1 or 0 in '${column}'`, `'${label.slice(0, 40)}'. ${advice}`)
+  }
+}
+
+/**
+ * Returns a function that gives a cell as the shop would send it in JSON.
+ * @param amounts the column whose decimal mark counts if this one does not show its own
+ */
+export function createInputReader(rows: readonly Row[], column: string, amounts = ''): (row: Row) => unknown {
+  const [own, ofAmounts]: [Spelling, Spelling] = [{}, {}]
+  /** `mcc5411` and `01234` are codes, although they would pass as amounts. */
+  const isNumber = (text: string): boolean => !/^0\d|[a-z]{3}/i.test(text) && numberIn(text, {}) !== 'none'
+  const isUnavailable = (text: string): boolean => /^(n\/?a|-)$/i.test(text)
+  let [numbers, others] = [0, 0]
+  for (const { fields } of rows) {
+    const text = textIn(fields[column])
+    if (isNumber(text)) numbers++
+    else if (!nullWords.test(text) && !isUnavailable(text)) others++
+    learnNumber(text.replace(/(^-?0[.,]\d|[.,]\d(?=\d{3}))\d*$/, '$1'), own)
+    learnNumber(fields[amounts], ofAmounts)
+  }
+  const spelling = { decimal: own.decimal ?? ofAmounts.decimal ?? '.' } as const
+  return ({ fields, place }) => {
+    if (typeof fields[column] !== 'string') return fields[column] ?? null
+    const text = textIn(fields[column])
+    if (trueWords.test(text) || falseWords.test(text)) return trueWords.test(text)
+    if (nullWords.test(text) || (numbers > others && isUnavailable(text))) return null
+    const value = numbers > others && isNumber(text) ? numberIn(text, spelling) : undefined
+    if (value !== 'ambiguous') return value ?? text
+    throw new InputError(
+      place,
+      `a number in '${column}' that can be read in one way, like 1234 or 1.23`,
+      `'${text}'`,
+    )
+  }
+}

@@ -1,0 +1,134 @@
+/** Finds what the columns of a file are, and gives them the names that the reader of orders knows. */
+import { InputError } from '../input/input-error.js'
+import { plainName, type Row } from '../input/input-rows.js'
+import { EMAILS, isThere, NAMES, SHOPIFY } from '../input/plain-orders.js'
+import { folded } from '../service/message-fields.js'
+
+/** The `other` names are folded, and count only in a file that has none of the `usual` ones. */
+const known = {
+  id: { usual: NAMES.id, other: /^(transaction|trans|txn?|payment|charge)(id|num|number)$/ },
+  customer: { usual: NAMES.customer, other: /^(user|account|client|buyer|cust)(id)?$/ },
+  amount: {
+    usual: NAMES.amount,
+    other: /^(amt|(transaction|trans|txn?|payment|purchase|order)(amount|amt|value))$/,
+  },
+  time: {
+    usual: NAMES.time,
+    other:
+      /^(datetime|transdatetranstime|(transaction|trans|txn?|payment|purchase|order)(datetime|time|timestamp))$/,
+  },
+  date: { usual: ['order_date', 'date'], other: /^(transaction|trans|txn?|payment|purchase)date$/ },
+  fraud: {
+    usual: ['fraud', 'is_fraud'],
+    other: /^((is|has|tx)?(fraud|fraudulent|chargeback|chargedback|cbk)(label|flag)?|class)$/,
+  },
+  reported_at: {
+    usual: ['reported_at', 'reported', 'chargeback_at'],
+    other: /^(chargeback|cbk|fraud|reported)(date|time)$/,
+  },
+  rejected: { usual: ['rejected'], other: /^(is|was)rejected$/ },
+} as const
+
+export type Role = keyof typeof known
+export const roles = Object.keys(known) as Role[]
+
+export interface RenamedRow extends Row {
+  /** The fields under the file's own names, if `fields` differs from them. */
+  readonly original?: Row['fields']
+}
+
+export class Columns {
+  /** The columns that were found under another name than a usual one, as `--columns` would name them. */
+  readonly guesses: string[] = []
+  readonly #source: string
+  readonly #mapped: readonly Role[]
+  readonly #names = new Set<string>()
+  /** For each role its columns, of which the first with a value counts. */
+  readonly #found = new Map<Role, string[]>()
+
+  /** @throws InputError if a column of `mapping` is missing */
+  constructor(rows: readonly Row[], source: string, mapping: readonly { name: Role; column: string }[]) {
+    this.#source = source
+    this.#mapped = mapping.map(({ name }) => name)
+    for (const { columns, fields } of rows)
+      for (const name of columns ?? Object.keys(fields)) this.#names.add(name)
+    for (const { name, column } of mapping) this.#found.set(name, [this.require(column, '--columns')])
+    const taken = [...this.#found.values()].flat()
+    const free = [...this.#names].filter(name => !taken.includes(name))
+    for (const role of roles)
+      if (!this.of(role))
+        this.#found.set(
+          role,
+          known[role].usual.filter(name => free.includes(name)),
+        )
+    for (const role of roles.filter(role => !this.#isCovered(role))) {
+      const matches = free.filter(name => known[role].other.test(folded(name)))
+      const column =
+        matches.find(name => name.includes('fraud')) ?? matches.find(name => name !== 'class') ?? matches[0]
+      if (column === undefined) continue
+      this.#found.set(role, [column])
+      this.guesses.push(`${role}=${column}`)
+    }
+    // A buyer without an account is a guest in the service, whatever their name or email address.
+    const accounts = this.#found
+      .get('customer')!
+      .filter(name => name !== 'customer_name' && !EMAILS.includes(name))
+    if (accounts.length > 0) this.#found.set('customer', accounts)
+  }
+
+  #isCovered(role: Role): boolean {
+    if (this.of(role)) return true
+    if (role === 'fraud' || role === 'reported_at') return Boolean(this.of('fraud') ?? this.of('reported_at'))
+    if (role === 'id') return this.#names.has('name') && SHOPIFY.some(name => this.#names.has(name))
+    // A column `time` may have only the time of day.
+    return role === 'date' && this.#found.get('time')!.some(name => name !== 'ts')
+  }
+
+  of(role: Role): string | undefined {
+    return this.#found.get(role)?.[0]
+  }
+
+  /** @throws InputError if the file lacks it */
+  require(column: string, flag: string): string {
+    if (this.#names.has(plainName(column))) return plainName(column)
+    throw this.refuse(`a column '${column}', which ${flag} names`)
+  }
+
+  refuse(expected: string, role?: Role): InputError {
+    const advice = role ? `. Name it with --columns ${role}=COLUMN` : ''
+    return new InputError(this.#source, expected, `the columns ${this.list()}${advice}`)
+  }
+
+  list(): string {
+    const names = [...this.#names].filter(isThere).map(name => (name === 'ts' ? 'time' : name.slice(0, 40)))
+    return names.slice(0, 60).join(', ') + (names.length > 60 ? ', …' : '')
+  }
+
+  /** Also numbers the rows of a file without ids, and marks the guests. @throws InputError if it has no amounts */
+  rename(rows: readonly Row[]): RenamedRow[] {
+    if (!this.of('amount') && !this.#names.has('payments'))
+      throw this.refuse('a column for the amount', 'amount')
+    /** For each name that changes, the column from which it gets its value. */
+    const moves = new Map<string, string | undefined>()
+    for (const role of ['id', 'customer', 'amount', 'time', 'date'] as const) {
+      const usual: readonly string[] = known[role].usual
+      const found = this.#found.get(role)!
+      for (const name of usual)
+        if (found.includes(name)) moves.delete(name)
+        else if (this.#names.has(name)) moves.set(name, undefined)
+      // Under the first name, a chosen column also counts before a date, or Shopify's number of the order.
+      const comesFirst = (role === 'id' || role === 'time') && this.#mapped.includes(role)
+      if (found[0] !== undefined && (comesFirst || !usual.includes(found[0]))) moves.set(usual[0]!, found[0])
+    }
+    const [hasIds, customers] = [this.#isCovered('id'), this.#found.get('customer')!]
+    return rows.map((row, index) => {
+      const isGuest = !customers.some(name => isThere(row.fields[name]))
+      if (moves.size === 0 && hasIds && !isGuest) return row
+      const fields = { ...row.fields }
+      for (const [name, column] of moves) fields[name] = column && row.fields[column]
+      if (!hasIds) fields.order_id = index + 1
+      if (isGuest) fields.customer = 'guest'
+      return { place: row.place, fields, original: row.fields }
+    })
+  }
+}

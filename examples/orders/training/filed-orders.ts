@@ -1,0 +1,144 @@
+/** Turns the rows of a file into purchases as the service's intake makes them, with what became of each. */
+import type { Intake, OrderFact, OrderItem, OrderPayment } from '../actors/order-events.js'
+import { windows } from '../actors/risk-features.js'
+import { InputError } from '../input/input-error.js'
+import { type Row, rowsOf } from '../input/input-rows.js'
+import { inputText } from '../input/input-text.js'
+import { type OrderRecord, recordsWithRows, time, timeOf } from '../input/records.js'
+import { learnTime, type Spelling } from '../input/spellings.js'
+import { createDropWarning, readRiskInputs } from '../service/risk-inputs.js'
+import { signalsOf } from '../service/signals.js'
+import { createInputReader, createLabelReader, readFlag, textIn } from './cells.js'
+import { Columns, type RenamedRow } from './columns.js'
+import type { Options } from './options.js'
+import { printable } from './progress.js'
+
+interface Outcome {
+  readonly isFraud: boolean
+  readonly isRejected: boolean
+  /** When its chargeback came; undefined without one. */
+  readonly reportedAt?: number
+  /** That time is not in the file, and follows from `--label-delay`. */
+  readonly isAssumed?: boolean
+}
+
+export interface FiledOrder extends Outcome {
+  readonly orderId: string
+  readonly event: Extract<OrderFact, { type: 'PURCHASED' }>
+}
+
+/** @param warn gets what makes the comparison too good */
+export async function readOrders(
+  options: Options,
+  step: () => void,
+  warn: (text: string) => void,
+): Promise<FiledOrder[]> {
+  step()
+  const rows = rowsOf(await inputText(options.source), options.source, { anyHeader: true })
+  const columns = findColumns(rows, options)
+  const readOutcome = createOutcomeReader(rows, columns, options)
+  const readIntake = createIntakeReader(rows, columns, options, warn)
+  const orders = new Map<string, FiledOrder>()
+  for (const [record, { place, fields, original = fields }] of readRecords(rows, columns)) {
+    if (record.type !== 'PURCHASED' || orders.has(record.order_id)) continue
+    const [at, customer, row] = [timeOf(record.ts), String(record.customer), { place, fields: original }]
+    const event: FiledOrder['event'] = {
+      type: 'PURCHASED',
+      at,
+      customer,
+      items: record.items as OrderItem[],
+      payments: record.payments as OrderPayment[],
+      intake: { isGuest: customer.startsWith('guest:'), ...readIntake(row) },
+    }
+    orders.set(record.order_id, { orderId: record.order_id, event, ...readOutcome(row, at) })
+    step()
+  }
+  return [...orders.values()]
+}
+
+/** @throws InputError if the file lacks one that the options need */
+function findColumns(rows: readonly Row[], options: Options): Columns {
+  if (rows.length === 0) throw new InputError(options.source, 'orders', 'none')
+  const columns = new Columns(rows, options.source, options.columns)
+  if (!columns.of('fraud') && !columns.of('reported_at'))
+    throw columns.refuse(
+      "a column 'fraud' with 1 or 0, or 'reported_at' with the times of chargebacks for fraud",
+      'fraud',
+    )
+  if (!columns.of('fraud') && options['fraud-label'])
+    throw columns.refuse("a column 'fraud' for --fraud-label", 'fraud')
+  // Orders without times cannot be divided, but a late --to trains on all of them.
+  if (!columns.of('time') && !columns.of('date') && options.to === undefined)
+    throw columns.refuse('a column for the time', 'time')
+  if (columns.guesses.length > 0) console.warn(printable(`Reading as with --columns ${columns.guesses}`))
+  if (!columns.of('customer'))
+    console.warn('All buyers count as guests. If the file has customers, give --columns customer=COLUMN')
+  return columns
+}
+
+function* readRecords(rows: readonly Row[], columns: Columns): Generator<[OrderRecord, RenamedRow]> {
+  const renamed = columns.rename(rows)
+  try {
+    yield* recordsWithRows(renamed)
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error
+    throw new Error(
+      `${error.message}\nTo read another column, name it with --columns. The file has ${columns.list()}`,
+    )
+  }
+}
+
+function createOutcomeReader(
+  rows: readonly Row[],
+  columns: Columns,
+  options: Options,
+): (row: Row, at: number) => Outcome {
+  const [label, report, rejected] = [columns.of('fraud'), columns.of('reported_at'), columns.of('rejected')]
+  const readLabel = label === undefined ? undefined : createLabelReader(rows, label, options['fraud-label'])
+  const spelling: Spelling = {}
+  if (report) for (const { fields } of rows) learnTime(fields[report], spelling)
+  return (row, at) => {
+    const { fields, place } = row
+    const mark = rejected && readFlag(fields[rejected])
+    if (mark === 'unknown' && options['learn-rejected'])
+      throw new InputError(place, `1 or 0 in '${rejected}'`, `'${textIn(fields[rejected!]).slice(0, 40)}'`)
+    const [isFraud, isRejected] = [readLabel?.(row), mark === true]
+    if (isFraud === false || !report || readFlag(fields[report]) === undefined) {
+      // A rejected order was not charged, so the service would have seen no chargeback.
+      if (!isFraud || isRejected) return { isFraud: isFraud === true, isRejected }
+      return { isFraud, isRejected, reportedAt: at + options['label-delay'], isAssumed: true }
+    }
+    const reportedAt = timeOf(time(report, fields[report], place, spelling))
+    // A date without a time may lie before its order.
+    if (reportedAt > at - windows.dayMs)
+      return { isFraud: true, isRejected, reportedAt: Math.max(at, reportedAt) }
+    throw new InputError(place, `a time after the order's in '${report}'`, `'${fields[report]}'`)
+  }
+}
+
+function createIntakeReader(
+  rows: readonly Row[],
+  columns: Columns,
+  options: Options,
+  warn: (text: string) => void,
+): (row: Row) => Intake {
+  const outcomes = [columns.of('fraud'), columns.of('reported_at'), columns.of('rejected')]
+  const find = (flag: 'signals' | 'inputs') =>
+    options[flag].map(({ name, column }) => {
+      const found = columns.require(column, `--${flag}`)
+      if (outcomes.includes(found))
+        warn(`--${flag} names '${found}', which gives the answer away: no purchase has it yet.`)
+      return [name, found] as const
+    })
+  const signals = find('signals')
+  const inputs = find('inputs').map(
+    ([name, column]) => [name, createInputReader(rows, column, columns.of('amount'))] as const,
+  )
+  const onDropped = createDropWarning()
+  return row => ({
+    signals: signalsOf(signals.map(([name, column]) => [name, textIn(row.fields[column])])),
+    riskInputs: readRiskInputs(Object.fromEntries(inputs.map(([name, read]) => [name, read(row)])), cause =>
+      onDropped(`${row.place}: ${cause}`),
+    ),
+  })
+}

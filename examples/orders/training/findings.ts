@@ -1,0 +1,155 @@
+/** Tests a new model, and collects what a person should know before deploying it. */
+import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud-curves.js'
+import { stricter } from '../actors/fraud-scoring.js'
+import { compare, type Result, testFraudsMin } from './comparison.js'
+import { rankingOf } from './evaluation.js'
+import { daysOf, type Example, type Examples, labeled, type Score } from './examples.js'
+import type { Options } from './options.js'
+import { count, describeGain, describePart, describeSignals } from './report.js'
+
+export interface Training {
+  readonly options: Options
+  readonly examples: Examples
+  readonly earlier: readonly Example[]
+  readonly later: readonly Example[]
+  readonly present: TrainedModel | undefined
+  readonly model: TrainedModel
+  /** The same, with the `reviewFrom` of the week before the test. */
+  readonly tested: TrainedModel
+}
+
+export interface Findings {
+  /** The sentences before the table. */
+  readonly introduction: readonly string[]
+  /** Of the present model, the new one alone, and the new one as deployed. Empty if it could not be tested. */
+  readonly results: readonly Result[]
+  readonly conclusions: readonly string[]
+  /** What makes the figures too good. */
+  readonly warnings: readonly string[]
+  /** The inputs that tell frauds from good orders, strongest first. */
+  readonly importantInputs: readonly string[]
+}
+
+/** @param warnings those from reading the orders */
+export function examine(training: Training, warnings: readonly string[]): Findings {
+  const { options, earlier, later, present, model, tested } = training
+  const test = later.slice(0, later.findLastIndex(({ isFraud }) => isFraud !== undefined) + 1)
+  const frauds = test.filter(({ isFraud }) => isFraud).length
+  const isTested = frauds >= testFraudsMin && frauds < labeled(test).length
+  const { results, conclusions } = isTested ? runTest(training, test) : { results: [], conclusions: [] }
+  const inputs = rankInputs(training)
+  const leaks = inputs
+    .filter(({ input, auc }) => input.startsWith(shopPrefix) && auc > 0.99)
+    .map(
+      ({ input }) =>
+        `${input} alone tells nearly every fraud. If it is filled in after the purchase, it gives the answer away.`,
+    )
+  if (isTested && Date.parse(present?.trainedUntil ?? '') >= test[0]!.at)
+    leaks.push(
+      `The present model was trained on orders until ${present!.trainedUntil}, so it may know labels of the test. Choose a later --to.`,
+    )
+  const learned = options['learn-rejected']
+    ? `, and on ${count(earlier.filter(({ isRejected }) => isRejected).length)} rejected orders as fraud`
+    : ''
+  return {
+    introduction: [
+      `Trained on ${describePart(earlier)}${learned}.`,
+      describeSignals(model),
+      isTested
+        ? `Tested on ${describePart(test)}. Below each figure is its 95 % interval:`
+        : `NOT TESTED: that needs good orders and ${testFraudsMin} frauds after the training part, which has ${frauds} after it. Choose an earlier --to.`,
+    ],
+    results,
+    conclusions: [
+      ...conclusions,
+      ...describeRejected(training),
+      `The new model asks a person from a probability of ${model.reviewFrom}, and rejects from ${model.rejectFrom}. ` +
+        `That fits ${options['reviews-per-day']} reviews a day in the latest week of orders.` +
+        (isTested ? ` The test used ${tested.reviewFrom}, from the week before it.` : ''),
+    ],
+    warnings: [...warnings, ...leaks],
+    importantInputs: inputs
+      .filter(({ effect }) => effect >= 0.02)
+      .slice(0, 12)
+      .map(({ input }) => input),
+  }
+}
+
+function score({ examples }: Training, model: TrainedModel, example: Example): Score {
+  const { probability, decision } = scoreCurves(model, examples.inputsOf(example))
+  return { probability, decision }
+}
+
+/** The model's own probability, with the decision that the service would make. */
+function asDeployed({ options }: Training, own: Score, { bundled }: Example): Score {
+  return options.withBundled ? { ...own, decision: stricter(own, bundled).decision } : own
+}
+
+function runTest(training: Training, test: readonly Example[]): Pick<Findings, 'results' | 'conclusions'> {
+  const { present, tested, options } = training
+  const alone = test.map(example => score(training, tested, example))
+  const before = test.map(example =>
+    present
+      ? asDeployed(training, score(training, present, example), example)
+      : (example.recorded ?? example.bundled),
+  )
+  const results = compare(
+    test,
+    new Map([
+      [`present (${present?.name ?? (test[0]!.recorded ? 'recorded' : 'bundled')})`, before],
+      ['new, alone', alone],
+      ['new, as deployed', test.map((example, index) => asDeployed(training, alone[index]!, example))],
+    ]),
+  )
+  const added = (decision: Score['decision']): Example[] =>
+    test.filter(
+      ({ bundled }, index) => bundled.decision === decision && stricter(alone[index]!, bundled) === bundled,
+    )
+  const [reviews, rejections] = [added('review'), added('reject')]
+  const having = (label: boolean, some: Example[]): string =>
+    count(some.filter(({ isFraud }) => isFraud === label).length)
+  const bundled =
+    `On top of the new model, the bundled one asks for ${count(reviews.length / daysOf(test), 1)} reviews a day, which catch ${having(true, reviews)} frauds in the whole test. ` +
+    `It also rejects ${having(true, rejections)} frauds and ${having(false, rejections)} good orders. ` +
+    (options.withBundled
+      ? 'FRAUD_BUNDLED=off turns it off.'
+      : 'FRAUD_BUNDLED=off is set, so the table leaves it out.')
+  return { results, conclusions: [describeGain(results[1]!.gain), bundled] }
+}
+
+function describeRejected(training: Training): string[] {
+  const rejected = training.examples.list.filter(({ isRejected }) => isRejected)
+  if (rejected.length === 0) return []
+  const accepted = rejected.filter(
+    example => asDeployed(training, score(training, training.model, example), example).decision === 'accept',
+  )
+  return [
+    `Of ${count(rejected.length)} orders that a person or a model has rejected, the new model would accept ${count(accepted.length)}. ` +
+      'They had no chargebacks, so the test does not credit the present model for them.' +
+      (training.options['learn-rejected'] ? '' : ' To train on them as fraud, give --learn-rejected.'),
+  ]
+}
+
+/** For each input, how much more it adds for a fraud than for a good order, and how well it ranks them alone. */
+function rankInputs({
+  examples,
+  earlier,
+  model,
+}: Training): { input: string; effect: number; auc: number }[] {
+  const samples = examples.samplesOf(earlier, 5_000).map(({ inputs, isFraud }) => ({
+    isFraud,
+    weights: new Map(weighInputs(model, inputs).map(({ signal, weight }) => [signal, weight])),
+  }))
+  const frauds = samples.filter(({ isFraud }) => isFraud).length
+  const names = new Set([...model.curves, ...(model.categories ?? [])].map(({ input }) => input))
+  return Array.from(names, input => {
+    const ranked = samples
+      .map(({ isFraud, weights }) => ({ isFraud, probability: weights.get(input) ?? 0 }))
+      .sort((a, b) => b.probability - a.probability)
+    const effect = ranked.reduce(
+      (sum, { isFraud, probability }) => sum + probability / (isFraud ? frauds : frauds - samples.length),
+      0,
+    )
+    return { input, effect, auc: rankingOf(ranked).auc }
+  }).sort((a, b) => b.effect - a.effect)
+}
