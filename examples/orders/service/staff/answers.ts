@@ -2,6 +2,8 @@
 import type { CaseKind } from '../../actors/cases.js'
 import type { OrderEvent } from '../../actors/order-events.js'
 
+export const noteLengthMax = 2_000
+
 export interface Answer {
   /** The text of its button, and its value in the form. */
   readonly label: string
@@ -17,11 +19,19 @@ const close: Answer = {
 
 const decisions: Partial<Record<CaseKind, readonly Answer[]>> = {
   review: [
-    { label: 'Approve', needsNote: false, event: by => ({ type: 'APPROVE', by }) },
+    {
+      label: 'Approve',
+      needsNote: false,
+      event: (by, note) => ({ type: 'APPROVE', by, ...(note && { note }) }),
+    },
     { label: 'Refuse', needsNote: true, event: (by, reason) => ({ type: 'REFUSE', by, reason }) },
   ],
   unresolved: [
-    { label: 'Try again', needsNote: false, event: by => ({ type: 'RETRY_UNDO', by }) },
+    {
+      label: 'Try again',
+      needsNote: false,
+      event: (by, note) => ({ type: 'RETRY_UNDO', by, ...(note && { note }) }),
+    },
     {
       label: 'Settled by hand',
       needsNote: true,

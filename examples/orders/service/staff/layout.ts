@@ -2,33 +2,16 @@
 import { hash } from 'node:crypto'
 import { html, raw } from 'hono/html'
 import type { CaseKind } from '../../actors/cases.js'
+import { style } from './style.js'
 
 export type Html = ReturnType<typeof html>
 
-/** Who reads a page, and what it tells them first. */
+/** Who reads a page, and what it warns them of. */
 export interface Visit {
   /** Undefined before signing in, and where the service has no tokens. */
   readonly signedIn?: string | undefined
   readonly notice?: string | undefined
 }
-
-const style = `
-:root { color-scheme: light dark; font: 16px/1.5 system-ui, sans-serif }
-body { max-width: 62rem; margin: 0 auto; padding: 1rem; overflow-wrap: anywhere }
-header, nav, .row { display: flex; flex-wrap: wrap; gap: .5rem 1rem; align-items: center }
-header { justify-content: space-between }
-h2 { margin: 1.5rem 0 .5rem; font-size: 1.15rem }
-.wide { overflow-x: auto }
-table { width: 100%; min-width: 36rem; overflow-wrap: break-word; margin-top: .75rem; border-collapse: collapse }
-th, td { padding: .35rem .75rem .35rem 0; border-bottom: 1px solid #8885; text-align: left; vertical-align: top }
-section, [role=status] { margin: 1rem 0; padding: .75rem 1rem; border: 1px solid #8888; border-radius: .4rem }
-section h2 { margin-top: 0 }
-section form { margin-top: .5rem }
-input, button { padding: .35rem .75rem; font: inherit }
-label { display: flex; flex: 0 1 32rem; gap: .5rem; align-items: center; white-space: nowrap }
-label input { flex: 1; width: 8rem }
-[role=status] { background: #fc03 }
-[aria-current] { font-weight: bold }`
 
 export const pageHeaders = {
   'content-security-policy': `default-src 'none'; style-src 'sha256-${hash('sha256', style, 'base64')}'; form-action 'self'; frame-ancestors 'none'`,
@@ -62,23 +45,31 @@ export function page(title: string, { signedIn, notice }: Visit, body: Html): Ht
 <style>${raw(style)}</style>
 <header>
   <a href="/reviews">All open cases</a>
-  ${signedIn && html`<form method="post" action="/reviews/sign-out">${signedIn} <button>Sign out</button></form>`}
+  ${signedIn && html`<form class="row" method="post" action="/reviews/sign-out">${signedIn} <button>Sign out</button></form>`}
 </header>
 <main>
   <h1>${title}</h1>
-  ${notice && html`<p role="status">${notice}</p>`}
+  ${notice && html`<p role="alert">${notice}</p>`}
   ${body}
 </main>
 </html>`
 }
 
-/** Nothing if there are no rows. */
+/** Nothing if there is no body. */
+export function section(title: string, body: Html | undefined): Html | undefined {
+  return body && html`<section><h2>${title}</h2>${body}</section>`
+}
+
+/** Nothing if there are no rows. A column in which all cells are undefined is left out. */
 export function table(columns: readonly string[], rows: readonly (readonly unknown[])[]): Html | undefined {
   if (rows.length === 0) return undefined
-  return html`<div class="wide" tabindex="0"><table>
-  <tr>${columns.map(name => html`<th>${name}</th>`)}</tr>
-  ${rows.map(cells => html`<tr>${cells.map(cell => html`<td>${cell}</td>`)}</tr>`)}
-</table></div>`
+  const shown = [...columns.entries()].filter(([index]) => rows.some(row => row[index] !== undefined))
+  const cellsOf = (row: readonly unknown[]) =>
+    shown.map(([index, name]) => html`<td data-column="${name}"><div>${row[index]}</div></td>`)
+  return html`<table>
+  <thead><tr>${shown.map(([, name]) => html`<th>${name}</th>`)}</tr></thead>
+  <tbody>${rows.map(row => html`<tr>${cellsOf(row)}</tr>`)}</tbody>
+</table>`
 }
 
 export const orderPath = (orderId: string): string => `/reviews/order?${new URLSearchParams({ id: orderId })}`

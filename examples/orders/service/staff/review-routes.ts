@@ -11,10 +11,12 @@ import { afterSale, order } from '../definitions.js'
 import { isKey } from '../message-fields.js'
 import type { Settings } from '../settings.js'
 import { needs } from '../tokens.js'
-import { answersTo } from './answers.js'
+import { answersTo, noteLengthMax } from './answers.js'
+import { addHistory } from './history.js'
 import { page, pageHeaders, type Visit } from './layout.js'
-import { countCases, itemsOf, readOrderFile, recentOrders, waitingOrders } from './open-cases.js'
-import { listPage, noteLengthMax, orderPage, signInPage } from './pages.js'
+import { countCases, readOrderFile, recentOrders, waitingOrders } from './open-cases.js'
+import { orderPage } from './order-page.js'
+import { listPage, signInPage } from './pages.js'
 import { reviewerOf, signIn, signOut } from './sessions.js'
 
 const listedMax = 1_000
@@ -32,8 +34,11 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
   async function showOrder(c: Context<WithReviewer>, status: 200 | 400 | 409, notice?: string) {
     const file = await readOrderFile(client, orderIdOf(c))
     if (!file.order && !file.afterSale) throw new HTTPException(404, { message: 'There is no such order.' })
-    const items = file.order ? await itemsOf(client, file.orderId) : []
-    return c.html(orderPage(visitOf(c, notice), file, items, await recentOrders(client, file)), status)
+    const others = await Promise.all((await recentOrders(client, file)).map(one => addHistory(client, one)))
+    return c.html(
+      orderPage(visitOf(c, notice), await addHistory(client, file), others, settings.ORDER_LINK),
+      status,
+    )
   }
 
   async function takeAnswer(c: Context<WithReviewer>) {
@@ -43,8 +48,9 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     const answer = open && answersTo(open.kind).find(({ label }) => label === form('answer'))
     if (!open || !answer)
       return await showOrder(c, 409, 'Your answer was not saved: the case is no longer open.')
-    const note = form('note')
-    if (answer.needsNote && (note === '' || note.length > noteLengthMax))
+    // A browser counts a line break as one character, and sends two.
+    const note = form('note').replaceAll('\r\n', '\n')
+    if ((answer.needsNote && note === '') || note.length > noteLengthMax)
       return await showOrder(c, 400, `This answer needs a note, of up to ${noteLengthMax} characters.`)
     const { reviewer } = c.var
     const event = answer.event(reviewer, note, open.id)
@@ -54,7 +60,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
       [open.heldBy, open.orderId, 'send'],
       event,
     )
-    if (handled) return c.redirect('/reviews?saved=1', 303)
+    if (handled) return c.redirect(`/reviews?${new URLSearchParams({ answered: open.orderId })}`, 303)
     return await showOrder(
       c,
       409,
@@ -98,7 +104,9 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     const ids = new Set(waiting.slice(0, shownMax).map(({ orderId }) => orderId))
     const files = await Promise.all([...ids].map(id => readOrderFile(client, id)))
     const list = { counts: await countCases(client), kind, files, hasMore: waiting.length > shownMax }
-    return c.html(listPage(visitOf(c, c.req.query('saved') && 'Your answer is saved.'), list))
+    const id = c.req.query('answered') ?? ''
+    const answered = isKey(id) ? await addHistory(client, await readOrderFile(client, id)) : undefined
+    return c.html(listPage(visitOf(c), { ...list, answered }))
   })
   app.get('/order', c => showOrder(c, 200))
   app.post('/order', takeAnswer)

@@ -56,3 +56,24 @@ test('the page warns before a failed refund is tried again after a chargeback', 
   await shop.send('o', chargeback)
   assert.match(await pageOf(shop, 'o'), /If you try again, the customer may get the money twice/)
 })
+
+test('each payment has a row, as have the facts of the gateway', async () => {
+  await using shop = await openShop()
+  const elsewhere = { type: 'REFUNDED', id: 're', amount: 500, reason: 'goodwill' } as const
+  await shop.send('o', ...bought(), { type: 'DELIVERED', at: Date.now() }, elsewhere, chargeback)
+  await shop.send(
+    'o',
+    { type: 'CHARGEBACK_LOST', id: 'cb' },
+    { type: 'REFUND_FAILED', id: 'x', reason: 'no card' },
+  )
+  const text = (await pageOf(shop, 'o')).replace(/<small>.*?<\/small>/g, '').replace(/(<[^>]*>\s*)+/g, '|')
+  for (const row of [
+    'Payment by card|60.00|charged|Payment by voucher|40.00|charged',
+    'Refund re, made at the gateway|500.00|paid|goodwill',
+    'About the refund re: ',
+    'Refund x|failed at the gateway|no card',
+    'Chargeback cb|30.00|lost',
+    'Case “Chargeback” closed by itself',
+  ])
+    assert.ok(text.includes(row), `${row} in ${text}`)
+})

@@ -1,0 +1,65 @@
+/** Reads what only the history of an order has: its items, and the staff's decisions with their notes. */
+import { html } from 'hono/html'
+import type { Client } from 'perdure'
+import type { CaseKind } from '../../actors/cases.js'
+import type { OrderEvent, OrderItem } from '../../actors/order-events.js'
+import { order } from '../definitions.js'
+import { type Html, kindTitles } from './layout.js'
+import type { OrderFile } from './open-cases.js'
+
+interface Decision {
+  readonly at: number
+  /** Such as `Approved`. */
+  readonly what: string
+  /** Absent if no person or agent has made it. */
+  readonly by?: string
+  readonly note?: string
+}
+
+export interface FullFile extends OrderFile {
+  readonly items: readonly OrderItem[]
+  /** Oldest first. */
+  readonly decisions: readonly Decision[]
+}
+
+export async function addHistory(client: Client, file: OrderFile): Promise<FullFile> {
+  let items: readonly OrderItem[] | undefined
+  const decisions: Decision[] = []
+  const history = file.order ? client.actor(order, file.orderId).history() : []
+  for await (const { at, command, outcome } of history) {
+    if (outcome !== 'applied' || !('event' in command)) continue
+    const event = command.event as OrderEvent
+    if (event.type === 'PURCHASED') items ??= event.items
+    const decision = decisionIn(event)
+    if (decision) decisions.push({ at, ...decision })
+  }
+  const { review, at = 0 } = file.order?.context ?? {}
+  if (review?.answer?.by === 'clock') decisions.push({ at, what: 'Rejected, since nobody answered in time' })
+  for (const { id, closed } of file.afterSale?.cases ?? [])
+    if (closed) decisions.push({ ...closed, what: describeClosing(id) + (closed.by ? '' : ' by itself') })
+  return { ...file, items: items ?? [], decisions: decisions.sort((a, b) => a.at - b.at) }
+}
+
+export function decisionText({ what, by, note }: Decision): Html {
+  return html`<strong>${what}</strong>${by && html` by <bdi>${by}</bdi>`}${note && html`<q>${note}</q>`}`
+}
+
+function decisionIn(event: OrderEvent): Omit<Decision, 'at'> | undefined {
+  switch (event.type) {
+    case 'APPROVE':
+      return { what: 'Approved', by: event.by, note: event.note }
+    case 'REFUSE':
+      return { what: 'Refused', by: event.by, note: event.reason }
+    case 'RETRY_UNDO':
+      return { what: 'Cancellation tried again', by: event.by, note: event.note }
+    case 'SETTLED_BY_HAND':
+      return { what: 'Cancellation settled manually', by: event.by, note: event.note }
+    case 'CLOSE_CASE':
+      return { what: describeClosing(event.case), by: event.by, note: event.note }
+    default:
+      return undefined
+  }
+}
+
+const describeClosing = (caseId: string): string =>
+  `Case “${kindTitles[caseId.split(':')[0] as CaseKind]}” closed`

@@ -1,0 +1,185 @@
+/** The page of one order: its open cases with their answers, and what a reviewer needs to choose one. */
+import { html } from 'hono/html'
+import type { StateValue } from 'xstate'
+import { standing } from '../../actors/after-sale-context.js'
+import { caseKinds } from '../../actors/cases.js'
+import { reasonInWords } from '../../actors/fraud-reasons.js'
+import { isKnown } from '../../actors/order-facts.js'
+import { answersTo, noteLengthMax } from './answers.js'
+import { decisionText, type FullFile } from './history.js'
+import {
+  amountText,
+  type Html,
+  kindTitles,
+  orderLink,
+  orderPath,
+  page,
+  section,
+  table,
+  timeText,
+  type Visit,
+} from './layout.js'
+import type { OpenCase, OrderFile } from './open-cases.js'
+import { paymentsTable } from './payments.js'
+
+/** @param others of the same customer @param link the setting ORDER_LINK */
+export function orderPage(
+  visit: Visit,
+  file: FullFile,
+  others: readonly FullFile[],
+  link: string | undefined,
+): Html {
+  const { orderId, purchase, cases, decisions } = file
+  const summary =
+    purchase &&
+    html`<strong>${amountText(purchase.amount, purchase.currency)}</strong>, ordered by <bdi>${purchase.customer}</bdi>
+on ${timeText(purchase.at)}. State: ${stateInWords(file)}.`
+  const inShop = link?.replaceAll('{orderId}', encodeURIComponent(orderId))
+  const decided = decisions.map(one => html`<p>${decisionText(one)}<small>${timeText(one.at)}</small></p>`)
+  return page(
+    `Order ${orderId}`,
+    visit,
+    html`<p>${summary} ${inShop && html`<a href="${inShop}" target="_blank">Open in the shop</a>`}</p>
+<div class="stack beside">
+  <div class="stack">
+    ${cases.length > 0 ? cases.map(one => caseForm(one, file)) : html`<section>It has no open case.</section>`}
+    ${decided.length > 0 && section('Decisions and notes', html`${decided}`)}
+  </div>
+  <div class="stack">
+    ${riskSection(file)}
+    ${section('Payments', paymentsTable(file))}
+    ${section('Items', itemsTable(file))}
+    ${section('Shipments', shipmentsTable(file))}
+    ${purchase && section('Recent orders of this customer', ordersTable(others) ?? html`<p>There are no others.</p>`)}
+  </div>
+</div>`,
+  )
+}
+
+/** The note is a `textarea`, since Enter in an `input` would press a button. */
+function caseForm(open: OpenCase, file: OrderFile): Html {
+  const answers = answersTo(open.kind)
+  const withNote = answers.flatMap(({ label, needsNote }) => (needsNote ? `“${label}”` : []))
+  const buttons = answers.map(
+    ({ label, needsNote }) =>
+      html`<button name="answer" value="${label}" ${!needsNote && 'formnovalidate'}>${label}</button>`,
+  )
+  return html`<section class="case">
+  <h2>${kindTitles[open.kind]}</h2>
+  <p>${caseKinds[open.kind]}</p>
+  <ul>${[`Open since ${timeText(open.since)}`, ...factsOf(open, file)].map(fact => html`<li>${fact}</li>`)}</ul>
+  <form class="stack" method="post" action="${orderPath(open.orderId)}">
+    <input type="hidden" name="case" value="${open.id}">
+    <label>Note${answers.length > withNote.length && ` (needed for ${withNote.join(' and ')})`}
+      <textarea name="note" rows="3" required maxlength="${noteLengthMax}"></textarea>
+    </label>
+    <div class="row">${buttons}</div>
+  </form>
+</section>`
+}
+
+function factsOf({ id, kind }: OpenCase, file: OrderFile): string[] {
+  // Such as `r-1` for the case `unpaidRefund:r-1`, and `refund:r-1` for `unmatched:refund:r-1`.
+  const subject = id.slice(kind.length + 1)
+  switch (kind) {
+    case 'unresolved':
+      return unresolvedFacts(file)
+    case 'partCancel':
+      return [`The shipment of ${subject}. Reason: ${file.order?.context.partCancel?.reason}`]
+    case 'unmatched':
+      return [`About the ${subject.replace(':', ' ')}`]
+    case 'chargeback':
+    case 'reversal':
+      return [`About the chargeback ${subject}`]
+    case 'unpaidRefund':
+    case 'gatewayRefund': {
+      const doubt = file.afterSale?.refunds.find(refund => refund.id === subject)?.doubt
+      return subject === '' ? [] : [`About the refund ${subject}${doubt ? `: ${doubt}` : ''}`]
+    }
+    default:
+      return []
+  }
+}
+
+function unresolvedFacts({ order, afterSale, purchase }: OrderFile): string[] {
+  const { unresolved = [], failure } = order?.context ?? {}
+  const failed = unresolved.map(step => {
+    if (step.by === 'refund') return `Not refunded: ${amountText(step.amount, purchase?.currency)}`
+    return step.by === 'retract' ? 'The customer got no mail' : `Still booked: the shipment of ${step.seller}`
+  })
+  const mayPayTwice =
+    afterSale && standing(afterSale).length > 0 && unresolved.some(({ by }) => by === 'refund')
+  const warning = 'A chargeback stands. If you try again, the customer may get the money twice.'
+  return [...failed, `The last error: ${failure}`, ...(mayPayTwice ? [warning] : [])]
+}
+
+const verdictWords = { accept: 'accepted it', review: 'asked for a review', reject: 'rejected it' }
+
+function riskSection({ order }: OrderFile): Html | undefined {
+  const verdict = order?.context.verdict
+  if (verdict === undefined) return undefined
+  const reasons = verdict.reasons.filter(({ weight }) => weight >= 0)
+  return section(
+    `Risk of fraud: ${Math.round(100 * verdict.probability)} %`,
+    html`<p>The fraud check has ${verdictWords[verdict.decision]}.</p>
+${reasons.length > 0 && html`<ul>${reasons.map(reason => html`<li>${reasonInWords(reason)}</li>`)}</ul>`}`,
+  )
+}
+
+function itemsTable({ items, purchase }: FullFile): Html | undefined {
+  const money = (amount: number) => amountText(amount, purchase?.currency)
+  return table(
+    ['Item', 'Seller', 'Quantity', 'Total price', 'Freight'],
+    items.map(({ sku, seller, quantity, price, freight }) => [
+      sku,
+      seller,
+      quantity,
+      money(price),
+      money(freight),
+    ]),
+  )
+}
+
+function shipmentsTable({ order, afterSale, purchase }: OrderFile): Html | undefined {
+  const { bookings = [], facts = {} } = order?.context ?? {}
+  const reportOn = (seller: string): string => {
+    if (isKnown(facts, 'DELIVERED', seller)) return 'has delivered it'
+    if (isKnown(facts, 'HANDED_TO_CARRIER', seller)) return 'has taken it'
+    return afterSale?.lateShipments?.includes(seller)
+      ? 'has reported it after the cancellation'
+      : 'has not reported it'
+  }
+  return table(
+    ['Seller', 'Value', 'Booking', 'Carrier'],
+    bookings.map(({ seller, bookingId }) => [
+      seller,
+      amountText(purchase?.shipments.find(one => one.seller === seller)?.value, purchase?.currency),
+      bookingId,
+      reportOn(seller),
+    ]),
+  )
+}
+
+function ordersTable(files: readonly FullFile[]): Html | undefined {
+  return table(
+    ['Order', 'Amount', 'State', 'Decisions'],
+    files.map(file => [
+      html`${orderLink(file.orderId)}<small>${file.purchase && timeText(file.purchase.at)}</small>`,
+      amountText(file.purchase?.amount, file.purchase?.currency),
+      stateInWords(file),
+      file.decisions.length > 0 ? file.decisions.map(one => html`<p>${decisionText(one)}</p>`) : undefined,
+    ]),
+  )
+}
+
+/** Such as `awaiting carrier, charged back`. */
+function stateInWords({ order, afterSale }: OrderFile): string {
+  const words = stageOf(order?.value ?? 'deleted').replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`)
+  return afterSale && standing(afterSale).length > 0 ? `${words}, charged back` : words
+}
+
+function stageOf(value: StateValue): string {
+  if (typeof value === 'string') return value
+  const inner = value.open ?? value.stage
+  return inner ? stageOf(inner) : Object.keys(value)[0]!
+}

@@ -1,0 +1,87 @@
+/** The table of an order's payments, refunds and chargebacks. */
+import { html } from 'hono/html'
+import { type AfterSale, isLost } from '../../actors/after-sale-context.js'
+import { charged, type Payment, paymentAt } from '../../actors/order-money.js'
+import { amountText, type Html, table } from './layout.js'
+import type { OrderFile } from './open-cases.js'
+
+interface Row {
+  readonly what: string
+  /** By which the gateway knows it. */
+  readonly reference?: string
+  readonly amount?: number
+  readonly currency?: string
+  readonly status: string
+  readonly reason?: string
+}
+
+const releaseWords = { releasing: 'being released', released: 'released', failed: 'not released' }
+
+export function paymentsTable(file: OrderFile): Html | undefined {
+  const { afterSale, purchase } = file
+  const later = afterSale ? [...refundRows(afterSale), ...chargebackRows(afterSale)] : []
+  return table(
+    ['What', 'Amount', 'Status', 'Reason'],
+    [...paymentRows(file), ...cancellationRows(file), ...later].map(row => [
+      html`${row.what}${row.reference && html`<small>${row.reference}</small>`}`,
+      amountText(row.amount, row.currency ?? purchase?.currency),
+      row.status,
+      row.reason,
+    ]),
+  )
+}
+
+function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] {
+  const charges = order?.context.charges ?? afterSale?.sale?.kept ?? []
+  const releases = afterSale?.releases ?? []
+  // Of a purchase that came after its order's end, only the releases tell.
+  const payments: readonly Payment[] =
+    purchase?.instruments.map((_, index) => paymentAt(orderId, purchase, index)) ?? releases
+  return payments.map(({ key, instrument, amount, reference }) => {
+    const charge = charges.find(one => one.key === key)
+    const release = releases.find(one => one.key === key)
+    const uncharged = release ? releaseWords[release.status] : 'not charged'
+    return {
+      what: `Payment by ${instrument.replaceAll('_', ' ')}`,
+      reference: reference ?? charge?.receiptId,
+      amount,
+      currency: release?.currency,
+      status: charge ? 'charged' : uncharged,
+    }
+  })
+}
+
+function cancellationRows({ order, afterSale }: OrderFile): Row[] {
+  const { refunded = 0, withheld = 0 } = order?.context ?? afterSale?.sale ?? {}
+  const { shortfalls = [], reason } = order?.context ?? {}
+  return [
+    { amount: refunded, status: 'paid' },
+    { amount: withheld, status: 'withheld because of a chargeback' },
+    { amount: charged(shortfalls), status: 'not paid: the gateway had less left' },
+  ].flatMap(part => (part.amount > 0 ? { what: 'Refund by the cancellation', ...part, reason } : []))
+}
+
+function refundRows({ refunds, failures = [] }: AfterSale): Row[] {
+  const known = refunds.map(({ id, isExternal, status, problem, paid, ...refund }) => ({
+    ...refund,
+    what: isExternal ? `Refund ${id}, made at the gateway` : `Refund ${id}`,
+    status: `${status}${problem ? `: ${problem}` : ''}${paid ? ` (${amountText(paid)} of it was paid)` : ''}`,
+  }))
+  const others = failures.filter(({ refundId }) => !refunds.some(({ id }) => id === refundId))
+  return [
+    ...known,
+    ...others.map(one => ({ ...one, what: `Refund ${one.id}`, status: 'failed at the gateway' })),
+  ]
+}
+
+function chargebackRows(afterSale: AfterSale): Row[] {
+  const statusOf = (id: string): string => {
+    if (afterSale.reversals.includes(id)) return 'reversed'
+    return isLost(afterSale, id) ? 'lost' : 'stands'
+  }
+  return afterSale.chargebacks.map(one => ({
+    ...one,
+    what: `Chargeback ${one.id}`,
+    status: statusOf(one.id),
+  }))
+}
