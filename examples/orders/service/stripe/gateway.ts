@@ -1,0 +1,137 @@
+/**
+ * The gateway's calls, on a PaymentIntent that the shop has created. Each reads the intent first, and changes it only if
+ * it is marked for the order. Stripe captures or cancels an intent once, so those requests need no key of ours.
+ */
+import { NonRetryableError } from 'perdure'
+import Stripe from 'stripe'
+import type { PartRefundRequest, ReleaseRequest } from '../../actors/after-sale-activities.js'
+import type { ChargeRequest, RefundRequest } from '../../actors/order-activities.js'
+import { key as orderKey } from '../message-fields.js'
+import { fromMinorUnits, toMinorUnits } from './amounts.js'
+import { PaymentNotReady } from './client.js'
+import type { Orders } from './orders.js'
+import { type PaidRefund, payRefund } from './refunds.js'
+
+type Intent = Stripe.PaymentIntent
+type Payment = Pick<ChargeRequest, 'orderId' | 'reference'>
+
+/** The order that an intent is marked for, read as a message's `orderId` is. */
+export const orderOf = ({ metadata }: Intent): string | undefined =>
+  orderKey.safeParse(metadata.perdure_order).data
+
+const describeMark = ({ orderId, reference }: Payment): string =>
+  `${reference} is not this order's: its metadata.perdure_order must be '${orderId}'`
+
+export class StripeGateway {
+  readonly #stripe: Stripe
+  readonly #orders: Orders
+
+  constructor(stripe: Stripe, orders: Orders) {
+    this.#stripe = stripe
+    this.#orders = orders
+  }
+
+  async charge(request: ChargeRequest): Promise<{ receiptId: string }> {
+    const intent = await this.#findIntent(request)
+    if (!intent) throw new NonRetryableError(describeMark(request))
+    const mismatch = findMismatch(intent, request)
+    if (mismatch) throw new NonRetryableError(mismatch)
+    const { id, status } =
+      intent.status === 'requires_capture' ? await this.#capture(intent, request.amount) : intent
+    if (status === 'succeeded') return { receiptId: id }
+    if (status === 'canceled') throw new NonRetryableError(`${id} was canceled, or its hold has expired`)
+    // A canceled order waits for this answer, and the customer may never pay.
+    if ((await this.#orders.find(request.orderId))?.facts.CANCEL !== undefined)
+      throw new NonRetryableError(`the order was canceled before ${id} was paid`)
+    throw new PaymentNotReady(`${id} is not paid yet: its status is ${status}`)
+  }
+
+  /** A payment without a receipt is left to `release`. */
+  async refund(request: RefundRequest): Promise<{ refunded: boolean; paidAmount?: number }> {
+    if (request.receiptId === undefined) return { refunded: false }
+    const mark = { perdure_call: 'refund', perdure_key: request.key } as const
+    const { paidAmount } = await payRefund(this.#stripe, await this.#getIntent(request), request.amount, mark)
+    return { refunded: true, paidAmount }
+  }
+
+  async refundPart(request: PartRefundRequest): Promise<PaidRefund> {
+    const { key, chargeKey, amount } = request
+    return await payRefund(this.#stripe, await this.#getIntent(request), amount, {
+      perdure_call: 'refundPart',
+      perdure_key: key,
+      perdure_refund: key.slice(`${chargeKey}:refund:`.length),
+    })
+  }
+
+  async release(request: ReleaseRequest): Promise<{ released: boolean }> {
+    const intent = await this.#findIntent(request)
+    if (!intent) return { released: false }
+    if (intent.status === 'succeeded') return { released: await this.#payBack(intent, request) }
+    return { released: intent.status === 'canceled' || (await this.#cancel(intent)) }
+  }
+
+  async #capture({ id, currency }: Intent, amount: number): Promise<Intent> {
+    try {
+      return await this.#stripe.paymentIntents.capture(id, {
+        amount_to_capture: toMinorUnits(amount, currency),
+      })
+    } catch (error) {
+      if (error instanceof Stripe.errors.StripeCardError)
+        throw new NonRetryableError(`the capture of ${id} was declined: ${error.code}`)
+      throw error
+    }
+  }
+
+  async #cancel({ id, status }: Intent): Promise<boolean> {
+    try {
+      await this.#stripe.paymentIntents.cancel(id)
+      return true
+    } catch (error) {
+      // It is processing, or is Checkout's. If it is paid after all, its event repeats the release (events.ts).
+      if (status !== 'requires_capture' && error instanceof Stripe.errors.StripeInvalidRequestError)
+        return false
+      throw error
+    }
+  }
+
+  /** Refunds a payment that the checkout has captured. One that is disputed or differs from the purchase is a case. */
+  async #payBack(intent: Intent, request: ReleaseRequest): Promise<boolean> {
+    const { key, orderId, amount, reference } = request
+    const mismatch = findMismatch(intent, request)
+    if (!mismatch) {
+      const paid = await payRefund(this.#stripe, intent, amount, {
+        perdure_call: 'release',
+        perdure_key: key,
+      })
+      if (!paid.isDisputed) return paid.paidAmount > 0
+    }
+    const reason = `the order has ended, but its payment was not refunded: ${mismatch ?? `${reference} is disputed`}`
+    await this.#orders.send(orderId, { type: 'REFUND_FAILED', id: intent.id, reference, reason })
+    return false
+  }
+
+  /** Undefined if it is not the order's. A 404 is retried: a key of the wrong account must not cancel orders. */
+  async #findIntent({ orderId, reference }: Payment): Promise<Intent | undefined> {
+    const intent = await this.#stripe.paymentIntents.retrieve(reference!)
+    return orderOf(intent) === orderId ? intent : undefined
+  }
+
+  async #getIntent(payment: Payment): Promise<Intent> {
+    const intent = await this.#findIntent(payment)
+    if (!intent) throw new PaymentNotReady(describeMark(payment))
+    return intent
+  }
+}
+
+/** Says why the intent cannot give exactly this payment. A hold may be larger, since its capture frees the rest. */
+function findMismatch(intent: Intent, { amount, currency }: ChargeRequest): string | undefined {
+  const { id, status, amount_capturable: held, amount_received: captured } = intent
+  if (intent.currency.toUpperCase() !== currency)
+    return `${id} is in ${intent.currency.toUpperCase()}, not in ${currency}`
+  const wanted = toMinorUnits(amount, currency)
+  if (status === 'requires_capture' && held < wanted)
+    return `${id} holds only ${fromMinorUnits(held, currency)} of ${amount} ${currency}`
+  if (status === 'succeeded' && captured !== wanted)
+    return `${id} has captured ${fromMinorUnits(captured, currency)} instead of ${amount} ${currency}`
+  return undefined
+}

@@ -1,0 +1,46 @@
+/** Stripe as the gateway. Only a service with GATEWAY=stripe imports this module, and with it the SDK. */
+import type { Hono } from 'hono'
+import type { Client } from 'perdure'
+import { z } from 'zod'
+import { issuesOf } from '../issues.js'
+import type { Settings } from '../settings.js'
+import { createClient, rethrowWithoutSecrets } from './client.js'
+import { StripeGateway } from './gateway.js'
+import { Orders } from './orders.js'
+import type { Gateway } from './payments.js'
+import { eventRoute } from './route.js'
+
+/** Checked only here, since a shop's own providers may use these names in another way. */
+const StripeSettings = z.object({
+  STRIPE_SECRET_KEY: z
+    .string('expected a secret key (sk_…) or a restricted key (rk_…)')
+    .regex(/^[sr]k[\w-]+$/),
+  STRIPE_WEBHOOK_SECRET: z
+    .string('expected the signing secret of the webhook endpoint (whsec_…)')
+    .regex(/^whsec_\S+$/),
+  STRIPE_URL: z
+    .url({ protocol: /^https?$/, error: 'expected a URL without a path, such as http://127.0.0.1:12111' })
+    .regex(/^\w+:\/\/[^/?#@]+\/?$/)
+    .optional(),
+})
+
+/** @throws if a setting is wrong */
+export function openStripe(
+  settings: Settings,
+  client: () => Promise<Client>,
+): { calls: Required<Gateway>; routes: Hono } {
+  const { data, error } = StripeSettings.safeParse(settings)
+  if (error) throw new Error(issuesOf(error))
+  const stripe = createClient(data.STRIPE_SECRET_KEY, data.STRIPE_URL)
+  const orders = new Orders(client)
+  const gateway = new StripeGateway(stripe, orders)
+  return {
+    calls: {
+      charge: request => gateway.charge(request).catch(rethrowWithoutSecrets),
+      refund: request => gateway.refund(request).catch(rethrowWithoutSecrets),
+      refundPart: request => gateway.refundPart(request).catch(rethrowWithoutSecrets),
+      release: request => gateway.release(request).catch(rethrowWithoutSecrets),
+    },
+    routes: eventRoute(data.STRIPE_WEBHOOK_SECRET, { stripe, gateway, orders }),
+  }
+}
