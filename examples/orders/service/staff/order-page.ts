@@ -93,8 +93,11 @@ function factsOf({ id, kind }: OpenCase, file: OrderFile): string[] {
       return [`About the chargeback ${subject}`]
     case 'unpaidRefund':
     case 'gatewayRefund': {
-      const doubt = file.afterSale?.refunds.find(refund => refund.id === subject)?.doubt
-      return subject === '' ? [] : [`About the refund ${subject}${doubt ? `: ${doubt}` : ''}`]
+      const find = (refundId: string) => file.afterSale?.refunds.find(refund => refund.id === refundId)
+      // A case that has opened again ends with its number.
+      const refund = find(subject) ?? find(subject.replace(/:\d+$/, ''))
+      const doubt = refund?.doubt ? `: ${refund.doubt}` : ''
+      return subject === '' ? [] : [`About the refund ${refund?.id ?? subject}${doubt}`]
     }
     default:
       return []

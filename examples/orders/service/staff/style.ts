@@ -64,6 +64,7 @@ tbody tr { border-top: 1px solid var(--border) }
 }
 /* Each row of a table becomes a list. A phone would zoom into a field with smaller text. */
 @media (max-width: 42rem) {
+  nav { flex-wrap: nowrap; overflow-x: auto; white-space: nowrap }
   thead { display: none }
   table, tbody, tr { display: block }
   tr { padding-block: .5rem }
