@@ -119,7 +119,7 @@ function finish(response: ServerResponse, { stream }: ChatRequest, message: obje
   response.end(
     stream
       ? `${chunk({ delta: message, finish_reason: reason }, USAGE)}data: [DONE]\n\n`
-      : JSON.stringify({ choices: [{ message, finish_reason: reason }], usage: USAGE }),
+      : JSON.stringify({ choices: [{ index: 0, message, finish_reason: reason }], usage: USAGE }),
   )
 }
 

@@ -120,6 +120,15 @@ test('a risky change still waits for its approval after a kill', async () => {
   })
 })
 
+test('the support machine keeps its approval and a deferred message through a kill', async () => {
+  const { lines, calls } = await killed('support/main', 'Refund 8000 cents for o-1? [y/N]')
+  assert.deepEqual(lines.slice(2), [
+    'agent: The order is refunded.',
+    'agent: I am glad to help with any order.',
+  ])
+  assert.deepEqual(calls, { 'support agent': 4 })
+})
+
 test('the members of a team are not asked again', async () => {
   assert.deepEqual(await killed('team', 'coordinator 1'), {
     lines: ['Three competitors sell tea online. Shipping is the largest cost. Start in one city.'],

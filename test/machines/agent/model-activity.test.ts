@@ -31,7 +31,7 @@ async function start(t: TestContext, script: Answer[], settings = {}, input: obj
   const server = await startModelServer(script)
   t.after(() => server[Symbol.asyncDispose]())
   const machine = setup({
-    types: { context: {} as { result?: ModelActivityOutput; error?: Error & { code: string } } },
+    types: { context: {} as { result?: ModelActivityOutput<typeof tools>; error?: Error & { code: string } } },
     actors: { think: modelActivity({ model: modelAt(server.url), tools, ...settings }) },
   }).createMachine({
     id: 'helper',
