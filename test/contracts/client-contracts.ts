@@ -1,5 +1,6 @@
 /** The contracts that a client fulfills on every transport. Those of blobs, workflows and events take longer, and have files of their own. */
 import { clientContract } from './client.contract.js'
+import { clientDeferredContract } from './client-deferred.contract.js'
 import { clientErrorsContract } from './client-errors.contract.js'
 import type { FixtureMaker } from './client-fixtures.js'
 import { clientFollowingContract } from './client-following.contract.js'
@@ -9,6 +10,7 @@ import { clientWaitsContract } from './client-waits.contract.js'
 
 export function clientContracts(name: string, open: FixtureMaker): void {
   clientContract(name, open)
+  clientDeferredContract(name, open)
   clientErrorsContract(name, open)
   clientFollowingContract(name, open)
   clientListingContract(name, open)

@@ -7,6 +7,7 @@ import type { AnyDefinition } from '#runtime/index.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 import { clientContract } from './client.contract.js'
 import { clientBlobsContract } from './client-blobs.contract.js'
+import { clientDeferredContract } from './client-deferred.contract.js'
 import { clientErrorsContract } from './client-errors.contract.js'
 import { type FixtureMaker, localFixture } from './client-fixtures.js'
 import { clientFollowingContract } from './client-following.contract.js'
@@ -50,6 +51,7 @@ const webFixture: FixtureMaker = async (actors, limits) => {
 
 for (const contract of [
   clientContract,
+  clientDeferredContract,
   clientErrorsContract,
   clientFollowingContract,
   clientWaitsContract,

@@ -13,6 +13,7 @@ import { catchUp } from './catching-up.js'
 import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
 import { DROPPING, dropDebts } from './debts.js'
+import { earlyEventsRow } from './early-events.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
 import { messageRows } from './messages.js'
@@ -668,6 +669,7 @@ const table = {
   debts,
   pause,
   uploads,
+  earlyEvents: earlyEventsRow(machine.crash.run),
 }
 
 export type RowName = keyof typeof table

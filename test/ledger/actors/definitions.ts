@@ -33,6 +33,7 @@ import {
 } from './parts.js'
 import { payroll } from './payroll.js'
 import type { RootType } from './programs.js'
+import { tabMachine } from './tab.js'
 import { courierOf, tallyOf } from './tally.js'
 import { follow, payForCallers, type Steps, serve } from './workflows.js'
 
@@ -45,6 +46,7 @@ export type Definitions = Record<
   | 'thinker'
   | 'teller'
   | 'charge'
+  | 'tab'
   | 'tally'
   | 'courier'
   | 'voucher'
@@ -119,6 +121,13 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       tally: tallyOf(asWorkflow, after('tally')),
       courier: courierOf(asWorkflow, after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),
+      tab: defineMachine({
+        ...after('tab'),
+        ...migrate,
+        machine: tabMachine,
+        defer: ['NOTE', 'CLOSE'],
+        cancelEvent: { type: 'CLOSE' },
+      }),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),
       parcel: asMachine({ ...after('parcel'), ...migrate, machine: parcelMachine(outside, code) }),
       shipment: asMachine({ ...after('shipment'), ...migrate, machine, schemas }),

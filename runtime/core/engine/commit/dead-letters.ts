@@ -71,11 +71,12 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   return { ok: true, letter: { commandId, position: open.position, handled } }
 }
 
-/** A refused event leaves its id free, so its sender may have repeated it with success. */
+/** A refused event leaves its id free, so its sender may have repeated it with success, or had it deferred. */
 function wasAppliedSince({ redriven: _, ...command }: Command, open: OpenCommit): boolean {
   const actor = command.kind === 'message' ? open.tryActor(command.target) : undefined
   const repeated = actor && repetition(actor, command, open.olderId)
-  return repeated?.kind === 'repeated' && repeated.recent.handled && repeated.recent.error === undefined
+  if (repeated?.kind !== 'repeated') return false
+  return repeated.isHeld ?? (repeated.recent.handled && repeated.recent.error === undefined)
 }
 
 function stepAgain(command: Command, stepper: Steps): StepResult {

@@ -1,6 +1,6 @@
 /**
  * Replies that wait for the first state, at or after their command, that meets a condition (`Delivery.until`). The
- * sender gets one reply and none of the states between. For a held event, only the states from its own step on count.
+ * sender gets one reply and none of the states between.
  *
  * If the wait ends without such a state, the reply holds the state after the command; the sender then continues with
  * the history, so no state is missed. Invariant: waits are bounded in number, bytes and time, and in the commands
@@ -36,13 +36,13 @@ export class WaitingReplies {
   }
 
   /** Replies now, or once the state matches. Call it before subscribers are notified of any later step. */
-  reply(delivery: Delivery, first: AppliedCommand): void {
-    let applied = first
+  reply(delivery: Delivery, applied: AppliedCommand): void {
     // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
     const { until, command, bytes, respond } = delivery
     const matches = until === undefined ? undefined : matchesUntil(command.target, until)
     const { status } = applied.snapshot
-    if (matches === undefined || (!applied.held && matches(applied.snapshot)) || status !== 'active')
+    // The sender of a held event first waits for its step (runtime/core/handle/held-event.ts).
+    if (matches === undefined || applied.held || matches(applied.snapshot) || status !== 'active')
       return respond({ ok: true, applied })
     const size = bytes + applied.state.length
     if (!this.#hasSpace(size)) return respond({ ok: true, applied })
@@ -60,16 +60,8 @@ export class WaitingReplies {
       const { seq, version, at } = instance.record
       if (seq <= applied.seq) return
       const snapshot = snapshotOf(instance)
-      const withThisState = (reply: AppliedCommand): AppliedCommand =>
-        withState({ ...reply, seq, version, at, logic: instance.binding.logic, snapshot }, instance)
-      const handled = entry.outcome === 'applied'
-      if (
-        applied.held &&
-        entry.command.commandId === applied.commandId &&
-        (handled || entry.outcome === 'unhandled')
-      )
-        applied = withThisState({ ...applied, held: undefined, handled, position: entry.position })
-      if (!applied.held && matches(snapshot)) end(withThisState(applied))
+      if (matches(snapshot))
+        end(withState({ ...applied, seq, version, at, logic: instance.binding.logic, snapshot }, instance))
       else if (
         snapshot.status !== 'active' ||
         entry.outcome === 'failed' ||

@@ -283,11 +283,11 @@ for (const [how, expected] of [
   })
 
 test('a dead letter is not retried while its repeat is deferred', async t => {
-  const { world, rt, handle, refund, outcome } = await duringOutage(t)
+  const { world, rt, handle, refund, store, outcome } = await duringOutage(t)
   await handle.send(CONFIRM)
-  await handle.send({ type: 'REFUND', cents: 1 }, { id: 'r' })
-  world.hasBug = true
   assert.equal(await outcome(), 'confirmed')
+  world.hasBug = true
+  await store({ type: 'REFUND', cents: 1 }, 'r')
   Object.assign(world, { hasBug: false, error: new Error('down') })
   await refund(2)
   await handle.send({ type: 'REFUND', cents: 1 }, { id: 'r' })

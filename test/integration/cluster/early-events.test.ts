@@ -1,0 +1,172 @@
+/** With `defer`, machines that get their messages from NATS end after trouble as they would without it. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { headers } from '@nats-io/transport-node'
+import { limits } from '#actors/limits/limits.js'
+import { CheckpointStore } from '#cluster/checkpoints/checkpoint-store.js'
+import { namesOf } from '#cluster/connection/names.js'
+import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
+import { holdFormat } from '#cluster/members/written-format.js'
+import { streamSource } from '#runtime/addons/source/index.js'
+import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
+import { type Client, createRuntime } from '#runtime/index.js'
+import { ChildMembers } from '#test/support/child-members.js'
+import { connectionFor } from '#test/support/cluster-log.js'
+import { bookingWith } from '#test/support/early-booking.js'
+import { bookingIn, drawStory, paymentsOf } from '#test/support/early-stories.js'
+import { isSoak } from '#test/support/effort.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { connectionTo, serverFor } from '#test/support/nats/nats-fixture.js'
+import { OperatedCluster } from '#test/support/operated-cluster.js'
+import { runningMember } from '#test/support/running-member.js'
+import { TIMEOUT_MS } from '#test/support/timeouts.js'
+import { until } from '#test/support/until.js'
+
+const stories = await Promise.all(Array.from({ length: isSoak ? 200 : 24 }, (_, seed) => drawStory(seed)))
+const endings = stories.map(({ ending }) => ending)
+const silent = { warn() {}, error() {} }
+type Booking = ReturnType<typeof bookingIn>
+
+const read = async (client: Client, path: string) =>
+  (await client.fetch(new Request(`http://shop.test${path}`))).text()
+
+async function untilAllArrived(client: Client, booking: Booking): Promise<void> {
+  for (const { key, events } of stories)
+    await until(async () => {
+      let count = 0
+      for await (const { command } of client.actor(booking, key).history())
+        if (command.kind === 'message') count++
+      return count === events.length || undefined
+    })
+}
+
+async function endOutage(client: Client, booking: Booking, directory: string): Promise<string[]> {
+  writeFileSync(join(directory, 'ledger'), '')
+  const found = []
+  for (const { key } of stories) {
+    // Between two deferred events no state is committed, so the first idle one is the last.
+    const value = await until(async () => {
+      const value = String((await client.actor(booking, key).getSnapshot())!.value)
+      return value.endsWith('ing') ? undefined : value
+    })
+    found.push(`${value} ${paymentsOf(directory, `booking/${key}`)}`)
+  }
+  return found
+}
+
+async function afterBacklog(t: TestContext, defer?: string[]) {
+  const { url: servers } = await serverFor(t)
+  const { path: directory, remove } = temporaryDirectory()
+  t.after(remove)
+  const { js, jsm } = await connectionFor(t, servers)
+  await jsm.streams.add({ name: 'IN', subjects: ['in.*'] })
+  for (const { key, events } of stories)
+    await Promise.all(events.map(event => js.publish(`in.${key}`, JSON.stringify(event))))
+  const booking = bookingIn(directory, defer)
+  const source = streamSource({
+    name: 'in',
+    servers,
+    stream: 'IN',
+    from: 'start',
+    route: (message, to) =>
+      void to.actor(booking, message.subject.slice(3)).send(message.json(), { start: {} }),
+  })
+  await using runtime = await createRuntime({
+    actors: [booking],
+    path: join(directory, 'data'),
+    sources: [source],
+    logger: silent,
+    metrics: true,
+  })
+  await untilAllArrived(runtime, booking)
+  return { found: await endOutage(runtime, booking, directory), metrics: await read(runtime, '/metrics') }
+}
+
+test('after a backlog and an outage of the gateway', async t => {
+  assert.deepEqual((await afterBacklog(t)).found, endings)
+})
+
+test('without the option they end differently, and a metric counts the ignored events', async t => {
+  const { found, metrics } = await afterBacklog(t, [])
+  assert.notDeepEqual(found, endings)
+  const { length } = stories.flatMap(({ events }) => events)
+  assert.match(metrics, new RegExp(`^perdure_ignored_early_events_total{type="booking"} ${length}$`, 'm'))
+})
+
+test('after an outage in which one of two members is killed', async t => {
+  const members = new ChildMembers(t, new URL('../../support/early-member.js', import.meta.url))
+  const { directory } = members
+  const { url } = await serverFor(t)
+  const cluster = { servers: url, shards: 2 }
+  const booking = bookingIn(directory)
+  await members.start('a', { directory, cluster: { ...cluster, member: 'a' } })
+  const survivor = await runningMember(t, [booking], { ...cluster, member: 'b' })
+  assert.equal(survivor.owned.length, 1)
+  const { js } = await connectionFor(t, url)
+  for (const { key, events } of stories)
+    await Promise.all(
+      [{ type: '$start' }, ...events].map(event =>
+        js.publish(`perdure.cmd.booking.${key}`, JSON.stringify(event)),
+      ),
+    )
+  await untilAllArrived(survivor, booking)
+  await members.end('a', 'SIGKILL')
+  await until(() => survivor.owned.length === 2 || undefined)
+  assert.deepEqual(await endOutage(survivor, booking, directory), endings)
+  await survivor.stop()
+})
+
+test('while the cluster writes format 10, nothing is deferred, the member warns, and checkpoints keep schema 14', async t => {
+  const { world, booking } = bookingWith()
+  const cluster = await OperatedCluster.open(t, [booking])
+  const warnings: string[] = []
+  const logger = {
+    ...silent,
+    warn: (_: object, message: string) => void (/'defer'/.test(message) && warnings.push(message)),
+  }
+  await (await cluster.member('a', {}, {}, { logger })).stop()
+  assert.equal(warnings.length, 0)
+  const { connection, layout } = await cluster.access()
+  const checkpoints = new CheckpointStore({ connection, layout, clock: new SystemClock(), limits })
+  const names = namesOf()
+  await connection.js.publish(`$KV.${names.membersBucket}.${WRITTEN_FORMAT}`, '{"written":10}')
+  await holdFormat({ connection, names }, true, 1)
+  const soon = {
+    formatWaitMs: 1,
+    checkpointEntriesMin: 1,
+    checkpointEntriesPerActor: 1,
+    checkpointCheckMs: 100,
+  }
+  const member = (await cluster.member('a', {}, soon, { logger })) as ClusterMember
+  const handle = member.actor(booking, 'b')
+  assert.equal((await handle.send({ type: 'CONFIRM' }, { start: {} })).handled, false)
+  assert.match(
+    warnings.join('\n'),
+    /^'defer' has no effect until .* 11.*\nbooking\/b has ignored 'CONFIRM'.*format 11$/,
+  )
+  const newestSchema = async () => (await checkpoints.kept(0))[0]?.schema
+  assert.equal(await until(newestSchema), 14)
+
+  await holdFormat({ connection, names }, false, 2)
+  await until(async () => (await newestSchema()) === 15 || undefined)
+  const nats = await connectionTo(t, cluster.server.url)
+  const ask = async (event: object, options = {}) =>
+    JSON.parse(
+      (
+        await nats.request('perdure.ask.booking.b', JSON.stringify(event), {
+          timeout: TIMEOUT_MS,
+          ...options,
+        })
+      ).string(),
+    )
+  assert.equal((await ask({ type: 'CONFIRM' })).held, true)
+  const withUntil = headers()
+  withUntil.set('Perdure-Until', 'confirmed')
+  const refunded = ask({ type: 'REFUND', cents: 1 }, { headers: withUntil })
+  await until(async () => (await read(member, '/actors/booking/b/why')).includes('REFUND') || undefined)
+  world.error = undefined
+  assert.deepEqual((await refunded).snapshot.context.refunds, [1])
+})

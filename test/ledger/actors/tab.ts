@@ -1,0 +1,21 @@
+/** A tab is busy until it is opened, and again while it books each note. */
+import { activity } from 'perdure'
+import { assign, setup } from 'xstate'
+
+export const tabMachine = setup({
+  types: { context: {} as { booked: string[] } },
+  actors: { book: activity(async () => {}) },
+}).createMachine({
+  id: 'tab',
+  context: { booked: [] },
+  initial: 'opening',
+  states: {
+    opening: { tags: 'defer', on: { OPEN: 'open' } },
+    open: { on: { NOTE: 'booking', CLOSE: 'closed' } },
+    booking: {
+      entry: assign({ booked: ({ context, event }) => [...context.booked, event.name] }),
+      invoke: { src: 'book', onDone: 'open' },
+    },
+    closed: { type: 'final' },
+  },
+})

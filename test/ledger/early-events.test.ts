@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drawPlan } from './plan.js'
+import { play } from './play.js'
+
+for (const host of ['virtual', 'directory'] as const)
+  test(`the six promises hold for deferred events (${host})`, async () => {
+    const { lines, findings } = await play({
+      ...drawPlan(1, host),
+      ...{ hasNewNames: true, limits: {}, groups: [] },
+      moves: [0, 1, 2, 3, 4].map(choice => ({ row: 'earlyEvents', key: 'a', step: 'a', choice })),
+    })
+    assert.deepEqual(findings, [], lines.join('\n'))
+    assert.match(lines.join(), /a,b,c, and is opened.*quarantined.*reset.*terminated.*erased/)
+  })
