@@ -38,11 +38,15 @@ import { addUsage, noUsage } from './state.js'
 import { inputAsJson } from './tool-input.js'
 import type { AgentSettings } from './types.js'
 
-/** The settings of an agent that concern one call, such as `model`, `instructions`, `temperature` and `maxRetries`. */
+/**
+ * Also takes the settings of an agent that concern one call: `model`, `instructions`, `allowSystemInMessages`,
+ * `toolChoice`, `repairToolCall`, `maxRetries`, `modelCallConcurrency`, `headers`, `providerOptions`, `telemetry`,
+ * `experimental_download`, and the model's parameters, such as `temperature` and `maxOutputTokens`.
+ */
 export interface ModelActivitySettings<Tools extends ToolSet, Output extends OutputInterface>
-  extends Pick<
-    AgentSettings<ToolSet, OutputInterface>,
-    Exclude<ActivitySettingName, 'tools' | 'output' | 'timeout'>
+  extends Omit<
+    Pick<AgentSettings<ToolSet, OutputInterface>, ActivitySettingName>,
+    'tools' | 'output' | 'timeout'
   > {
   /** The tools that a call may offer. Their `execute` is never called. */
   tools?: Tools

@@ -155,6 +155,7 @@ test('it gets its messages over NATS, and its states reach the inspector', async
   const publish = (event: object) => stream.publish('perdure.cmd.support.ann', JSON.stringify(event))
   await publish(COMPLAINT)
   await publish(THANKS)
+  await viewer.until(heard => heard.type === '@xstate.actor', 'the agent')
   const { toolCallId } = (await member.actor(support, 'ann').waitFor('approval')).context.calls[0]!
   await publish({ type: 'APPROVE', toolCallId })
   await publish({ type: 'CLOSE' })

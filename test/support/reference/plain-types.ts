@@ -56,6 +56,10 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
   [/^\.\.\.value: ReplyArgument/, 'value: Reply'],
   [/^\.\.\.argument: ArgumentOf/, 'argument?: Argument'],
   [/^`#\$\{TagOf/, 'string'],
+  [
+    /^\{ \[Name in keyof Tools & string\]: \{ toolCallId/,
+    '{ toolCallId: string; toolName: string; input: Input }',
+  ],
   [/^Live$/, 'Emitted'],
   [/^Actors & /, 'Record<string, AnyActorLogic | AnyDefinition>'],
   [/^Named & /, BY_NAME.get('Named')!],
