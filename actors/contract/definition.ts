@@ -72,6 +72,7 @@ export const DefinitionView = object(
     input: described(jsonSchema, 'Absent without a schema that implements Standard JSON Schema.'),
     cleansUp: described(boolean, 'Whether a cancellation runs its code. Absent without the code.'),
     cancelEvent: described(string, 'The type of the event that a cancellation sends it.'),
+    defersCancel: described(boolean, 'Present, and true, if `defer` lists that event.'),
     undoCount: described(
       integer,
       'Only for `withUndoCount`: how many compensations a cancellation would run.',

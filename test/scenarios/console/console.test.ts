@@ -12,6 +12,7 @@ import { auditTasks } from './audit.js'
 import { builtInTasks } from './built-ins.js'
 import { connectionTasks } from './connection.js'
 import { debtTasks } from './debts.js'
+import { deferredTasks } from './deferred.js'
 import { findTasks } from './find.js'
 import { problemTasks } from './problems.js'
 import { repairTasks } from './repairs.js'
@@ -33,6 +34,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   actor: actorTasks,
   repairs: repairTasks,
   settle: settleTasks,
+  deferred: deferredTasks,
   debts: debtTasks,
   upgrade: upgradeTasks,
 

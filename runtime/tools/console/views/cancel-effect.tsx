@@ -31,7 +31,7 @@ function effectOf(
   definition: DefinitionView,
   actor: ActorView | undefined,
 ): [isWarning: boolean, text: string] {
-  const { kind, cleansUp, cancelEvent, undoCount } = definition
+  const { kind, cleansUp, cancelEvent, defersCancel, undoCount } = definition
   if (actor?.quarantine?.error !== undefined)
     return [true, 'is suspended: it holds the cancellation, and cleans up nothing until it continues.']
   if (cleansUp === undefined) return [true, 'may end without a clean-up: this runtime cannot tell.']
@@ -45,7 +45,9 @@ function effectOf(
   if (actor && cancelEvent && !takenEvents(actor, definition).includes(cancelEvent))
     return [
       true,
-      `gets ${cancelEvent}, but its present state names no such event. It may go on without a clean-up.`,
+      `gets ${cancelEvent}, but its present state names no such event. ${
+        defersCancel ? 'While it is busy, it holds the cancellation. Otherwise it' : 'It'
+      } may go on without a clean-up.`,
     ]
   return [false, `gets ${cancelEvent ?? 'its cancelEvent'}, and cleans up as its definition says.`]
 }

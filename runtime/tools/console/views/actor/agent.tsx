@@ -10,7 +10,7 @@ import type { ActorView } from '#actors/contract/views.js'
 import { childAddress } from '#actors/model/address.js'
 import type { ActorEvent } from '#actors/model/command.js'
 import { call } from '../../api/client.js'
-import { useCommands } from '../../api/commands.js'
+import { toastHeld, useCommands } from '../../api/commands.js'
 import { useAction, useLoaded } from '../../api/queries.js'
 import { Badge, Button, type Tone } from '../../ui/controls.js'
 import { confirm } from '../../ui/dialog.js'
@@ -65,7 +65,9 @@ function listOf<Item>(value: readonly Item[] | undefined): readonly Item[] {
 
 function useSend(address: string): (event: ActorEvent) => Promise<void> {
   const commands = useCommands()
-  return event => commands.send(address, event)
+  return async event => {
+    if ((await commands.send(address, event)) === 'held') toastHeld(event.type)
+  }
 }
 
 function decide(

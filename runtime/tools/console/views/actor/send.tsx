@@ -2,7 +2,7 @@
 import { useId, useState } from 'preact/hooks'
 import type { ChartState, DefinitionView } from '#actors/contract/definition.js'
 import type { ActorView } from '#actors/contract/views.js'
-import { assertSame, type Commands } from '../../api/commands.js'
+import { assertSame, type Commands, toastHeld } from '../../api/commands.js'
 import { statePaths } from '../../chart/chart.js'
 import { SchemaForm } from '../../form/schema-form.js'
 import { Dialog, toast } from '../../ui/dialog.js'
@@ -47,8 +47,8 @@ export function SendDialog({ actor, definition, draft, commands, onClose }: Send
     if (fields !== undefined && (typeof fields !== 'object' || fields === null || Array.isArray(fields)))
       throw new Error('the fields of an event must be a JSON object, such as { "amount": 5 }')
     await assertSame(seen)
-    await commands.send(actor.id, { ...fields, type })
-    toast(`${type} was sent.`)
+    if ((await commands.send(actor.id, { ...fields, type })) === 'held') toastHeld(type)
+    else toast(`${type} was sent.`)
     onClose()
   }
   return (

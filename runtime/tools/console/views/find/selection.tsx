@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import type { ListedView } from '#actors/contract/views.js'
 import { typeOf } from '#actors/model/address.js'
 import type { BatchOperation } from '#actors/model/command.js'
-import { assertSame, type Commands, useCommands } from '../../api/commands.js'
+import { assertSame, type Commands, type Fate, useCommands } from '../../api/commands.js'
 import { useQuery } from '../../api/queries.js'
 import { Button } from '../../ui/controls.js'
 import { Dialog, toast } from '../../ui/dialog.js'
@@ -112,15 +112,20 @@ function SelectionDialog({ operation, selection, commands, onClose }: DialogProp
   const run = async (chosen: BatchOperation, reason?: string) => {
     const failures: string[] = []
     const applied: ListedView[] = []
+    let heldCount = 0
     await Promise.all(
       left.map(actor =>
         apply(commands, actor, chosen, reason || undefined).then(
-          () => applied.push(actor),
+          fate => {
+            applied.push(actor)
+            if (fate === 'held') heldCount++
+          },
           error => failures.push(`${addressText(actor.id)}: ${error.message}`),
         ),
       ),
     )
     selection.set(applied, false)
+    if (heldCount > 0) toast(`It is held for ${plural(heldCount, 'actor')}, and is applied later.`, 'info')
     if (failures.length > 0)
       throw new Error(
         [`${applied.length} of ${left.length} confirmed. These are left:`, ...failures].join('\n'),
@@ -169,13 +174,13 @@ async function apply(
   { id: address, status, at, quarantined }: ListedView,
   operation: BatchOperation,
   reason: string | undefined,
-): Promise<unknown> {
+): Promise<Fate> {
   await assertSame({ id: address, at })
   if ('send' in operation) return commands.send(address, operation.send)
-  if ('cancel' in operation) return commands.call('cancel', { address, reason: operation.cancel })
+  if ('cancel' in operation) return commands.cancel(address, operation.cancel)
   const { begun } = await commands.call('retry', { address, reason, resume: status === 'error' || undefined })
   if (quarantined && begun === 0) throw new Error('it is not suspended: release it if it is quarantined')
   // A member of an earlier release does not know `resume`.
   if (status === 'error' && begun === 0) throw new Error('it was not resumed: retry it in Problems')
-  return undefined
+  return 'applied'
 }
