@@ -7,19 +7,23 @@ import { BackupFixture } from '#test/support/bank.js'
 import { until } from '#test/support/until.js'
 import { perdure } from './in-process.js'
 
-test('send and dead retry end with 0 for a held event, and with 1 for an ignored one', async t => {
+test('send, ask and dead retry end with 0 for a held event, and with 1 for an ignored one', async t => {
   let rates: { cents: number } | undefined
   const wallet = defineMachine({
     version: '1',
+    defer: ['CREDIT'],
     machine: createMachine({
       id: 'wallet',
       context: { cents: 0 },
-      initial: 'new',
-      on: { CREDIT: { actions: assign({ cents: ({ context }) => context.cents + rates!.cents }) } },
+      initial: 'open',
       states: {
-        new: { on: { OPEN: 'opening' } },
-        opening: { after: { 1: { guard: () => rates!.cents > 0, target: 'open' } } },
-        open: {},
+        open: {
+          on: {
+            LOCK: 'locked',
+            CREDIT: { actions: assign({ cents: ({ context }) => context.cents + rates!.cents }) },
+          },
+        },
+        locked: { tags: 'defer', on: { OPEN: 'open' } },
       },
     }),
   })
@@ -39,10 +43,10 @@ test('send and dead retry end with 0 for a held event, and with 1 for an ignored
   await ann.start()
   await runtime.actor(sale, 's').start()
   await until(() => reports[0])
-  await ann.send({ type: 'OPEN' })
-  await until(() => reports.includes('suspended') || undefined)
+  await ann.send({ type: 'LOCK' })
   for (const words of [
     ['send', 'wallet/ann', 'CREDIT'],
+    ['ask', 'wallet/ann', 'CREDIT', '{"note":"another"}'],
     ['dead', 'retry', '--all'],
   ]) {
     const { code, stdout, stderr } = await run(...words)
@@ -50,7 +54,7 @@ test('send and dead retry end with 0 for a held event, and with 1 for an ignored
     assert.match(stdout, /is held until/)
   }
   rates = { cents: 100 }
-  await ann.retry()
-  await ann.waitFor(({ context }) => context.cents === 200)
+  await ann.send({ type: 'OPEN' })
+  await ann.waitFor(({ context }) => context.cents === 300)
   assert.equal((await run('send', 'wallet/ann', 'OPEN')).code, 1)
 })

@@ -68,7 +68,8 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   if (stepResult.kind === 'applied' && stepResult.thrown !== undefined)
     return { ok: false, error: stepFailed(target, stepResult.entry.seq, stepResult.thrown) }
   const handled = stepResult.kind === 'applied' && stepResult.entry.outcome === 'applied'
-  return { ok: true, letter: { commandId, position: open.position, handled } }
+  const held = stepResult.kind === 'applied' && stepResult.entry.outcome === 'held'
+  return { ok: true, letter: { commandId, position: open.position, handled, ...(held && { held }) } }
 }
 
 /** A refused event leaves its id free, so its sender may have repeated it with success, or had it deferred. */
