@@ -93,8 +93,11 @@ export async function reset(scene: Scene, actor: Actor, toSeq: number): Promise<
   const handle = scene.handle(actor)
   const then = (await scene.stateOf(actor, toSeq))!
   const { receipts, booked } = then.context
-  const outcome = await outcomeOf(scene, handle.reset({ toSeq, reason: 'by the plan', rerun: true }))
-  if (outcome === 'NotHandled' || (outcome === 'Unavailable' && Object(then).inferred)) return outcome
+  const outcome = await outcomeOf(
+    scene,
+    handle.reset({ toSeq, reason: 'by the plan', rerun: true, acceptInferred: true }),
+  )
+  if (outcome === 'NotHandled') return outcome
   const isAfter = (step: string) =>
     isPartOf(step, actor.key) ? !(step in receipts) : requested.some(({ name }) => name === step)
   const requested = scene.requests.filter(one => one.actor === actor && !booked.includes(one.name))

@@ -9,7 +9,9 @@ import { attempts, doorEndingIn, paymentWith } from '#test/support/changing-code
 import { connectionFor } from '#test/support/cluster-log.js'
 import { deployments, keyOn, owningAll } from '#test/support/deployments.js'
 import { LARGE, orderWith } from '#test/support/edited-code.js'
+import { JOBS, jobsWith } from '#test/support/limited-jobs.js'
 import { DEPRECATED_NAMES } from '#test/support/names.js'
+import { until } from '#test/support/until.js'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 
@@ -146,4 +148,25 @@ test('after an edit, a former standby infers the past, and a batch finds the act
   assert.equal((await batch.output()).applied, keys.length)
   const then = (await member.actor(after, key).getSnapshot({ atSeq: 2 }))!
   assert.deepEqual([then.value, then.context.total, then.inferred], [{ open: 'new' }, 6, true])
+})
+
+test('a member warns once of a renamed machine, and applies an added limit to the calls that were running', async t => {
+  const deploy = await deployments(t)
+  const [order, unlimited] = [orderWith(), jobsWith({}, { hang: true })]
+  const old = await deploy('a', [order, unlimited.job])
+  await owningAll(old)
+  for (const key of KEYS) await old.actor(order, key).start(undefined)
+  for (const key of JOBS) await old.actor(unlimited.job, key).start()
+  await until(() => unlimited.seen.running === JOBS.length || undefined)
+  await old.stop({ graceMs: 0 })
+
+  const { job, seen } = jobsWith({ concurrency: 2 })
+  const warned: object[] = []
+  const warn = (fields: object, message: string) => void (message.includes('renamed') && warned.push(fields))
+  const renamed = orderWith({ options: { type: 'purchase' } })
+  const member = await deploy('a', [renamed, job], { options: { logger: { warn, error() {} } } })
+  await owningAll(member)
+  await Promise.all(JOBS.map(key => member.actor(job, key).output()))
+  assert.ok(seen.most <= 2, `${seen.most} ran at once`)
+  assert.deepEqual(warned, [{ type: 'order' }])
 })

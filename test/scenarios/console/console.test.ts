@@ -14,6 +14,7 @@ import { connectionTasks } from './connection.js'
 import { debtTasks } from './debts.js'
 import { deferredTasks } from './deferred.js'
 import { findTasks } from './find.js'
+import { inferredTasks } from './inferred.js'
 import { problemTasks } from './problems.js'
 import { repairTasks } from './repairs.js'
 import { selectionTasks } from './selection.js'
@@ -36,6 +37,7 @@ const PARTS: Record<string, (t: TestContext, fixture: Fixture) => Promise<void>>
   settle: settleTasks,
   deferred: deferredTasks,
   debts: debtTasks,
+  inferred: inferredTasks,
   upgrade: upgradeTasks,
 
   types: typeTasks,

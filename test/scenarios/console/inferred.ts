@@ -1,0 +1,41 @@
+/** A reset after a deploy. It has a runtime of its own, as in settle.ts. */
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { assign } from 'xstate'
+import { createRuntime } from '#runtime/index.js'
+import { type Fixture, serve } from '#test/support/console/fixture.js'
+import { Tab } from '#test/support/console/tab.js'
+import { LARGE, orderWith } from '#test/support/edited-code.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { testLimits } from '#test/support/timeouts.js'
+
+const discounting = (total: () => number) =>
+  orderWith({ context: LARGE, on: { NOTE: {}, DISCOUNT: { actions: assign({ total }) } } })
+
+export async function inferredTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
+  if (isCluster) return
+  await t.test('an inferred state is shown, and a reset takes it with consent', async t => {
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    const [faulty, fixed] = [discounting(() => -1), discounting(() => 3)]
+    {
+      await using before = await createRuntime({ path, actors: [faulty], limits: testLimits })
+      for (const type of ['NOTE', 'DISCOUNT'])
+        await before.actor(faulty, 'o').send({ type }, { start: undefined })
+    }
+    await using runtime = await createRuntime({ path, actors: [fixed], limits: testLimits })
+    await using context = await browser.newContext()
+    const tab = await Tab.open(
+      t,
+      context,
+      `${await serve(t, runtime.console)}/admin/console#/actors/order/o?seq=2`,
+    )
+    await tab.shows('the journal does not prove this context')
+    await tab.click('Reset to here')
+    await tab.fill('Reason', 'the bug is fixed')
+    await tab.page.getByRole('checkbox', { name: 'Accept the inferred state' }).check()
+    await tab.click('Reset')
+    await tab.shows('Reset to entry 2.')
+    assert.equal((await runtime.actor(fixed, 'o').getSnapshot())?.context.total, 5)
+  })
+}
