@@ -23,7 +23,7 @@ interface Group {
 
 const forShop: OrderEntryType[] = ['REVIEW_ASKED', 'DECIDED', 'CHARGED', 'BOOKED', 'UNDONE', 'SETTLED']
 
-/** Each has a group of its own, so an outage of the shop delays no release. */
+/** Each has a group of its own, so an outage of the shop delays no release. What fails is tried again. */
 export async function startFeeds(
   client: Client,
   { startedAt, canRelease, postToShop }: Feeds,
@@ -62,8 +62,8 @@ export async function startFeeds(
       })
     }
 
-    if (handler) await turnOn(handler, startedAt)
-    else void turnOff().catch(error => keepTrying(name, turnOff, error))
+    const change = handler ? () => turnOn(handler, startedAt) : turnOff
+    await change().catch(error => void keepTrying(name, change, error))
   }
 
   await Promise.all([
