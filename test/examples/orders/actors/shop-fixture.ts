@@ -7,7 +7,7 @@ import { orderState } from '#examples/demo/order-state.js'
 import { type AfterSaleEvent, openCases } from '#examples/orders/actors/after-sale-context.js'
 import { casesOfOrder } from '#examples/orders/actors/cases.js'
 import { lookUpsIn } from '#examples/orders/actors/definitions.js'
-import type { OrderEvent } from '#examples/orders/actors/order-events.js'
+import type { OrderEntry, OrderEvent } from '#examples/orders/actors/order-events.js'
 import { cents } from '#examples/orders/actors/order-facts.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
 import { approved, hourMs, noon, purchased } from './order-life.js'
@@ -28,7 +28,7 @@ export type Message = OrderEvent | AfterSaleEvent
 export async function openShop(definitions: readonly AnyDefinition[] = actors, own: Partial<Services> = {}) {
   const requests = new Map<
     string,
-    { orderId: string; chargeKey: string; amount: number; currency?: string }
+    { orderId: string; chargeKey: string; amount: number; currency?: string; reference?: string }
   >()
   const services: Services = {
     ...instantServices,
@@ -73,6 +73,15 @@ export async function openShop(definitions: readonly AnyDefinition[] = actors, o
           .filter(({ chargeKey }) => chargeKey === `${id}:charge:${nth}`)
           .reduce((sum, { amount }) => cents(sum + amount), 0),
       ),
+    /** What the order and its after-sale actor have published. */
+    async entries(id: string): Promise<OrderEntry<string>[]> {
+      const read = async (type: string) => {
+        const response = await runtime.fetch(new Request(`http://localhost/actors/${type}/${id}/published`))
+        const { events = [] } = (await response.json()) as { events?: { event: OrderEntry<string> }[] }
+        return events.map(({ event }) => event)
+      }
+      return [...(await read(order.type)), ...(await read(afterSale.type))]
+    },
     state: async (id: string) => orderState((await runtime.actor(order, id).getSnapshot())?.value),
     refunds: async (id: string) => (await later(id))?.refunds.map(({ status, problem }) => problem ?? status),
     async cases(id: string): Promise<string[]> {
