@@ -10,6 +10,9 @@ const nullWords = /^(|null|nan|\\n|#n\/a)$/i
 
 export const textIn = (cell: unknown): string => String(cell ?? '').trim()
 
+/** Spreadsheets also write -5 as `−5`, `(5)` or `5-`. */
+const withPlainMinus = (text: string): string => text.replace(/^(?:−(.+)|\((.+)\)|(.+)-)$/, '-$1$2$3')
+
 /** Undefined for an empty cell. */
 export function readFlag(cell: unknown): boolean | 'unknown' | undefined {
   const text = textIn(cell)
@@ -52,7 +55,7 @@ export function createInputReader(rows: readonly Row[], column: string, amounts 
   const isUnavailable = (text: string): boolean => /^(n\/?a|-)$/i.test(text)
   let [numbers, others] = [0, 0]
   for (const { fields } of rows) {
-    const text = textIn(fields[column])
+    const text = withPlainMinus(textIn(fields[column]))
     if (isNumber(text)) numbers++
     else if (!nullWords.test(text) && !isUnavailable(text)) others++
     learnNumber(text.replace(/(^-?0[.,]\d|[.,]\d(?=\d{3}))\d*$/, '$1'), own)
@@ -64,7 +67,8 @@ export function createInputReader(rows: readonly Row[], column: string, amounts 
     const text = textIn(fields[column])
     if (trueWords.test(text) || falseWords.test(text)) return trueWords.test(text)
     if (nullWords.test(text) || (numbers > others && isUnavailable(text))) return null
-    const value = numbers > others && isNumber(text) ? numberIn(text, spelling) : undefined
+    const signed = withPlainMinus(text)
+    const value = numbers > others && isNumber(signed) ? numberIn(signed, spelling) : undefined
     if (value !== 'ambiguous') return value ?? text
     throw new InputError(
       place,

@@ -274,6 +274,7 @@ test('risk inputs are read as a spreadsheet writes them', async () => {
   for (const [cells, expected] of [
     ['0,125|1,250|1.200,5|NA|', [0.125, 1.25, 1200.5, undefined, undefined]],
     ['1.250|$3|-2|1e-05|unknown', [1.25, 3, -2, 0.00001, 'unknown']],
+    ['−1.5|(2)|3-|(none)', [-1.5, -2, -3, '(none)']],
     ['WAHR|false|NULL', [1, 0, undefined]],
     ['NA|Mcc5411|01234', ['na', 'mcc5411', '01234']],
   ] as const) {
