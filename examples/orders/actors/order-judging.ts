@@ -21,6 +21,7 @@ import {
   stepFailed,
   update,
   waiting,
+  type WithContext,
 } from './order-setup.js'
 import { featuresAt } from './risk-features.js'
 import { profileKeysOf, useBy, withSignals } from './signal-features.js'
@@ -57,6 +58,13 @@ const assess = [
   }),
 ] as const
 
+const hasSignals = ({ context }: WithContext): boolean => context.purchase!.intake?.signals !== undefined
+const needsVerdict = ({ context }: WithContext): boolean => context.verdict === undefined
+const isUnanswered = ({ context }: WithContext): boolean => context.review?.answer === undefined
+const isApproved = ({ context }: WithContext): boolean => context.review!.answer!.approved
+/** A guest has no profile, and counts as a new customer. */
+const isGuest = ({ context }: WithContext): boolean => context.purchase!.intake?.isGuest === true
+
 const asNewCustomer = update(({ at }) => ({ features: featuresAt([], at, at) }))
 
 const riskQuestion = ({ context: { orderId, purchase } }: { context: OrderContext }) => ({
@@ -78,7 +86,7 @@ function answerIn(event: OrderEvent): Review['answer'] {
 
 /** The first answer counts. It is recorded like a fact, since it may come while the request is still being sent. */
 const onAnswer = {
-  guard: 'isUnanswered',
+  guard: isUnanswered,
   actions: [
     advanceTime,
     update(({ review }, event) => ({ review: { ...review!, answer: answerIn(event) } })),
@@ -92,8 +100,8 @@ export const judging = {
     on: {
       'order.cancelled': '#order.compensating',
       'order.purchased': [
-        { guard: 'hasSignals', target: 'enrichingWithSignals' },
-        { guard: 'isGuest', target: 'assessed', actions: [asNewCustomer, ...assess] },
+        { guard: hasSignals, target: 'enrichingWithSignals' },
+        { guard: isGuest, target: 'assessed', actions: [asNewCustomer, ...assess] },
         { target: 'enriching' },
       ],
     },
@@ -118,7 +126,7 @@ export const judging = {
         initial: 'asking',
         states: {
           asking: {
-            always: { guard: 'isGuest', target: 'answered' },
+            always: { guard: isGuest, target: 'answered' },
             invoke: {
               src: 'askRiskProfile',
               input: riskQuestion,
@@ -182,7 +190,7 @@ export const judging = {
     entry: update(({ at }) => ({ at: Math.max(at, Date.now()) })),
     always: [
       { guard: 'isCancelled', target: '#order.compensating' },
-      { guard: 'needsVerdict', target: 'assessing' },
+      { guard: needsVerdict, target: 'assessing' },
       { guard: { type: 'isVerdict', params: 'accept' }, ...accept },
       { guard: { type: 'isVerdict', params: 'review' }, target: 'reviewing' },
       reject,
@@ -216,7 +224,7 @@ export const judging = {
         ...waiting,
         on: {
           'order.cancelled': '#order.compensating',
-          'order.answered': [{ guard: 'isApproved', ...accept }, reject],
+          'order.answered': [{ guard: isApproved, ...accept }, reject],
         },
       },
     },

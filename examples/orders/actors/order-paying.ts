@@ -18,12 +18,16 @@ import {
   state,
   stepFailed,
   waiting,
+  type WithContext,
 } from './order-setup.js'
+import { isFullyCharged } from './sale.js'
 
 /** The next payment instrument to charge, and the key of the charge. */
 function nextCharge({ orderId, purchase, charges }: OrderContext) {
   return paymentAt(orderId, purchase!, charges.length)
 }
+
+const isAllCharged = ({ context }: WithContext): boolean => isFullyCharged(context)
 
 export const paying = {
   awaitingPayment: state({
@@ -42,7 +46,7 @@ export const paying = {
       next: {
         always: [
           { guard: 'isCancelled', target: '#order.compensating' },
-          { guard: 'isFullyCharged', target: '#order.open.stage.notifying' },
+          { guard: isAllCharged, target: '#order.open.stage.notifying' },
           { target: 'instrument' },
         ],
       },
