@@ -38,25 +38,30 @@ export async function payRefund(
     paidAmount: fromMinorUnits(amount, currency),
   })
 
-  // Stripe forgets an idempotency key after a day, but not the metadata.
-  let left = intent.amount_received
-  for await (const refund of stripe.refunds.list({ payment_intent, limit: 100 })) {
-    if (refund.metadata?.perdure_call === call && refund.metadata.perdure_key === key) return answerOf(refund)
-    if (!hasFailed(refund)) left -= refund.amount
+  async function pay(isKeySpent: boolean): Promise<PaidRefund> {
+    // Stripe forgets an idempotency key after a day, but not the metadata.
+    let left = intent.amount_received
+    for await (const refund of stripe.refunds.list({ payment_intent, limit: 100 })) {
+      if (refund.metadata?.perdure_call === call && refund.metadata.perdure_key === key)
+        return answerOf(refund)
+      if (!hasFailed(refund)) left -= refund.amount
+    }
+    const amount = Math.min(toMinorUnits(wanted, currency), left)
+    if (amount <= 0) return nothing
+    // The key guards against an earlier request that is still on its way. As a hash, any order's id fits the header.
+    const idempotencyKey = hash('sha256', `${payment_intent}:${call}:${key}`)
+    const options = isKeySpent && amount === left ? undefined : { idempotencyKey }
+    try {
+      return answerOf(await stripe.refunds.create({ payment_intent, amount, metadata }, options))
+    } catch (error) {
+      if (!(error instanceof Stripe.errors.StripeError)) throw error
+      if (error.code === 'charge_disputed' || error.code === 'refund_disputed_payment')
+        return { ...nothing, isDisputed: true }
+      // Stripe repeats these answers for the key. All that is left needs none, since it cannot be paid twice.
+      const isRepeated = error.statusCode === 400 || error.statusCode === 500
+      if (isRepeated && !isKeySpent && amount === left) return await pay(true)
+      throw error
+    }
   }
-  const amount = Math.min(toMinorUnits(wanted, currency), left)
-  if (amount <= 0) return nothing
-
-  // An earlier request may still be on its way. But Stripe cannot pay all that is left twice, and under one key it
-  // would repeat a 500 for a day. The hash keeps any order's id within what the header allows.
-  const options =
-    amount < left ? { idempotencyKey: hash('sha256', `${payment_intent}:${call}:${key}`) } : undefined
-  try {
-    return answerOf(await stripe.refunds.create({ payment_intent, amount, metadata }, options))
-  } catch (error) {
-    const code = error instanceof Stripe.errors.StripeError ? error.code : undefined
-    if (code === 'charge_disputed' || code === 'refund_disputed_payment')
-      return { ...nothing, isDisputed: true }
-    throw error
-  }
+  return await pay(false)
 }
