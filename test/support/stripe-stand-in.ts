@@ -10,13 +10,13 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 
 export const WEBHOOK_SECRET = 'whsec_local'
-const KEY_LIFE_MS = 24 * 3_600_000
+export const KEY_LIFE_MS = 24 * 3_600_000
 
-type Reply = readonly [status: number, body: object]
+export type Reply = readonly [status: number, body: object]
 type Action = 'list' | 'retrieve' | 'create' | 'confirm' | 'cancel' | 'refund'
 
 /** A request that is `delayed` loses its connection, and is kept for the test to deliver. */
-type Fault = 'lost response' | 'delayed' | '500 without effect' | '500 with effect'
+export type Fault = 'lost response' | 'delayed' | '500 without effect' | '500 with effect'
 
 interface Intent {
   readonly id: string
@@ -27,10 +27,28 @@ interface Intent {
   latest_charge: { refunded: boolean } | null
 }
 
-const SERVER_ERROR: Reply = [500, { error: { type: 'api_error', message: 'An unknown error occurred' } }]
+export const SERVER_ERROR: Reply = [
+  500,
+  { error: { type: 'api_error', message: 'An unknown error occurred' } },
+]
 
 function invalid(code: string): Reply {
   return [400, { error: { type: 'invalid_request_error', code, message: code } }]
+}
+
+export class IdempotencyKeys {
+  readonly #keys = new Map<string, { request: string; at: number; reply: Reply }>()
+
+  runOnce(key: string, request: string, now: number, act: () => Reply): Reply {
+    const known = this.#keys.get(key)
+    if (known && now - known.at < KEY_LIFE_MS)
+      return known.request === request
+        ? known.reply
+        : [400, { error: { type: 'idempotency_error', message: 'the key was used with other parameters' } }]
+    const reply = structuredClone(act())
+    if (key) this.#keys.set(key, { request, at: now, reply })
+    return reply
+  }
 }
 
 export class StripeAccount {
@@ -41,7 +59,7 @@ export class StripeAccount {
   faults: Partial<Record<Action, Fault>> = {}
   now: () => number = () => 0
   onRequest: (action: Action) => void = () => {}
-  readonly #keys = new Map<string, { request: string; at: number; reply: Reply }>()
+  readonly #keys = new IdempotencyKeys()
 
   /** Charges the card, as when the customer has authenticated. */
   pay(intent: Intent): void {
@@ -58,7 +76,7 @@ export class StripeAccount {
     this.onRequest(action)
     const fault = this.faults[action]
     const deliver = (): Reply =>
-      this.#oncePerKey(key, `${url.pathname}?${body}`, () => {
+      this.#keys.runOnce(key, `${url.pathname}?${body}`, this.now(), () => {
         if (fault === '500 without effect') return SERVER_ERROR
         const reply = this.#act(action, id, new URLSearchParams(body))
         return fault === '500 with effect' ? SERVER_ERROR : reply
@@ -67,17 +85,6 @@ export class StripeAccount {
     else if (fault === 'lost response') deliver()
     else return deliver()
     return undefined
-  }
-
-  #oncePerKey(key: string, request: string, act: () => Reply): Reply {
-    const known = this.#keys.get(key)
-    if (known && this.now() - known.at < KEY_LIFE_MS)
-      return known.request === request
-        ? known.reply
-        : [400, { error: { type: 'idempotency_error', message: 'the key was used with other parameters' } }]
-    const reply = structuredClone(act())
-    if (key) this.#keys.set(key, { request, at: this.now(), reply })
-    return reply
   }
 
   #act(action: Action, id: string | undefined, params: URLSearchParams): Reply {

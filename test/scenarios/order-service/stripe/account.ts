@@ -1,0 +1,166 @@
+/**
+ * The PaymentIntents, refunds and disputes of a Stripe account. It shares no code with the service. Its rules are from
+ * the doc comments of the SDK's `PaymentIntents`, `Refunds`, `Disputes` and `Events`, and from docs.stripe.com:
+ *
+ * - A partial capture frees the rest. Since 2025-03-31, neither that nor a cancellation creates a refund.
+ * - An intent of Checkout can be canceled only while it is a hold, and one that is processing only in rare cases.
+ * - A refund takes at most what is left, and may fail or be canceled later. A charged-back payment takes none.
+ * - An inquiry has the events of a dispute, but moves no money. A lost dispute can still be won.
+ * - Funds are also reinstated for the refunded part of a lost dispute.
+ */
+import type Stripe from 'stripe'
+import type { Reply } from '#test/support/stripe-stand-in.js'
+
+type Common = 'id' | 'object' | 'amount' | 'currency' | 'status'
+export type Intent = Pick<
+  Stripe.PaymentIntent,
+  Common | 'amount_capturable' | 'amount_received' | 'capture_method' | 'client_secret' | 'metadata'
+> & { isOfCheckout?: boolean }
+type Refund = Pick<Stripe.Refund, Common | 'payment_intent' | 'metadata' | 'reason' | 'failure_reason'>
+type Dispute = Pick<Stripe.Dispute, Common | 'payment_intent' | 'reason' | 'created'> & {
+  balance_transactions: { amount: number }[]
+}
+
+export const sumOf = (all: readonly { amount: number }[]) => all.reduce((sum, { amount }) => sum + amount, 0)
+
+export function refusal(code: string, payment_intent?: Intent, status = 400): Reply {
+  return [status, { error: { type: 'invalid_request_error', code, message: code, payment_intent } }]
+}
+
+export class Account {
+  readonly intents: Intent[] = []
+  readonly refunds: Refund[] = []
+  readonly disputes: Dispute[] = []
+  onEvent: (type: Stripe.Event.Type, object: { id: string }) => void = () => {}
+
+  /** It waits for the customer, as for 3-D Secure. */
+  createIntent(fields: Partial<Intent> & { amount: number }): Intent {
+    const id = `pi_${this.intents.length + 1}`
+    this.intents.push({
+      id,
+      object: 'payment_intent',
+      currency: 'eur',
+      status: 'requires_action',
+      capture_method: 'manual',
+      amount_capturable: 0,
+      amount_received: 0,
+      client_secret: `${id}_secret_ofTheBrowser`,
+      metadata: {},
+      ...fields,
+    })
+    return this.intents.at(-1)!
+  }
+
+  decline(intent: Intent): void {
+    intent.status = 'requires_payment_method'
+    this.onEvent('payment_intent.payment_failed', intent)
+  }
+
+  authorize(intent: Intent): void {
+    if (intent.status === 'canceled') return
+    Object.assign(intent, { status: 'requires_capture', amount_capturable: intent.amount })
+    if (intent.capture_method === 'manual') this.onEvent('payment_intent.amount_capturable_updated', intent)
+    else this.capture(intent)
+  }
+
+  capture(intent: Intent, amount = intent.amount_capturable): Reply {
+    if (intent.status !== 'requires_capture') return refusal('payment_intent_unexpected_state', intent)
+    if (amount > intent.amount_capturable) return refusal('amount_too_large', intent)
+    Object.assign(intent, { status: 'succeeded', amount_capturable: 0, amount_received: amount })
+    this.onEvent('payment_intent.succeeded', intent)
+    return [200, intent]
+  }
+
+  cancel(intent: Intent): Reply {
+    if (!intent.status.startsWith(intent.isOfCheckout ? 'requires_capture' : 'requires_'))
+      return refusal('payment_intent_unexpected_state', intent)
+    Object.assign(intent, { status: 'canceled', amount_capturable: 0 })
+    this.onEvent('payment_intent.canceled', intent)
+    return [200, intent]
+  }
+
+  refund(intent: Intent, wanted?: number, metadata = {}): Reply {
+    const { id: payment_intent, currency } = intent
+    const left = intent.amount_received - this.refunded(intent)
+    const amount = wanted ?? left
+    if (intent.status !== 'succeeded') return refusal('payment_intent_unexpected_state', intent)
+    if (this.#withdrawn(intent) > 0) return refusal('charge_disputed')
+    if (left === 0) return refusal('charge_already_refunded')
+    if (amount > left) return refusal('amount_too_large')
+    const id = `re_${this.refunds.length + 1}`
+    const refund: Refund = {
+      id,
+      object: 'refund',
+      payment_intent,
+      amount,
+      currency,
+      metadata,
+      reason: null,
+      status: 'succeeded',
+    }
+    this.refunds.push(refund)
+    this.onEvent('refund.created', refund)
+    this.onEvent('refund.updated', refund)
+    return [200, refund]
+  }
+
+  failRefund(refund: Refund, status: 'failed' | 'canceled' = 'failed'): void {
+    Object.assign(refund, { status, failure_reason: 'expired_or_canceled_card' })
+    this.onEvent('refund.updated', refund)
+    if (status === 'failed') this.onEvent('refund.failed', refund)
+  }
+
+  dispute(intent: Intent, status: Dispute['status'] = 'needs_response'): Dispute {
+    const dispute: Dispute = {
+      id: `du_${this.disputes.length + 1}`,
+      object: 'dispute',
+      payment_intent: intent.id,
+      amount: intent.amount_received,
+      currency: intent.currency,
+      reason: 'fraudulent',
+      status,
+      created: Math.floor(Date.now() / 1_000),
+      balance_transactions: [],
+    }
+    this.disputes.push(dispute)
+    if (status === 'needs_response') this.moveFunds(dispute, -dispute.amount)
+    this.onEvent('charge.dispute.created', dispute)
+    return dispute
+  }
+
+  escalate(inquiry: Dispute): void {
+    inquiry.status = 'needs_response'
+    this.moveFunds(inquiry, -inquiry.amount)
+    this.onEvent('charge.dispute.updated', inquiry)
+  }
+
+  close(dispute: Dispute, status: 'won' | 'lost' | 'warning_closed'): void {
+    dispute.status = status
+    const refunded = this.refunded(this.intents.find(({ id }) => id === dispute.payment_intent)!)
+    if (status === 'won') this.moveFunds(dispute, -sumOf(dispute.balance_transactions))
+    if (status === 'lost' && refunded > 0) this.moveFunds(dispute, refunded)
+    this.onEvent('charge.dispute.closed', dispute)
+  }
+
+  moveFunds(dispute: Dispute, amount: number): void {
+    dispute.balance_transactions.push({ amount })
+    this.onEvent(amount < 0 ? 'charge.dispute.funds_withdrawn' : 'charge.dispute.funds_reinstated', dispute)
+  }
+
+  refundsOf({ id }: Intent): Refund[] {
+    return this.refunds.filter(({ payment_intent }) => payment_intent === id)
+  }
+
+  refunded(intent: Intent): number {
+    return sumOf(this.refundsOf(intent).filter(({ status }) => status === 'succeeded'))
+  }
+
+  /** What the shop has of this payment, before fees. */
+  balanceOf(intent: Intent): number {
+    return intent.amount_received - this.refunded(intent) - this.#withdrawn(intent)
+  }
+
+  #withdrawn({ id }: Intent): number {
+    return -sumOf(this.disputes.flatMap(one => (one.payment_intent === id ? one.balance_transactions : [])))
+  }
+}
