@@ -17,6 +17,7 @@ import {
   asks,
   connect,
   createRuntime,
+  defineMachine,
   defineStore,
   defineWorkflow,
   each,
@@ -249,6 +250,37 @@ for (const [how, version] of [
       }
       assert.deepEqual(verify(shut), { differences: [], replayed: 1, withoutCode: 0 })
     })
+
+test('an actor that has ended before an edit answers an ask with the selector of its version', async () => {
+  const saleEndingIn = (state: string, version: string, ...previous: AnyDefinition[]) =>
+    defineMachine({
+      machine: setup({}).createMachine({
+        id: 'sale',
+        context: { paid: 7 },
+        initial: state,
+        states: { [state]: { type: 'final' } },
+      }),
+      version,
+      previous,
+      selectors: { summary: ({ value, context }) => `${value} with ${context.paid}, says ${version}` },
+    })
+  const asker = defineWorkflow({
+    type: 'asker',
+    version: '1',
+    actors: { askSale: asks<{ type: 'READ' }, string>('sale', 'summary') },
+    *run({ askSale }) {
+      return yield* askSale({ key: 's', event: { type: 'READ' } })
+    },
+  })
+  {
+    const sale = saleEndingIn('paid', '1')
+    await using runtime = await run(sale)
+    await runtime.actor(sale, 's').start(undefined)
+  }
+  await using runtime = await run(saleEndingIn('closed', '2', saleEndingIn('settled', '1')), asker)
+  await runtime.actor(asker, 'a').start(undefined)
+  assert.equal(await runtime.actor(asker, 'a').output(), 'paid with 7, says 1')
+})
 
 test('due actors whose version is missing do not delay the timers of others', async () => {
   const sleeper = (version: string) =>
