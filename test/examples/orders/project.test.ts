@@ -1,0 +1,76 @@
+/** What `perdure init orders` writes is complete. test/scenarios/order-service/init.test.ts installs and runs it. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { writeOrdersProject } from '#runtime/tools/cli/init/orders-project.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { root } from '#test/support/manual.js'
+
+const { path, remove } = temporaryDirectory()
+after(remove)
+const project = join(path, 'new/my shop')
+writeOrdersProject(project)
+
+const read = (name: string) => readFileSync(join(project, name), 'utf8')
+const namesIn = (text: string, pattern: RegExp) => Array.from(text.matchAll(pattern), match => match[1]!)
+const sourcesIn = (folder: string) =>
+  readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter(name => /\.(ts|mjs|yaml)$/.test(name))
+    .sort()
+
+test('it has every source file of the service', () => {
+  assert.deepEqual(
+    sourcesIn(project),
+    sourcesIn(join(root, 'examples/orders')),
+    "see 'files' in package.json",
+  )
+})
+
+test('it depends on the packages that it uses, in the versions that are tested here', () => {
+  const { dependencies } = JSON.parse(read('package.json'))
+  const source = sourcesIn(project).map(read).join('\n')
+  const imported = namesIn(
+    source,
+    /^(?:(?:import|export|\}) .*from |.*\bimport\()'((?:@[\w-]+\/)?[\w-]+)['/]/gm,
+  )
+  assert.deepEqual(Object.keys(dependencies).sort(), [...new Set([...imported, 'esbuild', 'tsx'])].sort())
+  const own = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const tested = { ...own.dependencies, ...own.devDependencies, perdure: `file:perdure-${own.version}.tgz` }
+  for (const [name, range] of Object.entries<string>(dependencies))
+    assert.ok(range.endsWith(tested[name]), `${name}@${range} is not ${tested[name]}`)
+})
+
+test('.env.example lists every setting', () => {
+  const notForShops = ['KUBERNETES_SERVICE_HOST', 'STRIPE_URL']
+  assert.deepEqual(
+    [...namesIn(read('.env.example'), /^#(\w+)=/gm), ...notForShops].sort(),
+    namesIn(read('service/settings.ts'), /^ +([A-Z_]+): /gm).sort(),
+  )
+})
+
+test('.env is read as editors write it, and the environment wins', () => {
+  const text = `SHOP_TOKEN=a=b\nPORT=1\n${read('.env.example').replace('#CURRENCY', 'CURRENCY')}#HOST=off`
+  const windows = `\ufeff${text.replaceAll('\n', '\r\n')}`
+  const print = "['SHOP_TOKEN', 'PORT', 'CURRENCY', 'HOST'].map(name => process.env[name]).join()"
+  for (const bytes of [text, windows, Buffer.from(windows, 'utf16le')]) {
+    writeFileSync(join(project, '.env'), bytes)
+    const args = ['--import', './service/load-env.mjs', '-p', print]
+    assert.equal(
+      String(execFileSync(process.execPath, args, { cwd: project, env: { PORT: '2' } })),
+      'a=b,2,EUR,\n',
+    )
+  }
+})
+
+test('a directory that has one of its files is refused, and stays as it was', () => {
+  const used = join(path, 'used')
+  mkdirSync(used)
+  for (const name of ['.gitignore', 'notes.txt']) writeFileSync(join(used, name), 'mine')
+  assert.throws(() => writeOrdersProject(used), { code: 'DirectoryNotEmpty', message: /has \.gitignore, so/ })
+  assert.deepEqual(
+    readdirSync(used).map(name => readFileSync(join(used, name), 'utf8')),
+    ['mine', 'mine'],
+  )
+})
