@@ -19,7 +19,7 @@ test('a renamed machine that leaves active actors behind', async t => {
   await site.deploy(orderWith({ options: { type: 'purchase' } }))
   assert.match(site.logged.splice(0).join(), /set 'type' to its old id/)
   await site.deploy(orderWith())
-  await site.actor('o').terminate('no longer needed', { id: site.id })
+  await site.actor('o').terminate('no longer needed')
   await site.deploy(orderWith({ options: { type: 'purchase' } }))
   assert.deepEqual(site.logged, [])
 })
