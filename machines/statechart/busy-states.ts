@@ -14,7 +14,8 @@ const BUSY_TAG = 'defer'
 export interface BusyMachine {
   /** An active state has one, so it depends on the guards whether the event is taken now. */
   readonly mayTakeNow: boolean
-  readonly mayTakeInOtherState: boolean
+  /** Whether a state has one that is not active, and that the machine may still reach. */
+  mayTakeLater(): boolean
 }
 
 /**
@@ -43,8 +44,26 @@ export function findBusy(
   if (blocked.length === 0) return undefined
   return {
     mayTakeNow: takers.some(taker => active.includes(taker)),
-    mayTakeInOtherState: blocked.some(taker => !active.includes(taker)),
+    mayTakeLater() {
+      const reachable = reachableFrom(active)
+      return blocked.some(taker => reachable.has(taker) && !active.includes(taker))
+    },
   }
+}
+
+/** It may include too many, since it ignores guards, and counts all states within a target. */
+function reachableFrom(active: readonly AnyStateNode[]): ReadonlySet<AnyStateNode> {
+  const reached = new Set(active)
+  const enter = (state: AnyStateNode): void => {
+    reached.add(state)
+    for (const child of Object.values<AnyStateNode>(state.states)) enter(child)
+  }
+  for (const { parent, transitions, always = [] } of reached) {
+    if (parent !== undefined && !reached.has(parent)) enter(parent)
+    for (const { target = [] } of [...transitions.values(), always].flat())
+      for (const state of target) enter(state.type === 'history' ? state.parent! : state)
+  }
+  return reached
 }
 
 function areInOtherRegions(a: AnyStateNode, b: AnyStateNode): boolean {

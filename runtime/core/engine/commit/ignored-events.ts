@@ -1,5 +1,5 @@
 /**
- * Reports an event that a busy machine has ignored although another of its states would take it. The event may have come
+ * Reports an event that a busy machine has ignored although one of its later states would take it. The event may have come
  * early, as after downtime, and `defer` would have kept it (step/early-events.ts).
  */
 
@@ -55,8 +55,8 @@ export function reportIfEarly(
   }
   const isListed = listsEvent(binding.defer, type)
   // The newest version decides, so that the option also reaches actors that began before it was set.
-  const { expectsUnknown, unhandled } = open.options.bindings.current(typeOf(address))
-  const isExpected = !busy.mayTakeInOtherState || (expectsUnknown && unhandled === 'ignore')
+  const { expectsUnknown } = open.options.bindings.current(typeOf(address))
+  const isExpected = expectsUnknown === true || !busy.mayTakeLater()
   if ((isExpected && !isListed) || repeatsLastEvent(record, command, sentAt ?? at)) return step
   const remedy = isListed
     ? `'defer' has no effect until the cluster writes format ${FORMAT_OF.deferredEvents}`

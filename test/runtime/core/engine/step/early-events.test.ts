@@ -335,7 +335,7 @@ test('a replay does not read the option', async t => {
   }
 })
 
-test('without the option, the log and doctor name an early event, but no double click', async t => {
+test('without the option, the log and doctor name an early event, but no double click or late event', async t => {
   const { world, rt, logged, store, refund, outcome } = await duringOutage(t, { defer: undefined })
   await store(CONFIRM)
   assert.equal(await outcome(), 'unconfirmed')
@@ -343,6 +343,7 @@ test('without the option, the log and doctor name an early event, but no double 
   world.error = new Error('down')
   await store(CONFIRM)
   await refund(1, 1)
+  await store(CONFIRM)
   const finding = (await rt.engine.service.api.doctor()).find(({ about }) => about === 'early events')
   assert.equal(finding?.verdict, 'note')
   assert.match(finding.found, /ignored 1 .*'CONFIRM' for booking\/b/)
