@@ -18,7 +18,7 @@ export function createClient(secretKey: string, url: string | undefined): Stripe
   })
 }
 
-/** Stripe works, but this payment cannot go on yet. The call is retried; the code keeps the circuit closed for others. */
+/** Stripe works, but this payment cannot go on yet. The call is retried, and its code keeps the circuit closed. */
 export class PaymentNotReady extends Error {
   override name = 'PaymentNotReady'
   readonly code = 'Refused'

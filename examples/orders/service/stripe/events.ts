@@ -1,6 +1,6 @@
 /**
- * Turns Stripe's events into the service's messages. Events come twice and in any order, so the messages follow from the
- * status of an event's object, and include those of the events before it.
+ * Turns Stripe's events into the service's messages. Events come twice and in any order, so the messages follow from
+ * the status of an event's object, and include those of the events before it.
  */
 import type Stripe from 'stripe'
 import { fromMinorUnits } from './amounts.js'

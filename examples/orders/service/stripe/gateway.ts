@@ -1,6 +1,6 @@
 /**
- * The gateway's calls, on a PaymentIntent that the shop has created. Each reads the intent first, and changes it only if
- * it is marked for the order. Stripe captures or cancels an intent once, so those requests need no key of ours.
+ * The gateway's calls, on a PaymentIntent that the shop has created. Each reads the intent first, and changes it only
+ * if it is marked for the order. Stripe captures or cancels an intent once, so those requests need no key of ours.
  */
 import { NonRetryableError } from 'perdure'
 import Stripe from 'stripe'

@@ -35,7 +35,8 @@ export function checkPayments(
     if (reference === undefined) {
       if (hasOtherGateway) continue
       throw new BadMessage(
-        'reference: expected the id of a PaymentIntent. For payments without one, such as gift cards, set GATEWAY_URL or PROVIDERS',
+        'reference: expected the id of a PaymentIntent. ' +
+          'For payments without one, such as gift cards, set GATEWAY_URL or PROVIDERS',
       )
     }
     if (!isIntentId(reference))

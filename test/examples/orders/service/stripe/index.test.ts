@@ -52,7 +52,7 @@ test("customers who have yet to pay do not open Stripe's circuit", async () => {
 })
 
 test('the service imports the SDK only on demand', async () => {
-  const main = fileURLToPath(new URL('../../../../examples/orders/service/main.js', import.meta.url))
+  const main = fileURLToPath(import.meta.resolve('#examples/orders/service/main.js'))
   const { metafile } = await build({
     entryPoints: [main],
     bundle: true,
