@@ -22,7 +22,7 @@ const buyTea = (page: Page) =>
 test('the shop type-checks and passes its own tests', async () => {
   await run('node_modules/.bin/tsc', '-p', 'examples/shop')
   const { stdout } = await run(process.execPath, '--test', 'examples/shop/shop.test.ts')
-  assert.match(stdout, /[#ℹ] pass 8\n[#ℹ] fail 0/)
+  assert.match(stdout, /[#ℹ] pass 9\n[#ℹ] fail 0/)
 })
 
 test('the shop delivers an order, goes on after a kill, and stops in order', async t => {
