@@ -1,7 +1,7 @@
 /** `modelActivity` in a machine, against a scripted server. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { Output, tool } from 'ai'
+import { type FilePart, Output, tool } from 'ai'
 import { assign, createActor, setup, toPromise } from 'xstate'
 import { z } from 'zod'
 import {
@@ -15,7 +15,7 @@ import {
   status,
 } from '#examples/agents/model-server.js'
 import { type ModelActivityOutput, modelActivity } from '#machines/agent/index.js'
-import { defineMachine } from '#runtime/index.js'
+import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
@@ -31,7 +31,9 @@ async function start(t: TestContext, script: Answer[], settings = {}, input: obj
   const server = await startModelServer(script)
   t.after(() => server[Symbol.asyncDispose]())
   const machine = setup({
-    types: { context: {} as { result?: ModelActivityOutput<typeof tools>; error?: Error & { code: string } } },
+    types: {
+      context: {} as { result?: ModelActivityOutput<typeof tools>; error?: Error & { code: string } },
+    },
     actors: { think: modelActivity({ model: modelAt(server.url), tools, ...settings }) },
   }).createMachine({
     id: 'helper',
@@ -153,4 +155,21 @@ test('it runs under plain XState, and refuses the settings that it would not app
       code: 'InvalidDefinition',
       message,
     })
+})
+
+test('a Blob is sent as a file', async () => {
+  const content = [{ type: 'file', mediaType: 'image/png', data: new Blob(['photo']) }]
+  await using server = await startModelServer([says('A cup')])
+  const caption = defineWorkflow({
+    type: 'caption',
+    version: '1',
+    actors: { think: modelActivity({ model: modelAt(server.url) }) },
+    *run({ think }, content: FilePart[]) {
+      return (yield* think({ messages: [{ role: 'user', content }] })).text
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [caption] })
+  await runtime.actor(caption, 'c').start(content as never)
+  assert.equal(await runtime.actor(caption, 'c').output(), 'A cup')
+  assert.match(JSON.stringify(server.prompts), /data:image\/png;base64,cGhvdG8=/)
 })
