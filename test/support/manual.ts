@@ -28,13 +28,13 @@ export function readPage(path: string): Page {
   return { path, text: readFileSync(join(root, path), 'utf8') }
 }
 
-/** The pages in the root, in `docs` and in `examples`. */
+/** The pages in the root, in `docs` and in `examples`, and the README of the tests. */
 export function readPages(): Page[] {
   const below = (folder: string) =>
     readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map(path =>
       posix.join(folder, path.replaceAll('\\', '/')),
     )
-  return [...readdirSync(root), ...below('docs'), ...below('examples')]
+  return [...readdirSync(root), ...below('docs'), ...below('examples'), 'test/README.md']
     .filter(path => path.endsWith('.md'))
     .sort()
     .map(readPage)
