@@ -34,7 +34,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   await bundleConsole()
 }
 
-/** Returns the licenses of the libraries in the page. */
+/** Returns the files that the page was made of. */
 export async function bundleConsole() {
   const files = new Map()
   const add = (name, bytes) => files.set(name, bytes) && name
@@ -62,13 +62,13 @@ export async function bundleConsole() {
   const html = readFileSync(`${PAGE}/index.html`, 'utf8')
     .replace('loader.ts', `?file=${add(basename(loader.path), loader.contents)}`)
     .replace('icon.svg', `?file=${add(...hashed(`${PAGE}/icon.svg`))}`)
-  const licenses = licensesOf("Perdure's console contains", [LAYOUT_WORKER, ...Object.keys(metafile.inputs)])
+  const inputs = [LAYOUT_WORKER, ...Object.keys(metafile.inputs)]
   add('index.html', html)
-  add('licenses.txt', licenses)
+  add('licenses.txt', licensesOf("Perdure's console contains", inputs))
   const packed = [...files].map(([name, bytes]) => [name, gzipSync(bytes).toString('base64')])
   mkdirSync(dirname(PAGE_FILES), { recursive: true })
   writeFileSync(PAGE_FILES, `export const files = new Map(${JSON.stringify(packed)})\n`)
-  return licenses
+  return inputs
 }
 
 /** A file as it is, under a name that changes with its content. */

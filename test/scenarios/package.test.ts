@@ -72,9 +72,12 @@ test('it has the license of each library that it bundles', () => {
   const sources: string[] = read('.js.map').flatMap(map => JSON.parse(map).sources)
   const bundled = new Set(sources.flatMap(one => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(one)?.[1] ?? []))
   assert.ok(bundled.has('msgpackr'))
-  const notices = read('.txt').flatMap(text => text.split(/^-{80}\n\n/m).slice(1))
+  assert.ok(manifest.files.includes('THIRD-PARTY-NOTICES.txt'))
+  const notices = readFileSync(join(root, 'THIRD-PARTY-NOTICES.txt'), 'utf8')
+    .split(/^-{80}\n\n/m)
+    .slice(1)
   assert.deepEqual(
-    [...bundled].filter(name => !notices.some(one => one.startsWith(`${name} `))),
+    [...bundled, 'elkjs'].filter(name => !notices.some(one => one.startsWith(`${name} `))),
     [],
   )
   for (const notice of notices) assert.match(notice, /\nSource: .*\n\n\S/)
