@@ -1,11 +1,11 @@
 /**
- * Shows the progress of a demo: a bar on a terminal, otherwise a line every few seconds.
+ * Shows the progress of a demo: a bar on a terminal, otherwise a line for each quarter.
  */
 import { SingleBar } from 'cli-progress'
 import type { DemoProgress } from './demo.js'
 import { plain } from './plain-text.js'
 
-const lineEveryMs = 3_000
+const lineEveryPercent = 25
 const barEveryMs = 100
 
 /** The output, such as standard output. */
@@ -56,7 +56,7 @@ class Bar implements DemoProgress {
 
 class Lines implements DemoProgress {
   readonly #screen: Screen
-  #nextAt = 0
+  #shown = 0
 
   constructor(screen: Screen) {
     this.#screen = screen
@@ -64,13 +64,14 @@ class Lines implements DemoProgress {
 
   begin(title: string): void {
     this.#screen.write(`${plain(title)}\n`)
-    this.#nextAt = performance.now() + lineEveryMs
+    this.#shown = 0
   }
 
   update({ progress, orders, commands, kills }: ProgressState): void {
-    if (performance.now() < this.#nextAt) return
-    this.#nextAt = performance.now() + lineEveryMs
-    const percent = Math.floor(progress * 100)
+    const percent = Math.floor((progress * 100) / lineEveryPercent) * lineEveryPercent
+    // A small run has sent everything before the first reply, and has no progress to show.
+    if (percent <= this.#shown || commands === 0) return
+    this.#shown = percent
     this.#screen.write(
       `${percent} %: ${orders} orders, ${commands} commands applied, ${kills} ${kills === 1 ? 'kill' : 'kills'}\n`,
     )
