@@ -24,8 +24,15 @@ export interface PartRefunded {
 /** Gives back a payment that was never charged. It has the key and the fields that its charge would have. */
 export type ReleaseRequest = ChargeRequest
 
-/** Whether a chargeback stands. If none does and a refund was made elsewhere: the parts of all refunds. */
-export type Claims = boolean | readonly Amount[]
+export interface Findings {
+  readonly isChargedBack: boolean
+  /** The parts of all refunds that count, and their sum. */
+  readonly taken: readonly Amount[]
+  readonly otherRefunds: number
+}
+
+/** Only whether a chargeback stands, unless a refund has failed, was refused or was made elsewhere. */
+export type Claims = boolean | Findings
 
 /** Reads other actors. An ask would create the actor that it is sent to. */
 export interface LookUps {

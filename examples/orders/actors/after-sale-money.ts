@@ -124,8 +124,6 @@ export function withAnswers(refund: Refund, results: readonly PromiseSettledResu
 
 /** The refund without the parts that the gateway has reported as failed. */
 export function withFailure(refund: Refund, failure: Failure, sale: Sale | undefined): Refund {
-  // A failure that 1.0 stored has no `paid`. It stays counted, since the staff may have paid it.
-  if (refund.status === 'failed' && refund.paid === undefined) return refund
   const { id, reference, amount, reason } = failure
   const failed = { ...refund, status: 'failed', problem: `the gateway reports a failure: ${reason}` } as const
   if (refund.isExternal) return { ...failed, parts: [], paid: 0, isUntold: false }

@@ -124,6 +124,7 @@ export const afterSaleSetup = setup({
       const { refunds, failures = [], sale } = context
       const { refundId: id, reference, reason, amount } = failure
       const refund = refunds.find(one => one.id === id)
+      // A failure that 1.0 stored has no `paid`, and stays counted: the staff may have paid it.
       const failed = refund && paidBy(refund) > 0 ? withFailure(refund, failure, sale) : refund
       // An unknown refund is a cancellation's, or its REFUNDED has yet to come.
       const returned = refund && failed ? cents(paidBy(refund) - paidBy(failed)) : (amount ?? 0)
@@ -160,7 +161,7 @@ export const afterSaleSetup = setup({
       enqueue(action('setRefund', judged))
       // At once, and not with the next question: the order may be about to count its reservation in SETTLED.
       const note = noteOf(context)
-      if (judged.status === 'refused' && !sale.hasEnded && (sale.noted?.refunded ?? 0) > note.refunded)
+      if (judged.status === 'refused' && !sale.isClosed && (sale.noted?.refunded ?? 0) > note.refunded)
         enqueue.sendTo(ref('order', context.orderId), { type: 'AFTER_SALE', ...note, wanted: 0 })
     }),
     /** Adds the releases and the late shipments that are new. */

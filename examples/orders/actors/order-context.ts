@@ -30,10 +30,10 @@ export interface OrderContext {
   readonly afterSale?: AfterSaleNote
   /** Those refunds took all of its money while no carrier had a part of it. */
   readonly isRefundedUnshipped?: boolean
-  /** How much of them has failed or was refused since the cancellation made its plan. */
-  readonly lapsed?: number
+  /** Their sum as the cancellation last saw it. Absent unless one has failed, was refused or was made elsewhere. */
+  readonly otherRefunds?: number
   /** What the cancellation has planned to refund, and the gateway had no longer. */
-  readonly shortfalls?: readonly Shortfall[]
+  readonly shortfalls?: readonly Amount[]
   /** A part was delivered before the cancellation, and the order cannot tell what the customer owes for that. */
   readonly isRefundUnclear?: boolean
   /** The latest CANCEL that named a shipment. */
@@ -46,11 +46,6 @@ export interface OrderContext {
   readonly failure: string | undefined
   /** The final result. */
   readonly outcome: OrderOutcome | undefined
-}
-
-export interface Shortfall extends Amount {
-  /** A REFUNDED has told where the money went. */
-  readonly isRefundedElsewhere?: boolean
 }
 
 /** A requested review and its answer. */

@@ -4,10 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { limits } from '#actors/limits/limits.js'
+import { behavior } from '#actors/model/definition.js'
 import { instantServices } from '#examples/demo/instant-services.js'
 import type { AfterSale } from '#examples/orders/actors/after-sale-context.js'
 import { afterSale, lookUpsIn, order, riskProfile } from '#examples/orders/actors/definitions.js'
 import { earlierOrders, riskProfileV1 } from '#examples/orders/actors/earlier/versions.js'
+import { order as serviceOrder } from '#examples/orders/service/definitions.js'
 import { openJournal } from '#journal/index.js'
 import { type AnyDefinition, defineActor, defineMachine } from '#machines/index.js'
 import { Bindings } from '#runtime/core/engine/step/bindings.js'
@@ -151,4 +153,8 @@ it('an order of version 3 takes refunds once it has ended or is upgraded', async
   await runtime.actor(order, 'disputed').send(cancel)
   const { cases } = await later('disputed', ({ cases }) => cases.length === 2)
   assert.equal(cases[1]!.kind, 'refundedTwice')
+})
+
+it('version 4 has the structure of 1.0, without which its stored orders could be neither verified nor reset', () => {
+  assert.equal(serviceOrder[behavior].fingerprint, '840ab7c27e053195e5ca4cdcf17e37dc')
 })

@@ -220,30 +220,31 @@ test('what the gateway pays of a refund is recorded, and the rest is a case', as
   assert.deepEqual(await books('o'), [0, ['gatewayRefund:e']])
 })
 
-test('SETTLED leaves out a refund that was reserved, and is refused during the cancellation', async () => {
-  let isDown = true
-  await using shop = await openShop(actors, {
-    cancelBooking: async () => (isDown ? assert.fail('down') : { cancelled: true }),
+for (const amount of [30, 100])
+  test(`SETTLED leaves out a reserved refund of ${amount} that is refused during the cancellation`, async () => {
+    let isDown = true
+    await using shop = await openShop(actors, {
+      cancelBooking: async () => (isDown ? assert.fail('down') : { cancelled: true }),
+    })
+    await shop.send('o', ...paid())
+    // Each actor is held up in turn, so that the chargeback and the CANCEL come between the question and its answer.
+    const [placed, later] = [shop.runtime.actor(order, 'o'), shop.runtime.actor(afterSale, 'o')]
+    await placed.quarantine('slow')
+    await shop.send('o', refund('r', amount), chargeback)
+    await later.quarantine('slow')
+    await placed.release()
+    await shop.runtime.advance('1s')
+    await shop.send('o', cancel)
+    await later.release()
+    await shop.runtime.advance('1s')
+    isDown = false
+    await shop.runtime.advance('1m')
+    assert.equal((await shop.later('o'))?.sale?.noted?.refunded, amount)
+    assert.deepEqual(
+      [await shop.refunds('o'), shop.refunded('o'), await settled(shop)],
+      [['a chargeback stands'], [0, 0], 0],
+    )
   })
-  await shop.send('o', ...paid())
-  // Each actor is held up in turn, so that the chargeback and the CANCEL come between the question and its answer.
-  const [placed, later] = [shop.runtime.actor(order, 'o'), shop.runtime.actor(afterSale, 'o')]
-  await placed.quarantine('slow')
-  await shop.send('o', refund('r', 30), chargeback)
-  await later.quarantine('slow')
-  await placed.release()
-  await shop.runtime.advance('1s')
-  await shop.send('o', cancel)
-  await later.release()
-  await shop.runtime.advance('1s')
-  isDown = false
-  await shop.runtime.advance('1m')
-  assert.equal((await shop.later('o'))?.sale?.noted?.refunded, 30)
-  assert.deepEqual(
-    [await shop.refunds('o'), shop.refunded('o'), await settled(shop)],
-    [['a chargeback stands'], [0, 0], 0],
-  )
-})
 
 test('in any race, the entries add up, and whoever has got too much or too little is a case', async () => {
   await using shop = await openShop()

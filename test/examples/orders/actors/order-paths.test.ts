@@ -13,12 +13,10 @@ import { drive, type Ended, optionsFor } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
 
 /**
- * Transitions that no path takes. after-sale.test.ts, gateway-facts.test.ts and cases.test.ts have them, and
- * service/signals.test.ts those on signals.
+ * Transitions that no path takes. after-sale.test.ts and cases.test.ts have them, and service/signals.test.ts those on
+ * signals.
  */
 const elsewhere: readonly string[] = [
-  'compensating AFTER_SALE',
-  'compensating.checking done 2',
   'open AFTER_SALE',
   'open CANCEL 2',
   'open CLOSE_CASE',
