@@ -29,14 +29,18 @@ export function readNotes(stored: readonly ModelMessage[]): {
   providerIds: Map<string, string>
 } {
   let messages: ModelMessage[] = []
+  let forgottenBefore = 0
   const providerIds = new Map<string, string>()
   for (const { providerOptions: { perdure = {}, ...providerOptions } = {}, ...message } of stored) {
     const note: Note = perdure
     for (const [own, id] of Object.entries(note.providerIds ?? {})) providerIds.set(own, id)
-    messages = applyNote(messages, note)
+    messages = applyNote(messages, { refused: note.refused })
+    if (note.areItemsForgotten) forgottenBefore = messages.length
     messages.push({ ...message, ...(Object.keys(providerOptions).length > 0 && { providerOptions }) })
   }
-  return { messages, providerIds }
+  // Only once, since every response has that note if the provider stores nothing.
+  const forgotten = withoutItemIds(messages.slice(0, forgottenBefore))
+  return { messages: [...forgotten, ...messages.slice(forgottenBefore)], providerIds }
 }
 
 /** @param messages those before the response that has the note */
