@@ -26,7 +26,7 @@ import { addNote, applyNote, type Note, readNotes } from './message-notes.js'
 import {
   FAILED,
   isFiltered,
-  isItemForgotten,
+  isItemRefused,
   ModelCallError,
   PromptBlockedError,
   REJECTED,
@@ -162,7 +162,7 @@ async function generate(settings: Settings, call: Call): Promise<Omit<Result, 'u
       else if (canLeaveOut) throw new PromptBlockedError()
       return resultOf(generated, note, providerIds)
     } catch (error) {
-      if (isItemForgotten(error) && !note.areItemsForgotten) note.areItemsForgotten = true
+      if (isItemRefused(error) && !note.areItemsForgotten) note.areItemsForgotten = true
       else if (isFiltered(error) && canLeaveOut) note.refused = note.refused === undefined ? 1 : unanswered
       else throw error
       refusals.push(error)
@@ -194,7 +194,7 @@ function resultOf(
     .map(({ toolCallId, toolName, input }) => ({ toolCallId, toolName, input }))
   // Throws for what a schema has made unstorable, so that this reaches `onError` too.
   normalize({ toolCalls, output })
-  const messages = inputAsJson(step.response.messages) as ModelMessage[]
+  const messages = isBlocked(step) ? [] : (inputAsJson(step.response.messages) as ModelMessage[])
   if (isLast && toolCalls.length > 0) {
     const content = toolCalls.map(
       ({ input: _, ...call }): ToolResultPart => ({ type: 'tool-result', ...call, output: CUT_OFF }),

@@ -5,7 +5,7 @@
 import type { ModelMessage, ToolResultPart } from 'ai'
 import { storedError } from '#actors/errors/wire-error.js'
 import type { Logger } from '#actors/model/logger.js'
-import { isFiltered, isItemForgotten, ModelCallError } from './model-error.js'
+import { isFiltered, isItemRefused, ModelCallError } from './model-error.js'
 import type { SdkStep } from './step-parts.js'
 
 type MessagePart = Exclude<ModelMessage['content'], string>[number]
@@ -59,9 +59,15 @@ export function withoutRefusedContent(message: ModelMessage): ModelMessage[] {
   ])
 }
 
-/** Whether a filter has refused the prompt by an empty response, as those of Anthropic and Google do. */
+/**
+ * Whether a filter has ended the response before the model began to answer, as those of Anthropic and Google do.
+ * Its reasoning must not be kept, or the refused message would count as answered.
+ */
 export function isBlocked({ finishReason, response }: SdkStep): boolean {
-  return finishReason === 'content-filter' && response.messages.length === 0
+  return (
+    finishReason === 'content-filter' &&
+    response.messages.flatMap(partsOf).every(part => part.type === 'reasoning')
+  )
 }
 
 /** To be called when the provider has accepted a request after these refusals. */
@@ -73,7 +79,7 @@ export function warnOfRefusals(refusals: readonly unknown[], log: Logger): void 
 }
 
 function subjectOf(refusal: unknown): string {
-  if (isItemForgotten(refusal)) return 'the ids of earlier items'
+  if (isItemRefused(refusal)) return 'the ids of earlier items'
   return isFiltered(refusal) ? 'parts of earlier messages' : 'earlier files'
 }
 

@@ -19,17 +19,25 @@ const BLOCKED = {
   },
   google: { promptFeedback: { blockReason: 'PROHIBITED_CONTENT' } },
 }
+const UNPAIRED = "Item 'item_lone' of type 'reasoning' was provided without its required following item."
 const CALL: Item = { type: 'call', id: 'call', name: 'read', input: {} }
 
-/** A provider that filters the word POISON. */
+/** A provider that filters the word POISON. With LATE it reasons first, and with SHORT it ends after its reasoning. */
 async function startProvider(t: TestContext, name: keyof typeof FORMATS) {
   const state = { stored: new Set<string>(), requests: [] as string[], next: [] as (Item[] | number)[] }
   let count = 0
   const server = await startModelServer(request => {
     const json = JSON.stringify(request)
     state.requests.push(json)
+    if (json.includes('item_lone')) return status(400, {}, UNPAIRED)
     const lost = [...json.matchAll(/"item_reference","id":"(.+?)"/g)].find(([, id]) => !state.stored.has(id!))
     if (lost) return status(404, {}, `Item with id '${lost[1]}' not found.`)
+    const isLate = json.includes('LATE')
+    if (isLate || (json.includes('SHORT') && count++ === 0)) {
+      const { body } = FORMATS.openai.response([{ type: 'reasoning', id: 'lone', text: 'hm' }], 'cut')
+      const incomplete_details = { reason: isLate ? 'content_filter' : 'max_output_tokens' }
+      return response => response.end(JSON.stringify({ ...body, incomplete_details }))
+    }
     if (json.includes('POISON'))
       return name === 'openai'
         ? status(400, {}, FLAGGED)
@@ -117,6 +125,22 @@ for (const kind of ['defineAgent', 'modelActivity']) {
       assert.equal((await say('D')).at(-1), 'A B C D')
       assert.deepEqual(await say('A'), ['A B C D A'])
     })
+
+  test(`${kind} leaves out a message that was filtered while the model reasoned`, async t => {
+    const { say } = await startChat(t, kind)
+    await say('A')
+    await say('LATE POISON')
+    assert.deepEqual(await say('B'), ['A POISON B', 'A B'])
+    assert.deepEqual(await say('C'), ['A B C'])
+  })
+
+  test(`${kind} goes on after a response that ended in its reasoning`, async t => {
+    const { say, requests } = await startChat(t, kind)
+    await say('SHORT A')
+    assert.deepEqual(await say('B'), ['A B', 'A B'])
+    assert.deepEqual(await say('C'), ['A B C'])
+    assert.doesNotMatch(requests[0]!, /item_lone/)
+  })
 
   test(`${kind} replaces a tool's result that the filter has refused`, async t => {
     const { say, next, requests } = await startChat(t, kind)
