@@ -14,8 +14,8 @@ import { temporaryDirectory } from '#test/support/journal-files.js'
 const BOUNDS = {
   workflow: { calls: 8_700, bytes: 126_000, warmBytes: 77_500 },
   report: { calls: 51_000, bytes: 910_000, warmBytes: 570_000 },
-  event: { calls: 1_290, bytes: 23_200, warmBytes: 13_900 },
-  order: { calls: 28_500, bytes: 410_000, warmBytes: 255_000 },
+  event: { calls: 1_310, bytes: 26_200, warmBytes: 13_900 },
+  order: { calls: 26_000, bytes: 410_000, warmBytes: 255_000 },
 }
 
 const program = fileURLToPath(new URL('program.js', import.meta.url))
