@@ -97,7 +97,6 @@ export const order = defineMachine({
   },
   cancelEvent: { type: 'CANCEL' }, // so that `perdure cancel` releases the stock too
   defer: ['PAYMENT'], // after an outage, it may come while the order is still reserving
-  unhandled: 'ignore', // a CANCEL that is too late gets a 409, and needs no warning
 })
 
 export const actors = [order, shipment]
