@@ -91,7 +91,7 @@ test('the guide to early events is right about clicks, and about events that are
     activities: { charge: async ({ input }) => (failure ? Promise.reject(failure) : charged.push(input)) },
   })
   const declined = runtime.actor(booking, 'declined')
-  await declined.start()
+  await declined.start(undefined)
   const { held, handled } = await declined.ask({ type: 'CONFIRM' })
   assert.deepEqual([held, handled], [true, false])
   failure = new NonRetryableError('declined')
@@ -102,7 +102,7 @@ test('the guide to early events is right about clicks, and about events that are
 
   failure = new Error('down')
   const handle = runtime.actor(booking, 'b')
-  await handle.start()
+  await handle.start(undefined)
   await handle.send({ type: 'CONFIRM' })
   for (const at of [1, 2]) await handle.send({ type: 'EXTRA', cents: 1, at })
   for (const id of ['a', 'b']) await handle.send({ type: 'EXTRA', cents: 2 }, { id })
