@@ -1,19 +1,23 @@
 /** One process of a rolling upgrade, on the build of Perdure that it is given. It reports what it sees to its parent (run.ts). */
 import { setTimeout as pause } from 'node:timers/promises'
 import type * as Perdure from '#runtime/index.js'
+import { BOOKING_EVENTS, defineBooking } from './booking.js'
 
 export interface Setup {
   /** URL of the package's main module. */
   readonly build: string
   readonly servers: string
-  readonly role: 'member' | 'client' | 'worker' | 'consumer'
+  readonly role: 'member' | 'client' | 'worker' | 'consumer' | 'guest' | 'cashier'
   /** A member's directory, or a consumer's group. */
   readonly name: string
+  /** Whether the booking's definition has `defer`. */
+  readonly defers: boolean
 }
 
 export type Report =
   | { readonly kind: 'ready' }
   | { readonly kind: 'acknowledged'; readonly order: string }
+  | { readonly kind: 'booked'; readonly booking: string; readonly held: number }
   | { readonly kind: 'counted'; readonly count: number | undefined }
   | {
       readonly kind: 'effect'
@@ -23,10 +27,12 @@ export type Report =
       readonly key: string
     }
 
-const { build, servers, role, name } = JSON.parse(process.argv[2] ?? '') as Setup
-const { activity, connect, createRuntime, createWorker, defineActor, workflow } = (await import(
-  build
-)) as typeof Perdure
+/** These begin on the release, and are still charging when `defer` is deployed. */
+const OLD_BOOKINGS = 20
+
+const { build, servers, role, name, defers } = JSON.parse(process.argv[2] ?? '') as Setup
+const perdure = (await import(build)) as typeof Perdure
+const { activity, connect, createRuntime, createWorker, defineActor, workflow } = perdure
 const report = (message: Report) =>
   new Promise(resolve => process.send?.({ ...message, at: Number(process.hrtime.bigint()) }, resolve))
 let isStopping = false
@@ -64,12 +70,15 @@ const counter = defineActor({
   create: () => undefined,
   store: { context: { count: 0 }, on: { add: ({ count }: { count: number }) => ({ count: count + 1 }) } },
 })
-const actors = [order, counter]
+const { booking, bill } = await defineBooking(build, defers, ({ input, actor, idempotencyKey }) =>
+  report({ kind: 'effect', by: 'cashier', order: actor.key, text: input, key: idempotencyKey }),
+)
+const actors = [order, counter, booking]
 
-async function repeated(request: () => Promise<unknown>): Promise<void> {
+async function repeated<Reply>(request: () => Promise<Reply>): Promise<Reply> {
   for (;;) {
     try {
-      return void (await request())
+      return await request()
     } catch (error) {
       if (!['Unavailable', 'Timeout'].includes((error as Perdure.PerdureError).code)) throw error
       await pause(100)
@@ -88,6 +97,21 @@ async function load(client: Perdure.Client, lane: string): Promise<void> {
   await report({ kind: 'counted', count: (await client.actor(counter, lane).getSnapshot())?.context.count })
 }
 
+/** Sends each booking all its events at once, and then again under their ids. */
+async function book(client: Perdure.Client): Promise<void> {
+  for (let number = 0; !isStopping || number < OLD_BOOKINGS; number++) {
+    const handle = client.actor(booking, `b-${number}`)
+    await repeated(() => handle.start())
+    let held = 0
+    for (const [index, event] of [...BOOKING_EVENTS.entries(), ...BOOKING_EVENTS.entries()]) {
+      const receipt = await repeated(() => handle.send(event, { id: `event-${index}` }))
+      if (receipt.held && !receipt.duplicate) held++
+    }
+    await report({ kind: 'booked', booking: `b-${number}`, held })
+    await pause(100)
+  }
+}
+
 /** Resolves with a function that stops it. */
 async function start(): Promise<() => Promise<unknown>> {
   if (role === 'member') {
@@ -102,12 +126,18 @@ async function start(): Promise<() => Promise<unknown>> {
     while (!(await runtime.fetch(new Request('http://localhost/readyz'))).ok) await pause(100)
     return () => runtime.stop()
   }
-  if (role === 'worker') {
-    const worker = await createWorker({ servers, queue: 'pay', activities: { charge } })
+  if (role === 'worker' || role === 'cashier') {
+    const worker = await (role === 'worker'
+      ? createWorker({ servers, queue: 'pay', activities: { charge } })
+      : createWorker({ servers, queue: 'bills', activities: { bill } }))
     return () => worker.stop()
   }
   const client = await connect({ actors, servers })
   const lanes = role === 'client' ? ['a', 'b', 'c', 'd'].map(lane => load(client, lane)) : []
+  if (role === 'client')
+    for (let number = 0; number < OLD_BOOKINGS; number++)
+      await repeated(() => client.actor(booking, `b-${number}`).start())
+  if (role === 'guest') lanes.push(book(client))
   if (role === 'consumer') {
     const consumer = (await client.consumerGroup(name, order)).consume(
       async ({ event, key, idempotencyKey }) =>

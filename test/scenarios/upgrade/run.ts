@@ -1,6 +1,7 @@
 /**
  * Upgrades a cluster under load, from a built checkout of a release to this one, back, and forth again: `npm run test:upgrade -- DIR`. Its client, its worker and
  * some consumers stay on the release. This process is the outside world, which deduplicates by idempotency key.
+ * Once the cluster writes the new format, `defer` is deployed.
  */
 import assert from 'node:assert/strict'
 import { execFile, fork } from 'node:child_process'
@@ -15,6 +16,7 @@ import { withCluster } from '#runtime/tools/cli/sources/source.js'
 import { startNatsServer } from '#runtime/tools/testing/index.js'
 import { until } from '#test/support/until.js'
 import { upgradeBank } from '../bank/upgrade.js'
+import { BOOKING_PAYMENTS } from './booking.js'
 import type { Report, Setup } from './program.js'
 
 assert.ok(process.argv[2], 'expected the directory of a built release')
@@ -27,14 +29,19 @@ const directory = mkdtempSync(join(tmpdir(), 'perdure-upgrade-'))
 const nats = await startNatsServer()
 const running = new Set<() => Promise<void>>()
 const orders: string[] = []
+const bookings: string[] = []
 /** By who has caused them, and the order. */
 const effects = new Map<string, Stamped[]>()
 const keys = new Set<string>()
-const seen = { counted: 0, repeats: 0, fromJournals: 0 }
+const seen = { counted: 0, repeats: 0, fromJournals: 0, held: 0 }
 
 function note(report: Report & { at: number }): void {
   if (report.kind === 'acknowledged') orders.push(report.order)
   if (report.kind === 'counted') seen.counted += report.count ?? 0
+  if (report.kind === 'booked') {
+    bookings.push(report.booking)
+    seen.held += report.held
+  }
   if (report.kind !== 'effect') return
   const { by, order, text, key, at } = report
   if (keys.has(key)) return void seen.repeats++
@@ -53,9 +60,9 @@ function effectsOf(name: string): string[] {
   return (effects.get(name) ?? []).toSorted((a, b) => a.at - b.at).map(({ text }) => text)
 }
 
-async function start(build: string, role: Setup['role'], name = '') {
+async function start(build: string, role: Setup['role'], name = '', defers = false) {
   const child = fork(new URL('./program.js', import.meta.url), [
-    JSON.stringify({ build, role, name, servers: nats.url }),
+    JSON.stringify({ build, role, name, defers, servers: nats.url }),
   ])
   const exited = once(child, 'exit')
   const stop = async () => {
@@ -78,12 +85,13 @@ async function underLoad(step: string): Promise<void> {
 interface Member {
   readonly path: string
   stop(): Promise<void>
+  kill(): unknown
 }
 
-async function replace(members: Member[], build: string, step: string): Promise<void> {
+async function replace(members: Member[], build: string, step: string, defers = false): Promise<void> {
   for (const [index, { path, stop }] of members.entries()) {
     await stop()
-    members[index] = { path, ...(await start(build, 'member', path)) }
+    members[index] = { path, ...(await start(build, 'member', path, defers)) }
     await underLoad(`${index + 1} of ${members.length} members ${step}`)
   }
 }
@@ -101,6 +109,30 @@ async function isUpgraded(): Promise<boolean> {
   const { format, members } = await withCluster({ nats: nats.url }, cluster => cluster.tables())
   const counts = members.map(({ owns }) => owns.length)
   return format?.written === CURRENT_FORMAT && Math.max(...counts) - Math.min(...counts) <= 1
+}
+
+/** No booking's charge ends before the cashier starts, so until then all their events are held. */
+async function deployDefer(members: Member[]): Promise<void> {
+  await replace(members, NEW, "with 'defer'", true)
+  const guest = await start(OLD, 'guest')
+  await until(() => seen.held >= 100 || undefined)
+  members.pop()?.kill()
+  await underLoad('a member killed, with deferred events')
+  await start(OLD, 'cashier')
+  await replace(members, NEW, 'restarted while those are applied', true)
+  await guest.stop()
+}
+
+/** The release would lose the deferred events of a directory, so it must refuse it, and leave it whole. */
+async function rollBackDirectory(): Promise<void> {
+  const program = fileURLToPath(new URL('./embedded-program.js', import.meta.url))
+  const run = (build: string, step: string) =>
+    promisify(execFile)(process.execPath, [program, build, join(directory, 'embedded'), step])
+  await run(OLD, 'start')
+  await run(NEW, 'defer')
+  await assert.rejects(run(OLD, 'start'), /schema.* 15/)
+  assert.deepEqual(JSON.parse((await run(NEW, 'pay')).stdout), BOOKING_PAYMENTS)
+  console.log('the release refuses a directory with deferred events, and this build then applies them')
 }
 
 async function upgrade(): Promise<void> {
@@ -126,6 +158,7 @@ async function upgrade(): Promise<void> {
     assert.ok(round < 50, 'the group does not move to the journals')
     await underLoad(`its successor has ${seen.fromJournals} events from journals`)
   }
+  await deployDefer(members)
   await client.stop()
   const expected = new Map(
     orders.flatMap(order => [
@@ -136,7 +169,9 @@ async function upgrade(): Promise<void> {
       ]),
     ]),
   )
-  await until(() => keys.size >= orders.length * (1 + 2 * GROUPS.length) || undefined)
+  for (const booking of bookings) expected.set(`cashier ${booking}`, BOOKING_PAYMENTS)
+  const effectCount = [...expected.values()].flat().length
+  await until(() => keys.size >= effectCount || undefined)
   await Promise.all([...running].map(stop => stop()))
   const wrong = [...new Set([...effects.keys(), ...expected.keys()])].filter(
     name => !isDeepStrictEqual(effectsOf(name), expected.get(name)),
@@ -147,11 +182,13 @@ async function upgrade(): Promise<void> {
   )
   assert.equal(seen.counted, orders.length)
   console.log(
-    `nothing lost or doubled: ${orders.length} orders, ${keys.size} effects, ${seen.repeats} repeats under their keys`,
+    `nothing lost or doubled: ${orders.length} orders, ${bookings.length} bookings with ${seen.held} deferred events, ` +
+      `${keys.size} effects, ${seen.repeats} repeats under their keys`,
   )
 }
 
 try {
+  await rollBackDirectory()
   await upgrade()
 } finally {
   await Promise.allSettled([...running].map(stop => stop()))
