@@ -1,7 +1,6 @@
 /** Hands a message that has come over HTTP to its actor. Unlike the stream's `route`, this can wait for an answer. */
 import type { Client, DurableSnapshot, PerdureError } from 'perdure'
 import type { Refund } from '../actors/after-sale-context.js'
-import type { orderMachine } from '../actors/order.js'
 import { afterSale, order } from './definitions.js'
 import { passOnEnding } from './feeds.js'
 import {
@@ -13,7 +12,7 @@ import {
   referenceCheckOptions,
 } from './intake.js'
 
-type Order = DurableSnapshot<typeof orderMachine>
+type Order = DurableSnapshot<typeof order.machine>
 
 export type Delivery =
   /** The message is durable. A purchase gets its `order`, and a REFUND its status. */
