@@ -14,6 +14,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { dirname, join, posix } from 'node:path'
 import { suite, test } from 'node:test'
 import { parseSync } from 'oxc-parser'
+import { readOwnPackage } from '#runtime/tools/cli/init/own-package.js'
 import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '#test/support/manual.js'
 import { ApiReference, type Example } from '#test/support/reference/api.js'
 
@@ -155,9 +156,22 @@ suite('the manual', () => {
     assert.deepEqual(brokenLinks(pages), [])
     assert.deepEqual(brokenLinks([WRONG]), ['wrong.md:3: missing.md', 'wrong.md:4: #missing'])
   })
+
+  test('has no link that leads out of the package', () => {
+    const packed = readOwnPackage()
+    const isPacked = (path: string) => packed.has(path)
+    const packedPages = pages.filter(page => isPacked(page.path))
+    assert.ok(packedPages.some(page => page.path === 'docs/README.md'))
+    assert.deepEqual(brokenLinks(packedPages, isPacked), [])
+    const outward = { path: 'wrong.md', text: '[in](LICENSE) [out](CONTRIBUTING.md)' }
+    assert.deepEqual(brokenLinks([outward], isPacked), ['wrong.md:1: CONTRIBUTING.md'])
+  })
 })
 
-function brokenLinks(pages: readonly Page[]): string[] {
+function brokenLinks(
+  pages: readonly Page[],
+  exists = (path: string) => existsSync(join(root, path)),
+): string[] {
   const anchors = new Map(pages.map(page => [page.path, anchorsOf(page)]))
   return pages.flatMap(page =>
     linksOf(page)
@@ -165,7 +179,7 @@ function brokenLinks(pages: readonly Page[]): string[] {
         const [file = '', anchor] = target.split('#')
         const path = file === '' ? page.path : posix.join(posix.dirname(page.path), file)
         if (anchor !== undefined && anchors.has(path)) return !anchors.get(path)?.has(anchor)
-        return !existsSync(join(root, path))
+        return !exists(path)
       })
       .map(({ target, line }) => `${page.path}:${line}: ${target}`),
   )
