@@ -6,6 +6,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
+import { connect } from '@nats-io/transport-node'
 import { createTestRuntime, startNatsServer } from '#runtime/tools/testing/index.js'
 import { importPage, type PageMachine, type PageWorkflow } from '#test/support/import-page.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
@@ -61,6 +62,7 @@ suite('the README', () => {
       )
       assert.match(await (await fetch(inspector)).text(), /stately\.ai/)
       assert.equal(await run('client.ts', withOwnServer('client.ts')), outputOf('client.ts'))
+      assert.equal((await sendPlainRequest(server.url)).snapshot.value, 'approval')
     } finally {
       member.kill('SIGKILL')
       await ended
@@ -85,3 +87,14 @@ suite('the README', () => {
     assert.equal(runtime.calls('charge').length, 1)
   })
 })
+
+async function sendPlainRequest(servers: string) {
+  const [, subject, body] = /`nats req (\S+) '(.+?)'`/.exec(readPage('README.md').text)!
+  const connection = await connect({ servers })
+  try {
+    const response = await connection.request(subject!, body, { timeout: 30_000 })
+    return response.json<{ snapshot: { value: string } }>()
+  } finally {
+    await connection.close()
+  }
+}
