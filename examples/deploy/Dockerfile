@@ -1,6 +1,6 @@
 FROM node:24-slim
-# Litestream needs the certificates to reach an object store.
-RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+# Litestream needs the certificates to reach an object store, and npm needs Python and make for better-sqlite3.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates make python3 && rm -rf /var/lib/apt/lists/*
 COPY --from=litestream/litestream:0.5.10 /usr/local/bin/litestream /usr/local/bin/
 WORKDIR /app
 # Your own package.json, and the file from which it installs Perdure.

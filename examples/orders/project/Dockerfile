@@ -1,12 +1,18 @@
+# With a lock file, npm runs node-gyp for better-sqlite3. That needs Python and make, which the slim image lacks.
+FROM node:24 AS build
+WORKDIR /app
+COPY package*.json perdure-*.tgz ./
+RUN npm install --omit=dev
+COPY . .
+RUN npm run build
+
 FROM node:24-slim
 # For REPLICA_URL. Litestream needs the certificates to reach an object store.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 COPY --from=litestream/litestream:0.5.10 /usr/local/bin/litestream /usr/local/bin/
 WORKDIR /app
-COPY package*.json perdure-*.tgz ./
-RUN npm install --omit=dev && install -d -o node -m 700 /data
-COPY . .
-RUN npm run build
+COPY --from=build /app .
+RUN install -d -o node -m 700 /data
 ENV NODE_ENV=production PERDURE_PATH=/data/orders HOST=0.0.0.0 PORT=3000
 USER node
 VOLUME /data
