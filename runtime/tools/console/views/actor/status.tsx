@@ -365,7 +365,13 @@ function Ending({ actor, end }: { actor: ActorView; end: TimelineRow | undefined
     <Line tone="danger" icon="alert" title={title} actions={actions}>
       {end?.error === undefined ? <Json value={{ error }} /> : <Thrown error={end.error} />}
       {isAsked && before && (
-        <RevisionDialog kind="reset" actor={actor} then={before} onClose={() => setAsked(false)} />
+        <RevisionDialog
+          kind="reset"
+          actor={actor}
+          then={before}
+          isInferred={before.inferred === true}
+          onClose={() => setAsked(false)}
+        />
       )}
     </Line>
   )
