@@ -1,7 +1,7 @@
 /** Remembers since when a setting has been on, such as the shop's webhook. It exists only if that has ever been so. */
 import { defineStore } from 'perdure'
 
-interface Feed {
+export interface Feed {
   /** In milliseconds since 1970; absent while it is off. */
   readonly since?: number
 }

@@ -9,6 +9,7 @@ import { eraseCustomer } from '#examples/orders/service/erasure.js'
 import { type Feeds, passOnEnding, startFeeds } from '#examples/orders/service/feeds.js'
 import { type IntakeOptions, readMessage } from '#examples/orders/service/intake.js'
 import { readSettings } from '#examples/orders/service/settings.js'
+import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { handedOver, noon } from '../actors/order-life.js'
 import { bought, openShop } from '../actors/shop-fixture.js'
 
@@ -35,6 +36,7 @@ async function openService(retainDays?: number) {
     },
   })
   const { runtime } = shop
+  const now = () => (runtime as VirtualTimeRuntime).clock.now()
   async function hand(orderId: string, message: object, options?: IntakeOptions) {
     const read = readMessage(Buffer.from(JSON.stringify({ orderId, ...message })), noon, options)
     const { status } = await deliver(runtime, read)
@@ -45,12 +47,13 @@ async function openService(retainDays?: number) {
     ...shop,
     gateway,
     hand,
+    now,
     async tell(orderId: string, ...messages: object[]) {
       for (const message of messages) assert.equal(await hand(orderId, message), 202)
     },
     async start(feeds: Partial<Feeds>) {
       await startFeeds(runtime, {
-        startedAt: runtime.clock.now(),
+        startedAt: now(),
         canRelease: false,
         postToShop: undefined,
         ...feeds,
@@ -63,7 +66,7 @@ async function openService(retainDays?: number) {
 test('each payment that was never charged is released once, from the setting on, while the shop is down', async () => {
   await using service = await openService()
   await service.tell('before', short)
-  const startedAt = service.runtime.clock.now()
+  const startedAt = service.now()
   await service.tell('rejected', short)
   await service.start({ startedAt, canRelease: true, postToShop: () => assert.fail('down') })
   const payments = ['paid', 'declined', 'next'].map(reference => ({ type: 'card', value: 10, reference }))
@@ -87,7 +90,7 @@ test('an erasure waits for a release, also one that its group has not begun, and
   await using service = await openService()
   const { runtime, gateway } = service
   await service.tell('before', short)
-  await runtime.actor(feed, releasesFeed).send({ type: 'TURN_ON', at: runtime.clock.now() })
+  await runtime.actor(feed, releasesFeed).send({ type: 'TURN_ON', at: service.now() })
   gateway.isDown = true
   await service.tell('o', short)
   assert.deepEqual(await eraseCustomer(runtime, 'ann'), { open: ['o'], erased: [] })
