@@ -64,6 +64,13 @@ test('.env is read as editors write it, and the environment wins', () => {
   }
 })
 
+test("MAIL=off in .env holds over the login's mailbox", () => {
+  writeFileSync(join(project, '.env'), 'MAIL=off')
+  const args = ['--import', './service/load-env.mjs', '-p', 'process.env.MAIL']
+  const env = { MAIL: '/var/mail/ann' }
+  assert.equal(String(execFileSync(process.execPath, args, { cwd: project, env })), 'off\n')
+})
+
 test('a directory that has one of its files is refused, and stays as it was', () => {
   const used = join(path, 'used')
   mkdirSync(used)

@@ -22,7 +22,7 @@ export function readOwnPackage(): Files {
   return new Map(paths.sort().map(path => [path, readFileSync(join(root, path))]))
 }
 
-/** `npm pack` would not do: npm 10 runs `prepare` even with `--ignore-scripts`, and an installed copy cannot be built. */
+/** `npm pack` would not do: npm 10 runs `prepare` despite `--ignore-scripts`, and an installed copy cannot be built. */
 export function pack(files: Files): Buffer {
   const entries = [...files].map(([path, data]) => ({ name: `package/${path}`, data }))
   return gzipSync(createTar(entries, { attrs: { mode: '644', mtime: PACKED_AT } }))
