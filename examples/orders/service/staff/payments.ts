@@ -15,7 +15,12 @@ interface Row {
   readonly reason?: string
 }
 
-const releaseWords = { releasing: 'being released', released: 'released', failed: 'not released' }
+const releaseWords = {
+  releasing: 'being released',
+  released: 'released',
+  unchanged: 'left as it was when the order ended',
+  failed: 'not released',
+}
 
 export function paymentsTable(file: OrderFile): Html | undefined {
   const { afterSale, purchase } = file

@@ -27,6 +27,7 @@ interface View {
   readonly charged: number
   readonly refunded: number
   readonly reason?: string
+  readonly releases: { status: string }[]
   readonly cases: { kind: string }[]
 }
 

@@ -368,10 +368,11 @@ describe('a wrong intent ships nothing, and is not refunded', together, () => {
           await order.send('REFUND', { id: 'r1', amount: 10 })
           await order.reach('REFUND_REFUSED')
           await order.deliverEvents()
-          const { charged, reason: given } = await order.view()
+          const { charged, reason: given, releases } = await order.view()
           assert.match(given!, reason)
           assert.deepEqual([charged, has(order, 'BOOKED'), stripe.refundsOf(intent)], [0, false, []])
           const isOwn = !fields.metadata
+          assert.equal(releases[0]!.status, isOwn && capture_method === 'manual' ? 'released' : 'unchanged')
           if (capture_method === 'manual')
             assert.equal(intent.status, isOwn ? 'canceled' : 'requires_capture')
           else if (isOwn) await order.reach('CASE_OPENED', { case: `unpaidRefund:${intent.id}` })
