@@ -1,7 +1,6 @@
 /** Tells whether an event may have come too early for a machine (runtime/core/engine/step/early-events.ts). */
 
 import type { ActorLogic } from '#actors/model/logic.js'
-import { required } from '#actors/util/invariant.js'
 import { listsEvent } from './interpreter/state-tree.js'
 import { storedNodes } from './interpreter/stored-state.js'
 import { type AnyStateNode, statesById } from './interpreter/types.js'
@@ -30,7 +29,9 @@ export function findBusy(
   type: string,
   isRunning: (id: string) => boolean,
 ): BusyMachine | undefined {
-  const machine = required(machineOf(logic), 'only a machine can be busy')
+  const machine = machineOf(logic)
+  // An upgrade or a reset may leave deferred events with a store or a workflow.
+  if (machine === undefined) return undefined
   const active = storedNodes(machine, value)
   const busy = active.filter(
     ({ tags, parent, invoke }) =>

@@ -163,7 +163,7 @@ export async function awaitReparsing({ record, binding }: ActorInstance, to: Beh
   }
   to.migration.workflow?.convert(old, checking, upgradesByReplay(old.behavior, to))
   convertDelayed(old.record.timers, checking)
-  convertEarly(record.earlyEvents ?? [], checking)
+  convertEarly([...(record.earlyEvents ?? []), ...(record.quarantine?.held ?? [])], checking)
   await Promise.all(checks)
 }
 
@@ -176,10 +176,10 @@ export function convertDelayed(timers: readonly Timer[], conversion: Conversion)
   )
 }
 
-/** The commands that a machine has deferred, with their events converted. */
+/** Converts the events that a machine has deferred. Other held commands are parsed when they are released. */
 export function convertEarly(commands: readonly Command[], conversion: Conversion): readonly Command[] {
   return commands.map(command =>
-    command.kind === 'message'
+    command.kind === 'message' && command.deferredSeq !== undefined
       ? { ...command, event: conversion.event(command.event, 'that was deferred') }
       : command,
   )
