@@ -173,6 +173,22 @@ test('rule 6: one cancellation always has room', async t => {
   assert.equal(await outcome(), 'canceled')
 })
 
+test('rule 6: held and queued events keep their order through a failure and a suspension', async t => {
+  const { world, rt, handle, store, outcome } = await duringOutage(t, { onBug: 'wait' })
+  await Promise.all([store(CONFIRM), ...upTo(260).map(cents => store({ type: 'REFUND', cents }))])
+  world.error = new NonRetryableError('declined')
+  await rt.advance('5s')
+  assert.equal((await handle.getSnapshot())?.status, 'error')
+  await store({ type: 'REFUND', cents: 260 })
+  Object.assign(world, { error: undefined, hasBug: true })
+  await handle.retry()
+  assert.equal(await outcome(), 'confirmed')
+  await store({ type: 'REFUND', cents: 261 })
+  world.hasBug = false
+  await rt.crash()
+  assert.equal(await outcome(), `confirmed ${upTo(262).join(' ')}`)
+})
+
 test('a child defers by its own definition, with the times of forwarded events, and has no queue', async t => {
   const { world, booking } = bookingWith()
   const machine = setup({ actors: { booking: booking.machine } }).createMachine({
