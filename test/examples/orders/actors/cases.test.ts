@@ -70,5 +70,6 @@ test('guests share no risk profile', async () => {
 test('what the order raises itself is refused from outside', async () => {
   await using shop = await openShop()
   await shop.send('o', purchased())
+  // @ts-expect-error the handle's type leaves it out too
   await assert.rejects(shop.runtime.actor(order, 'o').send({ type: 'order.paid' }), { code: 'InvalidEvent' })
 })

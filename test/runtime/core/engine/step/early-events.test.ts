@@ -203,17 +203,18 @@ test('a child defers by its own definition, with the times of forwarded events, 
     },
   })
   const trip = defineMachine({ machine, version: '1', defer: ['CONFIRM', 'REFUND'] })
-  const { rt } = withWallets(t, [trip])
+  const { rt, logged } = withWallets(t, [trip])
   const handle = rt.actor(trip, 't')
   await handle.start()
   for (const event of [CONFIRM, { type: 'REFUND', cents: 7 }, { type: 'REFUND', cents: 7 }, { type: 'GO' }]) {
     await rt.advance('1h')
     await handle.send(event)
   }
-  await Promise.all(upTo(254).map(cents => handle.send({ type: 'REFUND', cents })))
+  await Promise.all([5_000, ...upTo(253)].map(cents => handle.send({ type: 'REFUND', cents })))
   world.error = undefined
   await rt.advance('1m')
-  assert.deepEqual((await handle.child(booking, 'b').getSnapshot())?.context.refunds, [7, 7, ...upTo(253)])
+  assert.deepEqual((await handle.child(booking, 'b').getSnapshot())?.context.refunds, [7, 7, ...upTo(252)])
+  assert.match(logged.join(), /trip\/t\/b has held 'REFUND', and did not handle it/)
   assert.match(
     deadLetters(rt)
       .map(({ error }) => error.message)
