@@ -6,9 +6,13 @@ import { learnNumber, numberIn, type Spelling } from '../input/spellings.js'
 /** Excel saves TRUE and FALSE in its own language. */
 const trueWords = /^(true|wahr|vrai|verdadero|verdadeiro|vero|waar)$/i
 const falseWords = /^(false|falsch|faux|falso|onwaar)$/i
-const nullWords = /^(|null|nan|\\n|#n\/a)$/i
+const nullWords = /^(|NULL|[Nn]ull|NaN|nan|\\N|#N\/A)$/
 
 export const textIn = (cell: unknown): string => String(cell ?? '').trim()
+
+/** Whether it is empty, or has what databases, R and spreadsheets write instead. */
+export const isMissing = (cell: unknown): boolean =>
+  nullWords.test(textIn(cell)) || /^(N\/?A|n\/a|-)$/.test(textIn(cell))
 
 /** Spreadsheets also write -5 as `−5`, `(5)` or `5-`. */
 const withPlainMinus = (text: string): string => text.replace(/^(?:−(.+)|\((.+)\)|(.+)-)$/, '-$1$2$3')
@@ -18,7 +22,7 @@ export function readFlag(cell: unknown): boolean | 'unknown' | undefined {
   const text = textIn(cell)
   if (trueWords.test(text) || /^(1([.,]0+)?|yes|y|t|ja|oui|s[ií]|sim|fraud)$/i.test(text)) return true
   if (falseWords.test(text) || /^(0([.,]0+)?|no|n|f|nein|non|n[aã]o)$/i.test(text)) return false
-  return nullWords.test(text) ? undefined : 'unknown'
+  return isMissing(text) ? undefined : 'unknown'
 }
 
 /**
@@ -37,7 +41,7 @@ export function createLabelReader(
   }
   return row => {
     const label = labelIn(row)
-    const flag = fraudLabels && label !== '' ? fraudLabels.includes(label) : readFlag(label)
+    const flag = fraudLabels && label !== '' ? fraudLabels.includes(label) : readFlag(row.fields[column])
     if (flag !== 'unknown') return flag
     const advice = 'Say which value means fraud with --fraud-label VALUE'
     throw new InputError(row.place, `1 or 0 in '${column}'`, `'${label.slice(0, 40)}'. ${advice}`)
@@ -52,12 +56,15 @@ export function createInputReader(rows: readonly Row[], column: string, amounts 
   const [own, ofAmounts]: [Spelling, Spelling] = [{}, {}]
   /** `mcc5411` and `01234` are codes, although they would pass as amounts. */
   const isNumber = (text: string): boolean => !/^0\d|[a-z]{3}/i.test(text) && numberIn(text, {}) !== 'none'
-  const isUnavailable = (text: string): boolean => /^(n\/?a|-)$/i.test(text)
+  // PostgreSQL exports true and false as t and f.
+  const isBoolean = rows.every(
+    ({ fields }) => /^[tf]$/.test(textIn(fields[column])) || isMissing(fields[column]),
+  )
   let [numbers, others] = [0, 0]
   for (const { fields } of rows) {
     const text = withPlainMinus(textIn(fields[column]))
     if (isNumber(text)) numbers++
-    else if (!nullWords.test(text) && !isUnavailable(text)) others++
+    else if (!isMissing(text)) others++
     learnNumber(text.replace(/(^-?0[.,]\d|[.,]\d(?=\d{3}))\d*$/, '$1'), own)
     learnNumber(fields[amounts], ofAmounts)
   }
@@ -66,7 +73,9 @@ export function createInputReader(rows: readonly Row[], column: string, amounts 
     if (typeof fields[column] !== 'string') return fields[column] ?? null
     const text = textIn(fields[column])
     if (trueWords.test(text) || falseWords.test(text)) return trueWords.test(text)
-    if (nullWords.test(text) || (numbers > others && isUnavailable(text))) return null
+    // Among categories, NA may be Namibia.
+    if (numbers > others || isBoolean ? isMissing(text) : nullWords.test(text)) return null
+    if (isBoolean) return text === 't'
     const signed = withPlainMinus(text)
     const value = numbers > others && isNumber(signed) ? numberIn(signed, spelling) : undefined
     if (value !== 'ambiguous') return value ?? text

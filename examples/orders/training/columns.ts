@@ -3,6 +3,7 @@ import { InputError } from '../input/input-error.js'
 import { plainName, type Row } from '../input/input-rows.js'
 import { EMAILS, isThere, NAMES, SHOPIFY } from '../input/plain-orders.js'
 import { folded } from '../service/message-fields.js'
+import { isMissing } from './cells.js'
 
 /** The `other` names are folded, and count only in a file that has none of the `usual` ones. */
 const known = {
@@ -20,7 +21,7 @@ const known = {
   date: { usual: ['order_date', 'date'], other: /^(transaction|trans|txn?|payment|purchase)date$/ },
   fraud: {
     usual: ['fraud', 'is_fraud'],
-    other: /^((is|has|tx)?(fraud|fraudulent|chargeback|chargedback|cbk)(label|flag)?|class)$/,
+    other: /^((is|has|tx)?(fraud|fraudulent|chargeback|chargedback|cbk)(label|flag)?\??|class)$/,
   },
   reported_at: {
     usual: ['reported_at', 'reported', 'chargeback_at'],
@@ -118,16 +119,17 @@ export class Columns {
         else if (this.#names.has(name)) moves.set(name, undefined)
       // Under the first name, a chosen column also counts before a date, or Shopify's number of the order.
       const comesFirst = (role === 'id' || role === 'time') && this.#mapped.includes(role)
-      if (found[0] !== undefined && (comesFirst || !usual.includes(found[0]))) moves.set(usual[0]!, found[0])
+      if (found[0] !== undefined && (comesFirst || !usual.includes(found[0])))
+        moves.set(role === 'amount' && /cents\)?$/.test(found[0]) ? 'amount_cents' : usual[0]!, found[0])
     }
     const [hasIds, customers] = [this.#isCovered('id'), this.#found.get('customer')!]
     return rows.map((row, index) => {
-      const isGuest = !customers.some(name => isThere(row.fields[name]))
+      const isGuest = customers.every(name => isMissing(row.fields[name]))
       if (moves.size === 0 && hasIds && !isGuest) return row
       const fields = { ...row.fields }
       for (const [name, column] of moves) fields[name] = column && row.fields[column]
       if (!hasIds) fields.order_id = index + 1
-      if (isGuest) fields.customer = 'guest'
+      if (isGuest) for (const name of ['customer_id', 'customer', ...customers]) fields[name] = 'guest'
       return { place: row.place, fields, original: row.fields }
     })
   }

@@ -8,7 +8,7 @@ import { type OrderRecord, recordsWithRows, time, timeOf } from '../input/record
 import { learnTime, type Spelling } from '../input/spellings.js'
 import { createDropWarning, readRiskInputs } from '../service/risk-inputs.js'
 import { signalsOf } from '../service/signals.js'
-import { createInputReader, createLabelReader, readFlag, textIn } from './cells.js'
+import { createInputReader, createLabelReader, isMissing, readFlag, textIn } from './cells.js'
 import { Columns, type RenamedRow } from './columns.js'
 import type { Options } from './options.js'
 import { printable } from './progress.js'
@@ -103,7 +103,7 @@ function createOutcomeReader(
     if (mark === 'unknown' && options['learn-rejected'])
       throw new InputError(place, `1 or 0 in '${rejected}'`, `'${textIn(fields[rejected!]).slice(0, 40)}'`)
     const [isFraud, isRejected] = [readLabel?.(row), mark === true]
-    if (isFraud === false || !report || readFlag(fields[report]) === undefined) {
+    if (isFraud === false || !report || isMissing(fields[report])) {
       // A rejected order was not charged, so the service would have seen no chargeback.
       if (!isFraud || isRejected) return { isFraud: isFraud === true, isRejected }
       return { isFraud, isRejected, reportedAt: at + options['label-delay'], isAssumed: true }
@@ -136,7 +136,12 @@ function createIntakeReader(
   )
   const onDropped = createDropWarning()
   return row => ({
-    signals: signalsOf(signals.map(([name, column]) => [name, textIn(row.fields[column])])),
+    signals: signalsOf(
+      signals.map(([name, column]) => [
+        name,
+        isMissing(row.fields[column]) ? '' : textIn(row.fields[column]),
+      ]),
+    ),
     riskInputs: readRiskInputs(Object.fromEntries(inputs.map(([name, read]) => [name, read(row)])), cause =>
       onDropped(`${row.place}: ${cause}`),
     ),

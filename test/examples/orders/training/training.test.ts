@@ -221,6 +221,7 @@ test('the usual names of columns are known, others can be mapped, and a file wit
     [named('transaction_id,transaction_date,user_id,transaction_amount,card,chargeback,chargeback_date')],
     [`Export of March\r\n\r\n${named('TransactionID,TX_DATETIME,AccountID,amt,card,TX_FRAUD,CBK Date')}`],
     [clean.replace(/^\w+,/gm, '')],
+    [named('id,time,User,amount,card,Is Fraud?,Fraud Date')],
     [`${foreign}\n${foreign}`.replaceAll(',', ';'), '--columns', mapping, '--fraud-label', 'roubo,golpe'],
     [named('id,created,customer,amount,date,fraud,reported_at'), '--columns', 'time=created'],
     [named('id,date,customer,amount,card,fraud,reported_at'), '--columns', 'time=date'],
@@ -276,6 +277,8 @@ test('risk inputs are read as a spreadsheet writes them', async () => {
     ['1.250|$3|-2|1e-05|unknown', [1.25, 3, -2, 0.00001, 'unknown']],
     ['−1.5|(2)|3-|(none)', [-1.5, -2, -3, '(none)']],
     ['WAHR|false|NULL', [1, 0, undefined]],
+    ['t|f|\\N', [1, 0, undefined]],
+    ['m|f', ['m', 'f']],
     ['NA|Mcc5411|01234', ['na', 'mcc5411', '01234']],
   ] as const) {
     const rows = cells.split('|').map(cell => `\n2026-03-01;5;0;${cell}`)
@@ -311,4 +314,22 @@ test('a short --label-delay warns only where an order could see a label early', 
     await examplesOf(file, '--label-delay', '0')
     assert.match(warnings.join(), expected)
   }
+})
+
+test('NULL and its like are empty cells, and no customer or device that orders share', async () => {
+  for (const customer of ['user_id', 'account_id']) {
+    const file = `time,amount,${customer},device,fraud,reported_at${'\n2026-03-01,5,?,?,?,?'.repeat(2)}`
+    const read = (cell: string) => examplesOf(file.replaceAll('?', cell), '--signals', 'device')
+    for (const cell of ['NULL', '\\N', 'NA', 'NaN', '#N/A'])
+      assert.deepEqual(await read(cell), await read(''), cell)
+  }
+})
+
+test('a mapped column of cents gives the amounts that the service gets', async () => {
+  const examples = await examplesOf(
+    'time,priceCents,total,fraud\n2026-03-01,1250,3,0',
+    '--columns',
+    'amount=priceCents',
+  )
+  assert.equal(examples.list[0]!.amount, 12.5)
 })
