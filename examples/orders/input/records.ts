@@ -39,7 +39,10 @@ export function recordsOf(rows: readonly Row[]): OrderRecord[] {
 }
 
 /** As `recordsOf`, one at a time, for a reader that wants further columns of a record's row. */
-export function* recordsWithRows(given: readonly Row[]): Generator<[OrderRecord, Row]> {
+export function* recordsWithRows(
+  given: readonly Row[],
+  { withRepeats = false } = {},
+): Generator<[OrderRecord, Row]> {
   const rows = withoutRefunds(withoutFurtherItems(withoutUnrelatedTypes(given)))
   const spelling: Spelling = {}
   for (const row of rows) learn(row, spelling)
@@ -72,6 +75,7 @@ export function* recordsWithRows(given: readonly Row[]): Generator<[OrderRecord,
         'one row for each order',
         `${shown(order_id)} again, with other values than at ${first.place}`,
       )
+    else if (withRepeats) yield [purchase, row]
   }
 }
 

@@ -40,9 +40,12 @@ export async function readOrders(
   const readIntake = createIntakeReader(rows, columns, options, warn)
   const orders = new Map<string, FiledOrder>()
   for (const [record, { place, fields, original = fields }] of readRecords(rows, columns)) {
-    if (record.type !== 'PURCHASED' || orders.has(record.order_id)) continue
+    if (record.type !== 'PURCHASED' || orders.get(record.order_id)?.isFraud) continue
     const [at, customer, row] = [timeOf(record.ts), String(record.customer), { place, fields: original }]
-    const event: FiledOrder['event'] = {
+    // A join with the disputes repeats an order, and any of its rows may have the fraud.
+    const [first, outcome] = [orders.get(record.order_id), readOutcome(row, at)]
+    if (first && !outcome.isFraud) continue
+    const event: FiledOrder['event'] = first?.event ?? {
       type: 'PURCHASED',
       at,
       customer,
@@ -50,7 +53,7 @@ export async function readOrders(
       payments: record.payments as OrderPayment[],
       intake: { isGuest: customer.startsWith('guest:'), ...readIntake(row) },
     }
-    orders.set(record.order_id, { orderId: record.order_id, event, ...readOutcome(row, at) })
+    orders.set(record.order_id, { orderId: record.order_id, event, ...outcome })
     step()
   }
   return [...orders.values()]
@@ -79,7 +82,7 @@ function findColumns(rows: readonly Row[], options: Options): Columns {
 function* readRecords(rows: readonly Row[], columns: Columns): Generator<[OrderRecord, RenamedRow]> {
   const renamed = columns.rename(rows)
   try {
-    yield* recordsWithRows(renamed)
+    yield* recordsWithRows(renamed, { withRepeats: true })
   } catch (error) {
     if (!(error instanceof InputError)) throw error
     throw new Error(

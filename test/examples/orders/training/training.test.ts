@@ -333,3 +333,16 @@ test('a mapped column of cents gives the amounts that the service gets', async (
   )
   assert.equal(examples.list[0]!.amount, 12.5)
 })
+
+test('a repeated order counts once, and as fraud if any of its rows says so', async () => {
+  const repeat = '\n1,2026-03-01 10:00,ann,1200.50,k,0,'
+  assert.deepEqual(await examplesOf(clean.replace('\n', `${repeat}\n`) + repeat), await examplesOf(clean))
+})
+
+test('a repeated option adds to its list', () => {
+  for (const flag of ['--signals', '--inputs', '--columns', '--fraud-label'])
+    assert.deepEqual(
+      readOptions(['-', flag, 'id=a', flag, 'time=b']),
+      readOptions(['-', flag, 'id=a,time=b']),
+    )
+})
