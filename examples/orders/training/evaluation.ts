@@ -34,7 +34,7 @@ export function chooseRejectFrom(probabilities: readonly number[], reviews: numb
   return rejections > countFrom(probabilities, 0.9) ? Math.max(0.5, passing(probabilities, rejections)) : 0.9
 }
 
-/** Of the orders that are not rejected, the `reviews` riskiest go to a person, but none that is safer than the average. */
+/** The `reviews` riskiest orders that are not rejected go to a person, but none that is safer than the average. */
 export function chooseReviewFrom(
   probabilities: readonly number[],
   reviews: number,

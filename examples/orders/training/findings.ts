@@ -3,7 +3,7 @@ import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../acto
 import { stricter } from '../actors/fraud-scoring.js'
 import { compare, type Result, testFraudsMin } from './comparison.js'
 import { rankingOf } from './evaluation.js'
-import { daysOf, type Example, type Examples, labeled, type Score } from './examples.js'
+import { daysOf, type Example, type Examples, labeled, lastWeekOf, type Score } from './examples.js'
 import type { Options } from './options.js'
 import { count, describeGain, describePart, describeSignals } from './report.js'
 
@@ -48,6 +48,8 @@ export function examine(training: Training, warnings: readonly string[]): Findin
     leaks.push(
       `The present model was trained on orders until ${present!.trainedUntil}, so it may know labels of the test. Choose a later --to.`,
     )
+  const { week, days } = lastWeekOf(training.examples.list)
+  const reviews = week.filter(example => score(training, model, example).decision === 'review')
   const learned = options['learn-rejected']
     ? `, and on ${count(earlier.filter(({ isRejected }) => isRejected).length)} rejected orders as fraud`
     : ''
@@ -64,7 +66,7 @@ export function examine(training: Training, warnings: readonly string[]): Findin
       ...conclusions,
       ...describeRejected(training),
       `The new model asks a person from a probability of ${model.reviewFrom}, and rejects from ${model.rejectFrom}. ` +
-        `That fits ${options['reviews-per-day']} reviews a day in the latest week of orders.` +
+        `In the latest week of orders, that gives ${count(reviews.length / days, 1)} reviews a day, of at most ${options['reviews-per-day']}.` +
         (isTested ? ` The test used ${tested.reviewFrom}, from the week before it.` : ''),
     ],
     warnings: [...warnings, ...leaks],

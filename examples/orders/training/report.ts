@@ -19,13 +19,19 @@ export function describeSignals({
   categories = [],
 }: Pick<TrainedModel, 'curves' | 'categories'>): string {
   const names = new Set(curves.flatMap(({ input }) => input.split('.').slice(0, -1)))
-  const own = new Set([...curves, ...categories].flatMap(({ input }) => input.split(shopPrefix).slice(1)))
+  const kinds = new Map([
+    ...categories.map(({ input }) => [input, 'category'] as const),
+    ...curves.map(({ input }) => [input, 'number'] as const),
+  ])
+  const inputs = [...kinds]
+    .filter(([input]) => input.startsWith(shopPrefix))
+    .map(([input, kind]) => `${input.slice(shopPrefix.length)} (${kind})`)
   const signals =
     names.size > 0
       ? `The model uses these signals, which purchases must have under the same names: ${[...names].join(', ')}.`
       : "The model uses no signals. A file's columns are signals only if --signals names them."
-  return own.size > 0
-    ? `${signals}\nThe model uses these riskInputs: ${[...own].sort().join(', ')}.`
+  return inputs.length > 0
+    ? `${signals}\nThe model uses these riskInputs: ${inputs.sort().join(', ')}.`
     : signals
 }
 

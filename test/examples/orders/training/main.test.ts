@@ -59,6 +59,7 @@ test('the reviews fit the latest week, which has no labels, and those of the tes
     rowOf(output, 'reviews a day')[1]!.toFixed(1),
     (countReviews(1_805, 2_580, tested) / 12.9).toFixed(1),
   )
+  assert.match(output, /riskInputs: score \(number\)/)
   assert.match(output, /is better than the present one/)
   assert.equal(output.match(/^( +[\d.,]+ to [\d.,]+){3}$/gm)?.length, 9)
   assert.doesNotMatch(output, /WARNING/)
@@ -100,6 +101,7 @@ test('the comparison names what gives labels away', () => {
     n => ({ fraud: n % 9 === 0, status: n % 9 ? 'paid' : 'disputed' }),
     '--label-delay 0 --inputs status --present present.json',
   )
+  assert.match(output, /status \(category\).*that gives 0\.0 reviews a day, of at most 10/s)
   for (const cause of ['With this --label-delay', 'shop:status alone', 'The present model was trained'])
     assert.ok(output.includes(`WARNING: ${cause}`), output)
 })
