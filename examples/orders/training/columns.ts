@@ -56,12 +56,8 @@ export class Columns {
     for (const { name, column } of mapping) this.#found.set(name, [this.require(column, '--columns')])
     const taken = [...this.#found.values()].flat()
     const free = [...this.#names].filter(name => !taken.includes(name))
-    for (const role of roles)
-      if (!this.of(role))
-        this.#found.set(
-          role,
-          known[role].usual.filter(name => free.includes(name)),
-        )
+    const isFree = (name: string): boolean => free.includes(name)
+    for (const role of roles) if (!this.of(role)) this.#found.set(role, known[role].usual.filter(isFree))
     for (const role of roles.filter(role => !this.#isCovered(role))) {
       const matches = free.filter(name => known[role].other.test(folded(name)))
       const column =

@@ -3,9 +3,6 @@ import { hash } from 'node:crypto'
 import { rankingOf } from './evaluation.js'
 import { daysOf, type Example, type Score } from './examples.js'
 
-/** With fewer frauds, a comparison would be chance. */
-export const testFraudsMin = 10
-
 const drawCount = 200
 
 export interface Estimate {
@@ -101,18 +98,14 @@ function measure(
     sums.amount += count * amount
   }
   const { averagePrecision, auc } = rankingOf(ranked, ({ customer }) => counts[customer]!)
-  const parts = [
-    ['frauds', 'frauds'],
-    ['amount', 'amount of fraud'],
-    ['good', 'good orders'],
-  ] as const
+  const words = { frauds: 'frauds', amount: 'amount of fraud', good: 'good orders' }
   return [
     { label: 'average precision', value: averagePrecision, digits: 3 },
     { label: 'AUC', value: auc, digits: 3 },
     ...Object.entries({ rejected, reviewed }).flatMap(([verb, sums]) =>
-      parts.map(([part, words]) => {
+      (['frauds', 'amount', 'good'] as const).map(part => {
         const whole = accepted[part] + reviewed[part] + rejected[part]
-        return { label: `${verb}: ${words}`, value: sums[part], digits: 0, whole }
+        return { label: `${verb}: ${words[part]}`, value: sums[part], digits: 0, whole }
       }),
     ),
     { label: 'reviews a day', value: reviewed.orders / days, digits: 1 },

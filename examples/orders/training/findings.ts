@@ -1,11 +1,14 @@
 /** Tests a new model, and collects what a person should know before deploying it. */
 import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud-curves.js'
 import { stricter } from '../actors/fraud-scoring.js'
-import { compare, type Result, testFraudsMin } from './comparison.js'
+import { compare, type Result } from './comparison.js'
 import { rankingOf } from './evaluation.js'
 import { daysOf, type Example, type Examples, labeled, lastWeekOf, type Score } from './examples.js'
 import type { Options } from './options.js'
 import { count, describeGain, describePart, describeSignals } from './report.js'
+
+/** With fewer frauds, a comparison would be chance. */
+const testFraudsMin = 10
 
 export interface Training {
   readonly options: Options
@@ -83,24 +86,23 @@ function score({ examples }: Training, model: TrainedModel, example: Example): S
 }
 
 /** The model's own probability, with the decision that the service would make. */
-function asDeployed({ options }: Training, own: Score, { bundled }: Example): Score {
-  return options.withBundled ? { ...own, decision: stricter(own, bundled).decision } : own
+function scoreDeployed(training: Training, model: TrainedModel, example: Example): Score {
+  const own = score(training, model, example)
+  return training.options.withBundled ? { ...own, decision: stricter(own, example.bundled).decision } : own
 }
 
 function runTest(training: Training, test: readonly Example[]): Pick<Findings, 'results' | 'conclusions'> {
   const { present, tested, options } = training
   const alone = test.map(example => score(training, tested, example))
   const before = test.map(example =>
-    present
-      ? asDeployed(training, score(training, present, example), example)
-      : (example.recorded ?? example.bundled),
+    present ? scoreDeployed(training, present, example) : (example.recorded ?? example.bundled),
   )
   const results = compare(
     test,
     new Map([
       [`present (${present?.name ?? (test[0]!.recorded ? 'recorded' : 'bundled')})`, before],
       ['new, alone', alone],
-      ['new, as deployed', test.map((example, index) => asDeployed(training, alone[index]!, example))],
+      ['new, as deployed', test.map(example => scoreDeployed(training, tested, example))],
     ]),
   )
   const added = (decision: Score['decision']): Example[] =>
@@ -122,9 +124,7 @@ function runTest(training: Training, test: readonly Example[]): Pick<Findings, '
 function describeRejected(training: Training): string[] {
   const rejected = training.examples.list.filter(({ isRejected }) => isRejected)
   if (rejected.length === 0) return []
-  const accepted = rejected.filter(
-    example => asDeployed(training, score(training, training.model, example), example).decision === 'accept',
-  )
+  const accepted = rejected.filter(one => scoreDeployed(training, training.model, one).decision === 'accept')
   return [
     `Of ${count(rejected.length)} orders that a person or a model has rejected, the new model would accept ${count(accepted.length)}. ` +
       'They had no chargebacks, so the test does not credit the present model for them.' +
@@ -133,11 +133,8 @@ function describeRejected(training: Training): string[] {
 }
 
 /** For each input, how much more it adds for a fraud than for a good order, and how well it ranks them alone. */
-function rankInputs({
-  examples,
-  earlier,
-  model,
-}: Training): { input: string; effect: number; auc: number }[] {
+function rankInputs(training: Training): { input: string; effect: number; auc: number }[] {
+  const { examples, earlier, model } = training
   const samples = examples.samplesOf(earlier, 5_000).map(({ inputs, isFraud }) => ({
     isFraud,
     weights: new Map(weighInputs(model, inputs).map(({ signal, weight }) => [signal, weight])),
