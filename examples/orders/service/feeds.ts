@@ -6,14 +6,18 @@ import type { Ending } from '../actors/ending.js'
 import { releasesFeed } from '../actors/feed.js'
 import type { OrderEntry, OrderEntryType } from '../actors/order-events.js'
 import { afterSale, feed, order } from './definitions.js'
+import { keepTrying } from './keep-trying.js'
 
 export type EntryHandler = (delivery: EventDelivery<OrderEntry<string>>) => Promise<void>
+
+/** Only `false` turns a feed off. A setting that is missing may be a mistake, which must lose no entry. */
+export type FeedSetting<On> = On | false | undefined
 
 export interface Feeds {
   /** A time before the runtime's start. A feed that is turned on now begins with the entries from then. */
   readonly startedAt: number
-  readonly canRelease: boolean
-  readonly postToShop: EntryHandler | undefined
+  readonly canRelease: FeedSetting<true>
+  readonly postToShop: FeedSetting<EntryHandler>
 }
 
 interface Group {
@@ -23,7 +27,10 @@ interface Group {
 
 const forShop: OrderEntryType[] = ['REVIEW_ASKED', 'DECIDED', 'CHARGED', 'BOOKED', 'UNDONE', 'SETTLED']
 
-/** Each has a group of its own, so an outage of the shop delays no release. What fails is tried again. */
+/** In a rolling deploy, a member with the earlier settings may turn a feed on again after the last new one's start. */
+const turnOffAgainMs = 3_600_000
+
+/** Each has a group of its own, so an outage of the shop delays no release. Resolves when all are set up. */
 export async function startFeeds(
   client: Client,
   { startedAt, canRelease, postToShop }: Feeds,
@@ -34,10 +41,26 @@ export async function startFeeds(
 
   async function start(
     name: string,
-    handler: EntryHandler | undefined,
+    handler: FeedSetting<EntryHandler>,
     open: (name: string) => Promise<Group>,
   ) {
     const actor = client.actor(feed, name)
+    const isOn = async () => (await actor.getSnapshot())?.context.since !== undefined
+
+    async function turnOn(handle: EntryHandler, at: number): Promise<void> {
+      const { since = at } = (await actor.ask({ type: 'TURN_ON', at })).snapshot.context
+      const consumer = (await open(name)).consume(
+        async delivery => (delivery.at >= since ? await handle(delivery) : undefined),
+        { concurrency: 64 },
+      )
+      // In a rolling deploy, a member that still turns the feed off may remove the group.
+      void consumer.closed.then(async error => {
+        if (!error) return
+        const closedAt = Date.now()
+        await sleep(1_000, undefined, { ref: false })
+        await keepTrying(name, () => turnOn(handle, closedAt))
+      })
+    }
 
     async function turnOff(): Promise<void> {
       const before = await actor.getSnapshot()
@@ -49,25 +72,15 @@ export async function startFeeds(
         console.warn(`The feed '${name}' is off now, and drops what it had not handled.`)
     }
 
-    async function turnOn(handle: EntryHandler, at: number): Promise<void> {
-      const { since = at } = (await actor.ask({ type: 'TURN_ON', at })).snapshot.context
-      const consumer = (await open(name)).consume(
-        async delivery => (delivery.at >= since ? await handle(delivery) : undefined),
-        { concurrency: 64 },
-      )
-      // A member that does not have the setting yet removes the group when it starts.
-      void consumer.closed.then(error => {
-        const closedAt = Date.now()
-        if (error) void keepTrying(name, () => turnOn(handle, closedAt), error)
-      })
-    }
-
-    const change = handler ? () => turnOn(handler, startedAt) : turnOff
-    await change().catch(error => void keepTrying(name, change, error))
+    if (handler) await keepTrying(name, () => turnOn(handler, startedAt))
+    else if (handler === false) {
+      await keepTrying(name, turnOff)
+      setInterval(() => keepTrying(name, async () => (await isOn()) && turnOff()), turnOffAgainMs).unref()
+    } else if (await keepTrying(name, isOn)) warnOfMissingSetting(name)
   }
 
   await Promise.all([
-    start(releasesFeed, canRelease ? release : undefined, name =>
+    start(releasesFeed, canRelease && release, name =>
       client.consumerGroup(name, order, { events: ['REJECTED', 'CANCELLED'], from }),
     ),
     start('shop-orders', postToShop, name => client.consumerGroup(name, order, { events: forShop, from })),
@@ -75,15 +88,12 @@ export async function startFeeds(
   ])
 }
 
-async function keepTrying(
-  name: string,
-  change: () => Promise<void>,
-  error: unknown,
-  waitMs = 1_000,
-): Promise<void> {
-  console.warn(`The feed '${name}' will be set up again: ${error}`)
-  await sleep(waitMs, undefined, { ref: false })
-  change().catch(again => keepTrying(name, change, again, Math.min(2 * waitMs, 300_000)))
+function warnOfMissingSetting(name: string): void {
+  const [setting, off] = name === releasesFeed ? ['GATEWAY_RELEASE', 'false'] : ['SHOP_WEBHOOK_URL', 'off']
+  console.warn(
+    `The feed '${name}' is on, but ${setting} is not set. Its entries wait for a process with that setting, ` +
+      `and keep their orders from being deleted. To drop them, set ${setting}=${off}.`,
+  )
 }
 
 /** Tells the after-sale actor these parts of what an order has left, if there are any. It may be repeated. */

@@ -1,7 +1,7 @@
 /** Posts entries to the shop, signed as https://www.standardwebhooks.com describes. */
 import { createHmac, hash } from 'node:crypto'
 import { request } from 'undici'
-import type { EntryHandler } from './feeds.js'
+import type { EntryHandler, FeedSetting } from './feeds.js'
 import { retryAfter } from './http-provider.js'
 import type { Settings } from './settings.js'
 
@@ -11,7 +11,8 @@ const timeoutMs = 20_000
 export function shopWebhook({
   SHOP_WEBHOOK_URL: url,
   SHOP_WEBHOOK_SECRET: secret,
-}: Settings): EntryHandler | undefined {
+}: Settings): FeedSetting<EntryHandler> {
+  if (url === 'off') return false
   if (url === undefined || secret === undefined) return undefined
   const key = Buffer.from(secret.replace(/^whsec_/, ''), 'base64')
   const { origin } = new URL(url)

@@ -1,16 +1,18 @@
 /** Releases, late messages and the shop's feed, on virtual time. The storm has the webhook's requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NonRetryableError } from 'perdure'
+import { NonRetryableError, PerdureError } from 'perdure'
 import { feed, releasesFeed } from '#examples/orders/actors/feed.js'
 import { actorsOf, afterSale, order } from '#examples/orders/service/definitions.js'
 import { deliver } from '#examples/orders/service/delivery.js'
 import { eraseCustomer } from '#examples/orders/service/erasure.js'
 import { type Feeds, passOnEnding, startFeeds } from '#examples/orders/service/feeds.js'
 import { type IntakeOptions, readMessage } from '#examples/orders/service/intake.js'
+import { keepTrying } from '#examples/orders/service/keep-trying.js'
 import { readSettings } from '#examples/orders/service/settings.js'
+import { shopWebhook } from '#examples/orders/service/webhooks.js'
 import type { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
-import { handedOver, noon } from '../actors/order-life.js'
+import { handedOver, hourMs, noon } from '../actors/order-life.js'
 import { bought, openShop } from '../actors/shop-fixture.js'
 
 const cancel = { type: 'CANCEL' }
@@ -54,7 +56,7 @@ async function openService(retainDays?: number) {
     async start(feeds: Partial<Feeds>) {
       await startFeeds(runtime, {
         startedAt: now(),
-        canRelease: false,
+        canRelease: undefined,
         postToShop: undefined,
         ...feeds,
       })
@@ -156,7 +158,7 @@ test('a feed that is turned off blocks no retention, and begins anew when it is 
   await service.tell('old', short)
   await runtime.advance('26h')
   assert.equal(await runtime.count(order), 1)
-  await service.start({})
+  await service.start({ postToShop: shopWebhook(readSettings({ SHOP_WEBHOOK_URL: 'Off' })) })
   await runtime.advance('2h')
   assert.equal(await runtime.count(order), 0)
 
@@ -165,6 +167,58 @@ test('a feed that is turned off blocks no retention, and begins anew when it is 
   await service.start({ postToShop: async ({ event }) => void posted.push(`${event.orderId} ${event.type}`) })
   await service.tell('new', short)
   assert.deepEqual(posted, ['new DECIDED', 'new SETTLED'])
+})
+
+test('a start without the settings loses no webhook and no release', async t => {
+  const warn = t.mock.method(console, 'warn', () => {})
+  await using service = await openService()
+  for (const name of [releasesFeed, 'shop-orders'])
+    await service.runtime.actor(feed, name).send({ type: 'TURN_ON', at: noon })
+  await service.tell('before', short)
+  await service.start({ postToShop: shopWebhook(readSettings({})) })
+  await service.tell('during', short)
+  assert.match(
+    warn.mock.calls
+      .map(call => call.arguments[0])
+      .sort()
+      .join(),
+    /GATEWAY_RELEASE=false.*SHOP_WEBHOOK_URL=off/,
+  )
+
+  const posted: string[] = []
+  await service.start({
+    canRelease: true,
+    postToShop: async ({ key, event }) => void posted.push(`${key} ${event.type}`),
+  })
+  assert.deepEqual(
+    posted.sort(),
+    ['before', 'during'].flatMap(id => [`${id} DECIDED`, `${id} RELEASED`, `${id} SETTLED`]),
+  )
+  assert.deepEqual(service.gateway.released.sort(), ['before:charge:1 5 p EUR', 'during:charge:1 5 p EUR'])
+})
+
+test('a feed that an outgoing member has turned on again is turned off within an hour', async t => {
+  t.mock.method(console, 'warn', () => {})
+  await using service = await openService()
+  t.mock.timers.enable({ apis: ['setInterval'] })
+  await service.start({ canRelease: false })
+  const releases = service.runtime.actor(feed, releasesFeed)
+  await releases.send({ type: 'TURN_ON', at: noon })
+  t.mock.timers.tick(hourMs)
+  await service.runtime.advance('1s')
+  assert.deepEqual((await releases.getSnapshot())?.context, {})
+})
+
+test('the setup of a group is tried again while its shard is away, but not after a conflict', async t => {
+  t.mock.method(console, 'warn', () => {})
+  await using service = await openService()
+  const open = t.mock.method(service.runtime, 'consumerGroup')
+  open.mock.mockImplementationOnce(() => Promise.reject(new PerdureError('Unavailable', 'no responders')))
+  await service.start({ canRelease: true })
+  await service.tell('o', short)
+  assert.equal(service.gateway.released.length, 1)
+  const openOther = () => service.runtime.consumerGroup(releasesFeed, afterSale)
+  await assert.rejects(keepTrying(releasesFeed, openOther), { code: 'IdConflict' })
 })
 
 test('a reference makes no purchase or chargeback fail, unless references are checked', async () => {
