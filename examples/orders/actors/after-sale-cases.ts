@@ -1,6 +1,7 @@
 /** The causes of the after-sale actor's cases. */
 import {
   type AfterSale,
+  doubtOf,
   isChargedBack,
   type Refund,
   standing,
@@ -23,7 +24,7 @@ export function causesOf(context: AfterSale, now: number): string[] {
     cases.some(one => one.id === `unmatched:refund:${id}` && one.closed?.by)
   const unpaid = refunds.filter(refund => refund.problem !== undefined && !wasGivenUp(refund))
   const late = unmatched(context).filter(({ at }) => now - at >= windows.dayMs)
-  const doubtful = refunds.filter(({ doubt, status }) => doubt !== undefined && status === 'paid')
+  const doubtful = refunds.filter(one => one.status === 'paid' && doubtOf(one, context) !== undefined)
   const causes = new Set([
     ...late.map(({ id }) => id),
     ...unpaid.map(({ id }) => `unpaidRefund:${id}`),

@@ -1,7 +1,14 @@
 /** The transitions that record the messages of an after-sale actor. They leave no state. */
 import { assign, enqueueActions, stateIn } from 'xstate'
 import { addIncident } from './after-sale-cases.js'
-import { type AfterSale, type FailureReport, isLost, openCases, type Refund } from './after-sale-context.js'
+import {
+  type AfterSale,
+  type FailureReport,
+  findByGatewayId,
+  isLost,
+  openCases,
+  type Refund,
+} from './after-sale-context.js'
 import { partKeyOf } from './after-sale-money.js'
 import { afterSaleSetup, entry } from './after-sale-setup.js'
 
@@ -18,7 +25,7 @@ const isNewLoss = ({ context, event }: Step): boolean => !isLost(context, event.
 /** A REFUND of which the service has paid nothing may be paid elsewhere under its id. */
 function isNewExternal({ context, event }: Step): boolean {
   const known = context.refunds.find(({ id }) => id === event.id)
-  if (known === undefined) return true
+  if (known === undefined) return findByGatewayId(context, event.id) === undefined
   return (
     !known.isExternal && known.parts.length === 0 && !context.failures?.some(one => one.refundId === event.id)
   )
@@ -76,9 +83,10 @@ export const onMessages = afterSaleSetup.createStateConfig({
     REFUND_FAILED: {
       guard: isNewFailure,
       actions: enqueueActions(({ context, event: { id, amount, reason, reference }, enqueue }) => {
-        const refund = context.refunds.find(
-          one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
-        )
+        const refund =
+          context.refunds.find(
+            one => one.id === id || context.sale?.kept.some(charge => partKeyOf(charge, one) === id),
+          ) ?? findByGatewayId(context, id)
         const failure = { id, amount, reason, reference, refundId: refund?.id ?? id }
         // The report has overtaken the gateway's answer, and waits for it.
         if (refund?.status === 'paying') enqueue.assign({ failures: [...(context.failures ?? []), failure] })

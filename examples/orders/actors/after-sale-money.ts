@@ -110,16 +110,21 @@ export function judge(refund: Refund, context: AfterSale, sale: Sale): Refund | 
 
 /** The refund after the gateway has answered for each part. Only what was paid still counts. */
 export function withAnswers(refund: Refund, results: readonly PromiseSettledResult<PartRefunded>[]): Refund {
-  const parts = refund.parts.flatMap((part, index) => {
+  const answers = refund.parts.flatMap((part, index) => {
     const result = results[index]
-    const amount = result?.status === 'fulfilled' ? paidOf(result.value, part.amount) : 0
-    return amount > 0 ? { ...part, amount } : []
+    if (result?.status !== 'fulfilled') return []
+    const amount = paidOf(result.value, part.amount)
+    return amount > 0 ? { part: { ...part, amount }, id: result.value.refundId } : []
   })
+  const parts = answers.map(({ part }) => part)
+  // Without a reference, the context stays as 1.0 stored it.
+  const ids = answers.filter(({ part }) => part.reference).map(({ part, id }) => [part.key, id])
+  const answered = { ...refund, ...(ids.length > 0 && { gatewayIds: Object.fromEntries(ids) }) }
   const paid = charged(parts)
-  if (paid === refund.amount) return { ...refund, status: 'paid' }
+  if (paid === refund.amount) return { ...answered, status: 'paid' }
   const failed = results.find(result => result.status === 'rejected')
   const problem = failed ? messageOf(failed.reason) : `the gateway has paid only ${paid}`
-  return { ...refund, status: 'failed', problem, parts, paid }
+  return { ...answered, status: 'failed', problem, parts, paid }
 }
 
 /** The refund without the parts that the gateway has reported as failed. */
@@ -127,8 +132,8 @@ export function withFailure(refund: Refund, failure: Failure, sale: Sale | undef
   const { id, reference, amount, reason } = failure
   const failed = { ...refund, status: 'failed', problem: `the gateway reports a failure: ${reason}` } as const
   if (refund.isExternal) return { ...failed, parts: [], paid: 0, isUntold: false }
-  const named = namedBy(reference, refund.parts, sale!).filter(
-    part => id === refund.id || id === partKeyOf(part, refund),
+  const named = namedBy(reference, refund.parts, sale!).filter(part =>
+    [refund.id, partKeyOf(part, refund), refund.gatewayIds?.[part.key]].includes(id),
   )
   const freed = amount === undefined ? named : spreadByAmount(named, amount)
   const parts = less(refund.parts, freed).filter(part => part.amount > 0)

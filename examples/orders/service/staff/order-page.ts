@@ -1,7 +1,7 @@
 /** The page of one order: its open cases with their answers, and what a reviewer needs to choose one. */
 import { html } from 'hono/html'
 import type { StateValue } from 'xstate'
-import { standing } from '../../actors/after-sale-context.js'
+import { doubtOf, standing } from '../../actors/after-sale-context.js'
 import { caseKinds } from '../../actors/cases.js'
 import { reasonInWords } from '../../actors/fraud-reasons.js'
 import { isKnown } from '../../actors/order-facts.js'
@@ -96,8 +96,8 @@ function factsOf({ id, kind }: OpenCase, file: OrderFile): string[] {
       const find = (refundId: string) => file.afterSale?.refunds.find(refund => refund.id === refundId)
       // A case that has opened again ends with its number.
       const refund = find(subject) ?? find(subject.replace(/:\d+$/, ''))
-      const doubt = refund?.doubt ? `: ${refund.doubt}` : ''
-      return subject === '' ? [] : [`About the refund ${refund?.id ?? subject}${doubt}`]
+      const doubt = refund && doubtOf(refund, file.afterSale!)
+      return subject === '' ? [] : [`About the refund ${refund?.id ?? subject}${doubt ? `: ${doubt}` : ''}`]
     }
     default:
       return []
@@ -110,9 +110,11 @@ function unresolvedFacts({ order, afterSale, purchase }: OrderFile): string[] {
     if (step.by === 'refund') return `Not refunded: ${amountText(step.amount, purchase?.currency)}`
     return step.by === 'retract' ? 'The customer got no mail' : `Still booked: the shipment of ${step.seller}`
   })
-  const mayPayTwice =
-    afterSale && standing(afterSale).length > 0 && unresolved.some(({ by }) => by === 'refund')
-  const warning = 'A chargeback stands. If you try again, the customer may get the money twice.'
+  const isDisputed = afterSale && standing(afterSale).length > 0
+  const isPaidElsewhere = afterSale?.refunds.some(({ doubt, status }) => doubt && status === 'paid')
+  const mayPayTwice = (isDisputed || isPaidElsewhere) && unresolved.some(({ by }) => by === 'refund')
+  const cause = isDisputed ? 'A chargeback stands' : 'A refund was made at the gateway'
+  const warning = `${cause}. If you try again, the customer may get the money twice.`
   return [...failed, `The last error: ${failure}`, ...(mayPayTwice ? [warning] : [])]
 }
 

@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { defineMachine } from 'perdure'
+import { createMachine } from 'xstate'
+import { currentAfterSale } from '#examples/orders/actors/definitions.js'
 import { charged } from '#examples/orders/actors/order-money.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
 import { runs } from '#test/support/effort.js'
@@ -190,6 +193,57 @@ test('a refund that an operator settles as failed frees the failed part, and SET
     [shop.refunded('o'), await settled(shop), balanceOf(await shop.entries('o')), await shop.cases('o')],
     [[50, 40], 100, 0, ['unpaidRefund:r']],
   )
+})
+
+test('a failure that 1.0 stored stays counted, whatever the gateway reports of it', async () => {
+  // 1.0 kept all parts of a failed refund, and stored no `paid`.
+  const stored = {
+    ...refund('r', 30),
+    at: noon,
+    status: 'failed',
+    problem: 'not paid',
+    parts: [{ key: 'o:charge:2', instrument: 'voucher', amount: 30, receiptId: 'receipt' }],
+  }
+  const { config, implementations } = afterSale.machine
+  const context = {
+    orderId: 'o',
+    refunds: [stored],
+    chargebacks: [],
+    reversals: [],
+    cases: [],
+    hasNews: true,
+  }
+  const machine = createMachine({ ...config, context } as never, implementations as never)
+  await using shop = await openShop(
+    actors.map(one => (one === afterSale ? defineMachine({ ...currentAfterSale, machine } as never) : one)),
+  )
+  await shop.send('o', ...bought(), failed('r'), failed('o:charge:2:refund:r'), refund('s', 71), cancel)
+  assert.deepEqual(
+    [shop.refunded('o'), await shop.refunds('o'), balanceOf(await shop.entries('o'))],
+    [[60, 10], ['not paid', 'only 70 is left of the charges'], 30],
+  )
+})
+
+test('an own refund is known by the id that the gateway gave it, or is a case if its report came first', async () => {
+  await using shop = await openShop(actors, {
+    refundPart: async ({ reference }) => ({ refundId: `re-${reference}` }),
+  })
+  const books = async (id: string) => [balanceOf(await shop.entries(id)), await shop.cases(id)]
+  await shop.send('o', ...paid(), refund('r', 50), external('re-p2', 40))
+  assert.deepEqual(await books('o'), [50, []])
+  await shop.send('o', failed('re-p1'), external('re-p1', 10), cancel)
+  assert.deepEqual(
+    [shop.refunded('o'), await books('o')],
+    [
+      [60, 0],
+      [0, ['unpaidRefund:r']],
+    ],
+  )
+
+  await shop.send('first', ...paid('b'), external('re-p2', 20), refund('r', 20))
+  assert.deepEqual(await books('first'), [60, ['gatewayRefund:re-p2']])
+  await shop.send('first', failed('re-p2'))
+  assert.deepEqual(await books('first'), [80, ['unpaidRefund:re-p2']])
 })
 
 test('a failure may overtake the answer of the gateway, and a later one opens a closed case again', async () => {

@@ -43,7 +43,7 @@ test('a refund that the gateway refuses is a case once it is settled as failed',
   assert.match(await pageOf(shop, 'o'), /About the refund 1</)
 })
 
-test('the page warns before a failed refund is tried again after a chargeback', async () => {
+test('the page warns before a failed refund is tried again after a refund elsewhere or a chargeback', async () => {
   await using shop = await openShop(actors, { refund: refuse })
   await shop.send('o', ...bought(), { type: 'CANCEL', reason: 'too late', at: Date.now() })
   const actor = shop.runtime.actor(order, 'o')
@@ -53,8 +53,10 @@ test('the page warns before a failed refund is tried again after a chargeback', 
   }
   assert.deepEqual(await shop.cases('o'), ['unresolved'])
   assert.doesNotMatch(await pageOf(shop, 'o'), /twice/)
+  await shop.send('o', { ...refund('e', 100), type: 'REFUNDED' })
+  assert.match(await pageOf(shop, 'o'), /at the gateway. If you try again/)
   await shop.send('o', chargeback)
-  assert.match(await pageOf(shop, 'o'), /If you try again, the customer may get the money twice/)
+  assert.match(await pageOf(shop, 'o'), /stands. If you try again, the customer may get the money twice/)
 })
 
 test('each payment has a row, as have the facts of the gateway', async () => {
