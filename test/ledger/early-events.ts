@@ -1,4 +1,7 @@
-/** A busy machine defers notes. Whatever follows, each that was acknowledged is booked once and in order, can be found, or is erased. */
+/**
+ * A busy machine defers notes. Whatever follows, each that was acknowledged is booked once and in order, can be found,
+ * or is erased.
+ */
 import { until } from '#test/support/until.js'
 import { deadLettersOf } from './operator.js'
 import type { Row } from './rows.js'

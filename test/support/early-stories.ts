@@ -1,4 +1,7 @@
-/** Seeded messages for bookings, and how each booking ends in XState itself if every call returns before the next message. */
+/**
+ * Seeded messages for bookings, and how each booking ends in XState itself if every call returns before the next
+ * message.
+ */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'

@@ -1,4 +1,6 @@
-/** Events that a busy machine defers. It has a runtime of its own, so that the shop stays as the other tasks expect it. */
+/**
+ * Events that a busy machine defers. It has a runtime of its own, so that the shop stays as the other tasks expect it.
+ */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import type { TestContext } from 'node:test'

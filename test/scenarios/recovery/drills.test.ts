@@ -1,4 +1,7 @@
-/** An operator follows docs/operate/recovery.md after a lost disk, and the bookings must then match the gateway's ledger. */
+/**
+ * An operator follows docs/operate/recovery.md after a lost disk, and the bookings must then match the gateway's
+ * ledger.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isSoak } from '#test/support/effort.js'

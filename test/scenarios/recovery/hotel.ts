@@ -1,4 +1,6 @@
-/** A hotel whose bookings come from a stream, with its gateway and its own records, which outlast the runtime's disk. */
+/**
+ * A hotel whose bookings come from a stream, with its gateway and its own records, which outlast the runtime's disk.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -242,7 +244,9 @@ export class Hotel {
   }
 }
 
-/** Takes the numbered steps of a section of the recovery page. It fails if the page has other steps, or another order. */
+/**
+ * Takes the numbered steps of a section of the recovery page. It fails if the page has other steps, or another order.
+ */
 export async function followPage(heading: string, steps: Record<string, () => unknown>): Promise<void> {
   const page = readFileSync(join(sourceRoot(import.meta.dirname), 'docs/operate/recovery.md'), 'utf8')
   const section = page.split(/^#+ /m).find(text => text.startsWith(heading)) ?? ''

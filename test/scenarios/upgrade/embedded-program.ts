@@ -1,4 +1,6 @@
-/** Opens a data directory with the given build of Perdure, takes its booking one step further, and prints the payments. */
+/**
+ * Opens a data directory with the given build of Perdure, takes its booking one step further, and prints the payments.
+ */
 import assert from 'node:assert/strict'
 import type * as Perdure from '#runtime/index.js'
 import { until } from '#test/support/until.js'

@@ -1,6 +1,6 @@
 /**
- * Reports an event that a busy machine has ignored although one of its later states would take it. The event may have come
- * early, as after downtime, and `defer` would have kept it (step/early-events.ts).
+ * Reports an event that a busy machine has ignored although one of its later states would take it. The event may have
+ * come early, as after downtime, and `defer` would have kept it (step/early-events.ts).
  */
 
 import type { IgnoredEarlyEvents } from '#actors/contract/system.js'

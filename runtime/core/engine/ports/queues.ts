@@ -155,7 +155,9 @@ export interface Queues {
   /** Why that offered task has not begun. Undefined if its route cannot be computed. */
   waitOf(actor: ActorWork, invocation: Invocation, task: number): Omit<Wait, 'actor' | 'path'> | undefined
   state(places: readonly QueuePlace[]): QueueState
-  /** Whether a ready attempt may begin. One that an earlier process has left may now need a worker, or exceed a limit. */
+  /**
+   * Whether a ready attempt may begin. One that an earlier process has left may now need a worker, or exceed a limit.
+   */
   admits(token: InvocationToken, src: string, policy: ActivityPolicy, input: unknown): boolean
   /** Counts a running attempt toward its limits, whatever its record says, until the result is called. */
   keepPlace(token: InvocationToken): () => void

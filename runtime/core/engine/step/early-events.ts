@@ -80,7 +80,10 @@ export function noteListed(draft: Draft, command: Command): void {
     draft.record.lastListed = [clickHash(draft.before.record, command), command.listedAt]
 }
 
-/** Holds a marked command that the machine has not taken, if it is early. @param command as its schema has returned it */
+/**
+ * Holds a marked command that the machine has not taken, if it is early.
+ * @param command as its schema has returned it
+ */
 export function deferIfEarly(actor: ActorInstance, command: Command, deps: StepDeps): StepResult | undefined {
   const { record } = actor
   const type = deferrableEventOf(command, actor)?.type
