@@ -113,12 +113,14 @@ export function withAnswers(refund: Refund, results: readonly PromiseSettledResu
   const answers = refund.parts.flatMap((part, index) => {
     const result = results[index]
     if (result?.status !== 'fulfilled') return []
-    const amount = paidOf(result.value, part.amount)
-    return amount > 0 ? { part: { ...part, amount }, id: result.value.refundId } : []
+    // An operator may settle a call as done without an answer.
+    const answer: Partial<PartRefunded> = result.value ?? {}
+    const amount = paidOf(answer, part.amount)
+    return amount > 0 ? { part: { ...part, amount }, id: answer.refundId } : []
   })
   const parts = answers.map(({ part }) => part)
   // Without a reference, the context stays as 1.0 stored it.
-  const ids = answers.filter(({ part }) => part.reference).map(({ part, id }) => [part.key, id])
+  const ids = answers.filter(({ part, id }) => part.reference && id).map(({ part, id }) => [part.key, id])
   const answered = { ...refund, ...(ids.length > 0 && { gatewayIds: Object.fromEntries(ids) }) }
   const paid = charged(parts)
   if (paid === refund.amount) return { ...answered, status: 'paid' }

@@ -195,6 +195,27 @@ test('a refund that an operator settles as failed frees the failed part, and SET
   )
 })
 
+test('a refund and a release may be settled as done without an answer', async () => {
+  const fail = async () => assert.fail('down')
+  await using shop = await openShop(actors, { refundPart: fail, release: fail })
+  await shop.send('o', ...paid(), refund('r', 5))
+  const holds = [{ key: 'held:charge:1', instrument: 'card', amount: 5 }]
+  await shop.runtime
+    .actor(afterSale, 'held')
+    .send({ type: 'ORDER_ENDED', holds, lateShipments: [], mayChange: false })
+  await shop.runtime.advance('1s')
+  for (const actor of ['o', 'held'].map(id => shop.runtime.actor(afterSale, id)))
+    await actor.settle((await actor.pending())[0]!.id, {
+      as: 'done',
+      reason: 'seen at the gateway',
+    })
+  await shop.runtime.advance('1s')
+  assert.deepEqual(
+    [await shop.refunds('o'), (await shop.later('held'))?.releases?.[0]?.status],
+    [['paid'], 'released'],
+  )
+})
+
 test('a failure that 1.0 stored stays counted, whatever the gateway reports of it', async () => {
   // 1.0 kept all parts of a failed refund, and stored no `paid`.
   const stored = {
