@@ -170,3 +170,15 @@ test('a member warns once of a renamed machine, and applies an added limit to th
   assert.ok(seen.most <= 2, `${seen.most} ran at once`)
   assert.deepEqual(warned, [{ type: 'order' }])
 })
+
+test('under an unchanged limit, a call that a deploy has interrupted keeps its turn', async t => {
+  const deploy = await deployments(t)
+  const [before, after] = [jobsWith({ concurrency: 1 }, { hang: true }), jobsWith({ concurrency: 1 })]
+  const old = await deploy('a', [before.job])
+  await owningAll(old)
+  for (const key of JOBS) await old.actor(before.job, key).start()
+  const interrupted = await until(() => before.seen.begun[0])
+  await old.stop({ graceMs: 0 })
+  await deploy('a', [after.job])
+  assert.equal(await until(() => after.seen.begun[0]), interrupted)
+})

@@ -38,6 +38,13 @@ test('under the same limit, an interrupted call keeps its turn', async t => {
   assert.equal(await until(() => seen.begun[0]), JOBS[0])
 })
 
+for (const [kind, options] of Object.entries({ plain: {}, keyed: { limitKey: () => 'tenant' } }))
+  test(`interrupted calls that return to a ${kind} queue go before those that waited`, async t => {
+    const { seen, jobs } = await deploy(t, { ...options, concurrency: 4 }, { ...options, concurrency: 1 })
+    await Promise.all(jobs.map(job => job.output()))
+    assert.deepEqual(seen.begun.slice(0, 4).sort(), JOBS.slice(0, 4))
+  })
+
 test('a call that returns to a queue keeps the age of its idempotency key', async t => {
   const { seen, jobs } = await deploy(t, {}, { concurrency: 2, retry: { pauseAfterMs: 300 } })
   for (const job of jobs)
