@@ -2,19 +2,19 @@
  * Keeps a journal from overwriting a replica that another directory has written: Litestream would take it for the newest moment.
  *
  * A journal has a random mark for each location that it was replicated to, and its directory notes when it last wrote there. Only if the
- * replica has later files, or a restore has left no note, is it downloaded and compared.
+ * replica has later files of unknown origin, or a restore has left no note, is it downloaded and compared.
  */
 import { constants, existsSync, readFileSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
 import type { Journal } from '#actors/ports/journal.js'
-import { type Connection, openDatabase } from '../files/database.js'
+import { type Connection, fileBytes, openDatabase } from '../files/database.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import { endOf } from '../sqlite/memtable/load.js'
 import { readFingerprint } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import { Litestream, type LitestreamOptions } from './litestream.js'
+import { Litestream, type LitestreamOptions, type ReplicaFile, SNAPSHOT_LEVEL } from './litestream.js'
 
 /** The type of the fingerprints that hold the marks. Backups and restores carry fingerprints along. */
 const MARK = '$replica'
@@ -103,10 +103,10 @@ export class ReplicaGuard {
   }
 
   async #compare(): Promise<void> {
-    const { state, writtenAt } = await this.#litestream.replica()
+    const { state, files } = await this.#litestream.replica()
     this.hasFoundGaps = state === 'incomplete'
     const isRestored = !existsSync(this.#note)
-    if (state !== 'complete' || (!isRestored && writtenAt <= Number(readFileSync(this.#note, 'utf8')))) return
+    if (state !== 'complete' || (!isRestored && this.#hasWrittenAll(files))) return
     this.mayBeStale = !isRestored || existsSync(this.#files.keepReplica)
     // Erasures and Litestream's start remove what a killed process has left there.
     const folder = join(this.#files.litestreamPages, 'download')
@@ -127,6 +127,22 @@ export class ReplicaGuard {
       replica?.close()
       rmSync(folder, { recursive: true, force: true })
     }
+  }
+
+  /**
+   * The last uploads before a crash are later than the note, but Litestream's local files still have them. Another
+   * directory would have begun with a copy of its whole journal and a snapshot, and have the newest transaction.
+   */
+  #hasWrittenAll(files: readonly ReplicaFile[]): boolean {
+    const notedAt = Number(readFileSync(this.#note, 'utf8'))
+    if (Number.isNaN(notedAt)) return false
+    const isLocal = ({ level, name, bytes }: ReplicaFile) =>
+      level === 0 && bytes > 0 && fileBytes(join(this.#files.litestreamPages, '0', name)) === bytes
+    const newestLocal = files.filter(isLocal).reduce((newest, { last }) => Math.max(newest, last), 0)
+    return files.every(file => {
+      const isMerged = file.level > 0 && file.level < SNAPSHOT_LEVEL
+      return file.at <= notedAt || (isMerged ? file.last <= newestLocal : isLocal(file))
+    })
   }
 
   #markIn(db: Connection): string | undefined {

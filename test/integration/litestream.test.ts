@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import {
   copyFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -15,6 +16,7 @@ import {
   statSync,
   symlinkSync,
   truncateSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs'
 import { delimiter, dirname } from 'node:path'
@@ -492,6 +494,38 @@ for (const [outcome, transactions] of Object.entries({ repaired: 1, reported: 17
     await restore(fixture.path('restored'))
     assert.equal(await (await fixture.start('restored')).count(person), 2)
   })
+
+test('a start after a crash needs no download for the last upload of its own directory', async t => {
+  const { fixture, options, pid } = await setUp(t)
+  const path = fixture.path('data')
+  const child = await ChildProgram.start(PROGRAM, [path, JSON.stringify(options)])
+  t.after(() => child.end())
+  await until(() => readdirSync(path).find(name => name.startsWith('replicated-')))
+  await child.end()
+  await until(async () => isGone(await stateOf(pid())) || undefined)
+  const uploads = fixture.path('replica/ltx/0')
+  const last = readdirSync(uploads)
+    .filter(name => name.endsWith('.ltx'))
+    .sort()
+    .at(-1)
+  // An object store dates a file by the end of its upload, and by its own clock.
+  const later = new Date(Date.now() + 2000)
+  utimesSync(`${uploads}/${last}`, later, later)
+  const { program } = options.litestream
+  writeFileSync(
+    program,
+    readFileSync(program, 'utf8').replace('exec ', () => '[ "$1" = restore ] && exit 1\nexec '),
+  )
+
+  // This copy has made another transaction under that number.
+  cpSync(path, fixture.path('other'), {
+    recursive: true,
+    filter: file => !/(control\.sock|holder\.json)$/.test(file),
+  })
+  truncateSync(fixture.path(`other/.journal.db-litestream/ltx/0/${last}`), 100)
+  await assert.rejects(fixture.start('other', options), /cannot read the replica/)
+  await uploadOf(await fixture.start('data', options))
+})
 
 test('a host that comes back after it was replaced', async t => {
   const { fixture, options, restore } = await setUp(t)
