@@ -20,8 +20,8 @@ import {
   state,
   stepFailed,
   update,
-  waiting,
   type WithContext,
+  waiting,
 } from './order-setup.js'
 import { featuresAt } from './risk-features.js'
 import { profileKeysOf, useBy, withSignals } from './signal-features.js'

@@ -17,8 +17,8 @@ import {
   recordFailure,
   state,
   stepFailed,
-  waiting,
   type WithContext,
+  waiting,
 } from './order-setup.js'
 import { isFullyCharged } from './sale.js'
 

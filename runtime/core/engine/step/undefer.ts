@@ -1,0 +1,37 @@
+/** Takes deferred events (early-events.ts) out of a record: at their turn, at the machine's end, and in a reset. */
+
+import type { Command, OperationOf } from '#actors/model/command.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import type { ActorRecord } from '#actors/model/record.js'
+import type { Draft } from './draft.js'
+
+export function undefer(draft: Draft, { commandId }: OperationOf<'undefer'>): void {
+  const { earlyEvents = [] } = draft.record
+  const ready = earlyEvents.find(held => held.commandId === commandId)
+  draft.mayUse(FORMAT_OF.deferredEvents)
+  if (ready === undefined) return
+  draft.released = [ready]
+  if (earlyEvents.length > 1) draft.record.earlyEvents = earlyEvents.filter(held => held !== ready)
+  else delete draft.record.earlyEvents
+}
+
+/** A machine that has ended gets all of them, so they are treated like any event that comes after its end. */
+export function releaseAllEarly(draft: Draft): void {
+  draft.released = [...(draft.record.earlyEvents ?? []), ...draft.released]
+  delete draft.record.earlyEvents
+}
+
+/**
+ * The record for a reset or retry to that entry. Deferred events stay, except those of timers that have fired since:
+ * the earlier state has those timers again. An undone event may be sent again at once, so the last click is forgotten.
+ */
+export function withEarlyEventsFor(seq: number, { lastListed: _, ...record }: ActorRecord): ActorRecord {
+  const isKept = ({ sender, deferredSeq = 0 }: Command): boolean =>
+    sender !== record.address || deferredSeq <= seq
+  for (const field of ['earlyEvents', 'undelivered'] as const) {
+    const kept = record[field]?.filter(isKept)
+    if (kept?.length) record[field] = kept
+    else if (kept !== undefined) delete record[field]
+  }
+  return record
+}
