@@ -1,8 +1,6 @@
 /** The support agent of `examples/agents/support`, with OpenAI's package against a server on loopback. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { connect, createRuntime } from 'perdure'
-import { createTestRuntime, explore } from 'perdure/testing'
 import {
   type Answer,
   type ChatRequest,
@@ -12,6 +10,8 @@ import {
   status,
 } from '#examples/agents/model-server.js'
 import { scriptedAnswer } from '#examples/agents/scripted-answers.js'
+import { connect, createRuntime } from '#runtime/index.js'
+import { createTestRuntime, explore } from '#runtime/tools/testing/index.js'
 import { Listener } from '#test/runtime/addons/inspector/orders.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'

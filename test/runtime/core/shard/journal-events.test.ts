@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defineMachine } from 'perdure'
 import { createMachine, emit } from 'xstate'
 import { SKIPPED_MAX } from '#actors/ports/event-log.js'
 import { journalEvents } from '#runtime/core/shard/journal-events.js'
+import { defineMachine } from '#runtime/index.js'
 import { engineFixture } from '#test/support/engine-fixture.js'
 
 const defineBell = (id: string) =>
