@@ -6,7 +6,12 @@ import { BackupFixture } from '#test/support/bank.js'
 import { JOBS, jobsWith } from '#test/support/limited-jobs.js'
 import { until } from '#test/support/until.js'
 
-async function deploy(t: TestContext, before: ActivityOptions, after: ActivityOptions, queues = {}) {
+async function deploy(
+  t: TestContext,
+  before: ActivityOptions<unknown>,
+  after: ActivityOptions<unknown>,
+  queues = {},
+) {
   const [old, { job, seen }] = [jobsWith(before, { hang: true }), jobsWith(after)]
   const fixture = await BackupFixture.open(t, [job])
   const first = await fixture.start('data', { actors: [old.job] })
