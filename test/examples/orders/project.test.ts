@@ -76,6 +76,7 @@ test('a directory that has one of its files is refused, and stays as it was', ()
   mkdirSync(used)
   for (const name of ['.gitignore', 'notes.txt']) writeFileSync(join(used, name), 'mine')
   assert.throws(() => writeOrdersProject(used), { code: 'DirectoryNotEmpty', message: /has \.gitignore, so/ })
+  assert.throws(() => writeOrdersProject(join(used, 'notes.txt')), /notes\.txt' is a file/)
   assert.deepEqual(
     readdirSync(used).map(name => readFileSync(join(used, name), 'utf8')),
     ['mine', 'mine'],

@@ -1,5 +1,5 @@
 /** Makes a project of the package's `examples/orders`. The files of its folder `project` go to the top. */
-import { lstatSync, mkdirSync, writeFileSync } from 'node:fs'
+import { lstatSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { SetupError } from '#actors/errors/errors.js'
 import { packageVersion } from '#runtime/core/util/package-version.js'
@@ -9,8 +9,10 @@ const SOURCE = 'examples/orders/'
 /** The package has these without their dot, since npm would obey a `.gitignore` instead of packing it. */
 const DOTFILES = ['dockerignore', 'env.example', 'gitignore']
 
-/** @throws SetupError `DirectoryNotEmpty`, before anything is written */
+/** @throws SetupError `DirectoryNotEmpty` or `DirectoryUnwritable`, before anything is written */
 export function writeOrdersProject(directory: string): void {
+  if (statSync(directory, { throwIfNoEntry: false })?.isFile())
+    throw new SetupError('DirectoryUnwritable', `'${directory}' is a file: name a new directory`)
   const files = collectFiles()
   const names = new Set([...files.keys()].map(path => path.split('/')[0]!))
   const taken = [...names].filter(name => lstatSync(join(directory, name), { throwIfNoEntry: false }))
