@@ -8,8 +8,9 @@ for (const host of ['virtual', 'directory'] as const)
     const { lines, findings } = await play({
       ...drawPlan(1, host),
       ...{ hasNewNames: true, limits: {}, groups: [] },
-      moves: [0, 1, 2, 3, 4].map(choice => ({ row: 'earlyEvents', key: 'a', step: 'a', choice })),
+      moves: [0, 1, 2, 3, 4, 5].map(choice => ({ row: 'earlyEvents', key: 'a', step: 'a', choice })),
     })
     assert.deepEqual(findings, [], lines.join('\n'))
     assert.match(lines.join(), /a,b,c, and is opened.*quarantined.*reset.*terminated.*erased/)
+    if (host === 'directory') assert.match(lines.join(), /is restored/)
   })

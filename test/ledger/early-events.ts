@@ -1,9 +1,9 @@
 /**
  * A busy machine defers notes. Whatever follows, each that was acknowledged is booked once and in order, can be found,
- * or is erased.
+ * or is erased. A client cannot send the internal event that ends its wait.
  */
 import { until } from '#test/support/until.js'
-import { deadLettersOf } from './operator.js'
+import { backUp, deadLettersOf, restore } from './operator.js'
 import type { Row } from './rows.js'
 import type { Scene } from './scene.js'
 
@@ -12,7 +12,7 @@ const FATES = ['opened', 'quarantined', 'reset', 'terminated', 'erased'] as cons
 export function earlyEventsRow(crash: (scene: Scene) => Promise<unknown>): Row {
   const run: Row['run'] = async (scene, { pick }) => {
     const { host, findings } = scene
-    const fate = pick(FATES)!
+    const fate = pick(host.kind === 'directory' ? ([...FATES, 'restored'] as const) : FATES)!
     const key = scene.newId('tab')
     const handle = () => host.client.actor(host.definitions.tab, key)
     const request = <Result>(make: () => Promise<Result>) => host.awaited(host.retried(make))
@@ -28,6 +28,12 @@ export function earlyEventsRow(crash: (scene: Scene) => Promise<unknown>): Row {
     for (const name of names) await send(name)
     await crash(scene)
     await send('a')
+    const refusal = await request(() => handle().send({ type: 'OPENED' } as never)).catch(({ code }) => code)
+    expect(1, 'the answers to an internal event', refusal, 'InvalidEvent')
+    if (fate === 'restored') {
+      await backUp(scene)
+      await restore(scene, scene.backup!)
+    }
     if (fate === 'quarantined') {
       await request(() => handle().quarantine('a test'))
       await request(() => handle().release())

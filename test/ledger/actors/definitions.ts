@@ -126,6 +126,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         ...migrate,
         machine: tabMachine,
         defer: ['NOTE', 'CLOSE'],
+        internalEvents: ['OPENED'],
         cancelEvent: { type: 'CLOSE' },
       }),
       voucher: asMachine({ ...after('voucher'), ...migrate, machine: voucherMachine, unhandled: 'record' }),

@@ -1,6 +1,6 @@
 /** A tab is busy until it is opened, and again while it books each note. */
 import { activity } from 'perdure'
-import { assign, setup } from 'xstate'
+import { assign, raise, setup } from 'xstate'
 
 export const tabMachine = setup({
   types: { context: {} as { booked: string[] } },
@@ -10,7 +10,7 @@ export const tabMachine = setup({
   context: { booked: [] },
   initial: 'opening',
   states: {
-    opening: { tags: 'defer', on: { OPEN: 'open' } },
+    opening: { tags: 'defer', on: { OPEN: { actions: raise({ type: 'OPENED' }) }, OPENED: 'open' } },
     open: { on: { NOTE: 'booking', CLOSE: 'closed' } },
     booking: {
       entry: assign({ booked: ({ context, event }) => [...context.booked, event.name] }),
