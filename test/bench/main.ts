@@ -102,7 +102,7 @@ const program = new Command('bench')
     ]),
   )
   .option('--most <n>', 'largest size of a dimension (growth)', positive, 5_000_000)
-  .option('--sync-always', 'NATS syncs each append (cluster, sizing, source, queues, groups)')
+  .option('--sync-always', 'NATS syncs each append (cluster, sizing, service, source, queues, groups)')
   .option('--no-sync-always', 'it does not: the default, except that cluster measures both')
   .addOption(new Option('--cases <name...>', 'what to measure (loads, against)').choices(Object.keys(CASES)))
   .option('--rounds <n>', 'measurements of each case (loads: 3)', positive)
