@@ -3,9 +3,10 @@ import { type DemoResult, isFaultless } from './demo.js'
 import { count, demoJson, demoTable } from './report.js'
 
 const NEXT = `Try next, in a checkout of Perdure:
-  npm run shop           a shop in your browser, whose server you can kill
-  npm run console        the console, while a payment gateway is failing
-  npm start -- --table   this demo again, with all its figures`
+  npm run shop             a shop in your browser, whose server you can kill
+  npm run console          the console, while a payment gateway is failing
+  npm start -- --table     this demo again, with all its figures
+  npm start -- --latency   this demo again, and the time of a fraud verdict`
 
 /** A run that failed a check gets the whole table, which shows what went wrong. */
 export function demoSummary(result: DemoResult, inColour: boolean): string {
