@@ -4,7 +4,8 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { defineMachine } from 'perdure'
 import { createMachine } from 'xstate'
-import { currentAfterSale } from '#examples/orders/actors/definitions.js'
+import type { LookUps } from '#examples/orders/actors/after-sale-activities.js'
+import { currentAfterSale, lookUpsIn } from '#examples/orders/actors/definitions.js'
 import { charged } from '#examples/orders/actors/order-money.js'
 import { actors, afterSale, order } from '#examples/orders/service/definitions.js'
 import { runs } from '#test/support/effort.js'
@@ -214,6 +215,17 @@ test('a refund and a release may be settled as done without an answer', async ()
     [await shop.refunds('o'), (await shop.later('held'))?.releases?.[0]?.status],
     [['paid'], 'released'],
   )
+})
+
+test("a cancellation's search for chargebacks may be settled as done without an answer", async () => {
+  const findClaims = async () => assert.fail('down')
+  const lookUps: LookUps = { ...lookUpsIn(() => shop.runtime), findClaims }
+  await using shop = await openShop(actors, { lookUps })
+  await shop.send('o', ...paid(), cancel)
+  const actor = shop.runtime.actor(order, 'o')
+  await actor.settle((await actor.pending())[0]!.id, { as: 'done', reason: 'there is none' })
+  await shop.runtime.advance('1s')
+  assert.deepEqual(shop.refunded('o'), [0, 40])
 })
 
 test('a failure that 1.0 stored stays counted, whatever the gateway reports of it', async () => {
