@@ -36,12 +36,20 @@ const booking = defineMachine({
   internalEvents: ['booking.*'],
 })
 
+const option = defineMachine({
+  type: 'option',
+  machine,
+  version: '1',
+  cancelEvent: { type: 'booking.expired' },
+  internalEvents: ['booking.*'],
+})
+
 export async function deferredTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   if (isCluster) return
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using runtime = await createRuntime({
-    actors: [booking],
+    actors: [booking, option],
     path,
     logger: listeningLogger(),
     limits: testLimits,
@@ -98,5 +106,16 @@ export async function deferredTasks(t: TestContext, { browser, isCluster }: Fixt
     await tab.fill('Reason', 'too late')
     await tab.click('Cancel the actor')
     await tab.shows(/did not take the cancellation/)
+  })
+
+  await t.test('an internal cancelEvent cleans up, without a warning', async t => {
+    await runtime.actor(option, 'o-1').start()
+    const tab = await Tab.open(t, context, url.replace('type=booking', 'type=option'))
+    await tab.click(/o-1$/)
+    await tab.click('Cancel')
+    await tab.shows(/gets booking.expired, and cleans up/)
+    await tab.fill('Reason', 'not needed')
+    await tab.click('Cancel the actor')
+    await runtime.actor(option, 'o-1').waitFor('canceled')
   })
 }

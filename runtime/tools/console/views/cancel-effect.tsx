@@ -4,7 +4,7 @@ import type { ActorView } from '#actors/contract/views.js'
 import { useQuery } from '../api/queries.js'
 import { Loaded, Notice } from '../ui/states.js'
 import { Text } from '../ui/text.js'
-import { takenEvents } from './actor/send.js'
+import { eventsOfState, takenEvents } from './actor/send.js'
 
 export function CancelEffect({
   type,
@@ -42,7 +42,9 @@ function effectOf(
     ]
   if (kind === 'workflow') return [undoCount === 0, `${cleanUpOf(undoCount)} Its catch blocks do not run.`]
   if (kind === 'agent') return [false, 'stops its model call and its tools, and then ends.']
-  if (actor && cancelEvent && !takenEvents(actor, definition).includes(cancelEvent))
+  const taken =
+    actor && (kind === 'machine' ? eventsOfState(actor, definition.chart) : takenEvents(actor, definition))
+  if (taken && cancelEvent && !taken.includes(cancelEvent))
     return [
       true,
       `gets ${cancelEvent}, but its present state names no such event. ${

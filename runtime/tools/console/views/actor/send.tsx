@@ -14,13 +14,18 @@ export function takenEvents(actor: ActorView, definition: DefinitionView | undef
   const { kind, chart, events } = definition
   if (kind === 'workflow') return actor.tags
   if (kind === 'store') return events.map(({ type }) => type)
-  if (kind !== 'machine' || chart === undefined) return []
+  if (kind !== 'machine') return []
+  return eventsOfState(actor, chart).filter(type => events.some(sendable => sendable.type === type))
+}
+
+/** The event types of the transitions of a machine's present state, also those that cannot be sent. */
+export function eventsOfState(actor: ActorView, chart: ChartState | undefined): readonly string[] {
   const leaves = statePaths(actor.value)
   const takenIn = ({ path, transitions, children }: ChartState): string[] =>
     path === '' || leaves.some(leaf => `${leaf}.`.startsWith(`${path}.`))
       ? [...children.flatMap(takenIn), ...transitions.map(({ event }) => event)]
       : []
-  return [...new Set(takenIn(chart))].filter(type => events.some(sendable => sendable.type === type))
+  return chart === undefined ? [] : [...new Set(takenIn(chart))]
 }
 
 /** An event to fill in. Without a type, the form asks for one. */
