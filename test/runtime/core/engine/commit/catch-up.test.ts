@@ -1,11 +1,12 @@
 /** The rules of catching up, in virtual time. The test plays the input; test/integration/downtime has real ones. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { setup } from 'xstate'
 import type { Delivery } from '#actors/ports/inbox.js'
 import { Arrivals } from '#cluster/inbox/stream-inbox.js'
 import { MemoryInbox } from '#runtime/core/engine/index.js'
 import { MemberInbox } from '#runtime/hosts/member/shards/inbox.js'
-import { type AnyDefinition, activity, defineWorkflow, ref, workflow } from '#runtime/index.js'
+import { type AnyDefinition, activity, defineMachine, defineWorkflow, ref, workflow } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { assertRefolds, crashFor, listeningLogger } from '#test/support/engine-fixture.js'
 
@@ -166,6 +167,45 @@ test('a loop that races against a sleep until a date gets the events that were i
   for (const actor of actors) assert.equal((await actor.getSnapshot())?.output, 3)
   assertRefolds(rt)
 })
+
+for (const executor of ['compiled', 'reference'] as const)
+  test(`a machine's deadline that has passed when it is set waits for the events that were in time (${executor})`, async t => {
+    const machine = setup({
+      types: { context: {} as { payBy: number } },
+      actors: { remind: activity(async () => {}) },
+      delays: { deadline: ({ context }) => context.payBy - Date.now() },
+    }).createMachine({
+      id: 'bill',
+      context: ({ input }) => ({ payBy: input as number }),
+      initial: 'reminding',
+      states: {
+        reminding: { invoke: { src: 'remind', onDone: 'waiting' } },
+        waiting: { on: { PAID: 'paid' }, after: { deadline: 'expired' } },
+        paid: {},
+        expired: {},
+      },
+    })
+    const bill = defineMachine({ machine, version: '1', executor })
+    const { rt, stored, report } = await fixture(t, [bill])
+    const payBy = rt.clock.now() + HOUR_MS
+    const keys = ['in-time', 'late', 'unpaid']
+    const states = () => Promise.all(keys.map(async key => (await rt.actor(bill, key).getSnapshot())?.value))
+    await crashFor(rt, 2 * HOUR_MS)
+    for (const key of keys) await rt.actor(bill, key).start(payBy)
+    await rt.advance('1s')
+    await rt.crash()
+    await stored('bill/in-time', HOUR_MS - 1)
+    await stored('bill/late', HOUR_MS)
+    assert.deepEqual(await states(), ['paid', 'expired', 'waiting'])
+    assertRefolds(rt)
+
+    await report('read')
+    keys.push('afterwards')
+    await rt.actor(bill, 'afterwards').start(payBy)
+    await rt.advance(0)
+    assert.deepEqual(await states(), ['paid', 'expired', 'expired', 'expired'])
+    assertRefolds(rt)
+  })
 
 test('messages inherit the time of their cause, also in the journal', async t => {
   const { rt, report, stored, bidsOf } = await fixture(t, [], { commitCommandsMax: 4 })
