@@ -6,9 +6,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
 import { childAddress } from '#actors/model/address.js'
 import { snapshotOf } from '#runtime/core/engine/step/actor-instance.js'
-
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
 import { Random } from '#test/simulation/random.js'
+import { listeningLogger } from '#test/support/engine-fixture.js'
 import { namesOfSeed } from '#test/support/names.js'
 import { familyOf, outside } from './machines.js'
 
@@ -144,7 +144,10 @@ async function walkTogether(
       }
     }),
   )
-  await using runtime = new VirtualTimeRuntime({ actors: lanes.map(({ definition }) => definition) })
+  await using runtime = new VirtualTimeRuntime({
+    actors: lanes.map(({ definition }) => definition),
+    logger: listeningLogger(),
+  })
   const handles = lanes.map(({ definition }) => runtime.actor(definition, 'f'))
   await Promise.all(handles.map(handle => handle.start(undefined)))
   await runtime.advance(0)
