@@ -17,9 +17,19 @@ import { Account, type Intent, refusal } from './account.js'
 
 export const SECRET_KEY = 'sk_test_ofTheStandIn'
 
+interface Write {
+  readonly request: string
+  readonly key: string
+  readonly body: string
+  readonly fault: Fault | undefined
+  outcome?: Reply
+}
+
 export class StandIn extends Account implements AsyncDisposable {
   /** `GET pi_1`, `capture pi_1`, `cancel pi_1` or `refunds pi_1`. */
   readonly requests: string[] = []
+  /** For the report of a failure. A write that got the stored answer of its key has no `outcome`. */
+  readonly writes: Write[] = []
   /** By request, for its next time. */
   readonly faults = new Map<string, Fault>()
   faultOf = (_request: string): Fault | undefined => undefined
@@ -97,10 +107,14 @@ export class StandIn extends Account implements AsyncDisposable {
     if (key.length > 255) return refusal('the idempotency key is too long')
     const fault = this.faults.get(request) ?? this.faultOf(request)
     this.faults.delete(request)
+    const write: Write = { request, key, body, fault }
+    this.writes.push(write)
     const run = () =>
       this.#keys.runOnce(key, `${url} ${body}`, this.#now, () => {
         const reply = fault === '500 without effect' ? SERVER_ERROR : this.#act(verb!, intent, params)
-        return fault === '500 with effect' ? SERVER_ERROR : reply
+        write.outcome = structuredClone(reply)
+        // A refusal has no effect. A 500 in its place would make a partial refund wait a day for its key.
+        return fault === '500 with effect' && reply[0] === 200 ? SERVER_ERROR : reply
       })
     if (fault === 'delayed') return void this.delayed.push(run)
     const reply = run()

@@ -274,6 +274,18 @@ describe('when Stripe has forgotten its key, a partial refund', () => {
       await paid
       await order.assertBalance(90)
     })
+
+  story('is given up after a 500 if a dispute was lost meanwhile', {}, async (order, intent) => {
+    await order.buy()
+    stripe.faults.set(`refunds ${intent.id}`, '500 without effect')
+    await order.send('REFUND', { id: 'r1', amount: 10 })
+    await until(() => countOf(`refunds ${intent.id}`) || undefined)
+    stripe.close(stripe.dispute(intent), 'lost')
+    await order.reach('CHARGEBACK_LOST')
+    stripe.forgetKeys()
+    await order.reach('REFUND_FAILED', { id: 'r1' })
+    await order.assertBalance(0)
+  })
 })
 
 describe('a dispute', together, () => {

@@ -49,7 +49,18 @@ const plans = fc.sample(
   { seed, numRuns: ORDERS, unbiased: true },
 )
 
-async function follow(shop: Shop, id: string, { start, capture_method, later }: (typeof plans)[number]) {
+type Plan = (typeof plans)[number]
+
+/** The order's view, its pending calls with their errors, and what it has asked of Stripe. */
+async function describeOrder({ service, stripe }: Shop, id: string): Promise<string> {
+  const paths = [`/orders/${id}`, `/actors/order/${id}/why`, `/actors/after-sale/${id}/why`]
+  const answers = await Promise.all(paths.map(path => service.get(path).catch(String)))
+  const intent = stripe.intents.find(({ metadata }) => metadata.perdure_order === id)!
+  const writes = stripe.writes.filter(({ request }) => request.endsWith(` ${intent.id}`))
+  return [...answers, ...writes].map(one => JSON.stringify(one)).join('\n')
+}
+
+async function follow(shop: Shop, id: string, { start, capture_method, later }: Plan) {
   const intent = { capture_method, isOfCheckout: true }
   const order = new Checkout(shop, id, { total: start === 'refused' ? LARGE : 100, intent })
   if (start === 'paid') {
@@ -98,7 +109,13 @@ test(`Stripe's ledger equals the shop's entries, and no hold is left (seed ${see
   const orders: Checkout[] = []
   const next = plans.entries()
   const customer = async () => {
-    for (const [n, plan] of next) orders[n] = await follow(shop, `o-${n}`, plan)
+    for (const [n, plan] of next)
+      orders[n] = await follow(shop, `o-${n}`, plan).catch(async cause => {
+        throw new Error(
+          `o-${n} did not finish ${JSON.stringify(plan)}\n${await describeOrder(shop, `o-${n}`)}`,
+          { cause },
+        )
+      })
   }
   await Promise.all(Array.from({ length: isSoak ? 40 : 14 }, customer))
   stripe.faultOf = () => undefined
