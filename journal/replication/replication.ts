@@ -328,6 +328,7 @@ export class Replication {
   async #snapshot(): Promise<void> {
     const [litestream, { limits, onError }] = [this.#litestream, this.#deps]
     const before = litestream.newestSnapshot
+    const lastStale = this.#isPartlyDeleted ? litestream.newestTransaction : undefined
     this.#baseSnapshot = 0
     this.#watchUpload()
     let ended: Promise<boolean> | undefined
@@ -339,9 +340,13 @@ export class Replication {
     await litestream.reset()
     const listed = litestream.replica().then(() => {})
     await (this.#isEnded ? briefly(listed) : listed)
-    this.#isPartlyDeleted = litestream.reusedNumbers > 0
-    if (this.#isPartlyDeleted) throw new Error(PARTLY_DELETED)
     const newest = litestream.newestSnapshot
+    // Catching up with the stale files' numbers is not enough: they hide this copy unless its snapshot is past them.
+    this.#isPartlyDeleted = litestream.reusedNumbers > 0 || (lastStale !== undefined && newest <= lastStale)
+    if (this.#isPartlyDeleted) {
+      this.#schedule.request()
+      throw new Error(PARTLY_DELETED)
+    }
     this.#baseSnapshot = newest
     if (newest === 0 && !this.#isEnded) throw new Error(NO_SNAPSHOT)
     // The snapshot of an unchanged journal replaces the last one under the same name.
