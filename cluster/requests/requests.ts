@@ -196,7 +196,7 @@ export class Requests {
     const waiting = new PendingRequest(what, { replyPrefix, token, slot }, listener, this.#ended)
     if (timeoutMs !== undefined)
       waiting.cancelTimer = clock.after(timeoutMs, () =>
-        waiting.lose(new UnavailableError(`${what} did not respond within ${timeoutMs} ms`)),
+        waiting.lose(new UnavailableError(`${what} did not respond within ${Math.round(timeoutMs)} ms`)),
       )
     this.#waiting[slot] = waiting
     return waiting
