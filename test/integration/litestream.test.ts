@@ -495,6 +495,22 @@ for (const [outcome, transactions] of Object.entries({ repaired: 1, reported: 17
     assert.equal(await (await fixture.start('restored')).count(person), 2)
   })
 
+test('a repair goes on if it has reached the numbers of the old snapshot without a newer one', async t => {
+  const { fixture, options, restore, beforeSnapshot } = await setUp(t)
+  await uploadOf(await fixture.start('data', options))
+  await fixture.stopAll()
+  rmSync(fixture.path('replica/ltx/0'), { recursive: true })
+  await note(await fixture.start('data'), 'bob', 'after')
+  await fixture.stopAll()
+
+  // Drops `-force-snapshot`, so that only transactions are uploaded.
+  beforeSnapshot('set -- "$1" "$2" "$3" "$4" -once')
+  await uploadOf(await fixture.start('data', options))
+  await fixture.stopAll()
+  await restore(fixture.path('restored'))
+  assert.equal((await contextOf(await fixture.start('restored'), 'bob'))?.text, 'after')
+})
+
 test('a start after a crash needs no download for the last upload of its own directory', async t => {
   const { fixture, options, pid } = await setUp(t)
   const path = fixture.path('data')
