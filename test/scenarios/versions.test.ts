@@ -56,7 +56,8 @@ for (const mode of ['embedded', 'cluster'])
     for (const [args, printed] of [
       ['upgrade order/o3', /has the newest version/],
       ['fork order/o3 c3 --at 1', /order\/c3 is a fork of order\/o3/],
-      ['reset order/o3 1 undo', /is reset to entry 1/],
+      ['reset order/o3 1 undo --id undo-3', /is reset to entry 1/],
+      ['reset order/o3 1 undo --id undo-3', /^undo-3 is a duplicate .* not applied again/],
       ['batch upgrade order --version 1', /6 matched, 5 applied, 1 failed; the last: .*a refund/],
     ] as const) {
       const { stdout, stderr } = await perdure(

@@ -382,6 +382,7 @@ describe('against a stopped runtime, refusals', () => {
       ['list', '--limit', 'many', '--json'],
       ['list', '--status', 'asleep'],
       ['list', '--path', join(directory, 'nowhere')],
+      ['verify', join(data, 'journal.db')],
       ['run', join(directory, 'no.js')],
       ['run', shop, '--http', '99999'],
       ['run', shop, '--inspect', 'order/o-1/parcel'],
@@ -391,7 +392,7 @@ describe('against a stopped runtime, refusals', () => {
     )
     assert.deepEqual(
       seen.map(({ code }) => code),
-      Array(16).fill(2),
+      Array(17).fill(2),
     )
   })
 })

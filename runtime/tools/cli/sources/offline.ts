@@ -3,7 +3,7 @@
  * without it.
  */
 
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { callerOf } from '#actors/contract/command-verbs.js'
 import type { Api } from '#actors/contract/contract.js'
@@ -140,6 +140,12 @@ export function openReadOnly(path: string, clock?: Clock) {
     return openJournal({ path, readOnly: true, clock, onBackupNotNoted })
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'JournalMissing') throw error
+    if (existsSync(path) && !statSync(path).isDirectory())
+      throw new SetupError(
+        'JournalMissing',
+        `${path} is a file: name the data directory, which contains journal.db`,
+        error.details,
+      )
     const shard = existsSync(path) ? readdirSync(path).find(name => /^shard-\d+$/.test(name)) : undefined
     if (shard !== undefined)
       throw new SetupError(
