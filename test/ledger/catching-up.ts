@@ -8,14 +8,17 @@ export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): 
   const { host, outside, findings } = scene
   const [paid, retried, erased] = [scene.newId('paid'), scene.newId('retried'), scene.newId('erased')]
   const handle = (key: string) => host.client.actor(host.definitions.invoice, key)
+  const bill = () => host.client.actor(host.definitions.bill, paid)
   await host.awaited(outside.repair(host.client))
   await until(() => host.client.pause().then(() => true as const))
-  for (const key of [paid, retried, paid, retried]) await pay(scene, key)
+  for (const key of [paid, retried, paid, retried]) await pay(scene, 'invoice', key)
+  for (const key of [paid, paid]) await pay(scene, 'bill', key)
   for (const key of [paid, retried, erased]) await handle(key).start(undefined)
   const startedAt = Date.now()
   await until(() => Date.now() > startedAt + 2 || undefined)
   // The time of a row is known only to within the duration of a query.
-  if (host.stream !== undefined) await pay(scene, paid)
+  if (host.stream !== undefined) for (const type of ['invoice', 'bill'] as const) await pay(scene, type, paid)
+  await bill().start(startedAt + 1)
   await meanwhile()
   unbookable.add(retried)
   // Requests are repeated, since shards move back after a member's failure.
@@ -29,18 +32,20 @@ export async function catchUp(scene: Scene, meanwhile: () => Promise<unknown>): 
     if (payments !== 2)
       findings.push(`promise 1: invoice/${key} got 2 payments in time, and counts ${payments}`)
   }
+  const billed = await host.awaited(bill().output())
+  if (billed !== 2) findings.push(`promise 1: bill/${paid} got 2 payments in time, and counts ${billed}`)
   if (await handle(erased).getSnapshot()) findings.push(`promise 6: invoice/${erased} can be read`)
   // An earlier backup lacks the invoices, which were not started through the stored input.
   scene.backup = undefined
   return 'deadlines pass during a pause, while their payments are stored'
 }
 
-async function pay(scene: Scene, key: string): Promise<void> {
+async function pay(scene: Scene, type: 'invoice' | 'bill', key: string): Promise<void> {
   const { stream, database, definitions } = scene.host
   const name = scene.newId('payment')
-  await stream?.js.publish(`orders.${key}`, JSON.stringify({ type: 'invoice', key, name }))
+  await stream?.js.publish(`orders.${key}`, JSON.stringify({ type, key, name }))
   if (database === undefined) return
   await inTransaction(database.pool, transaction =>
-    database.outbox.in(transaction).actor(definitions.invoice, key).send({ type: 'NOTE', name }),
+    database.outbox.in(transaction).actor(definitions[type], key).send({ type: 'NOTE', name }),
   )
 }

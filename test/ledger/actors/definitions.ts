@@ -13,7 +13,7 @@ import {
 import type { Outside } from '../outside.js'
 import { echoAgent, echoMachine, payingAgent } from './agent.js'
 import { errandWorkflow } from './errand.js'
-import { invoiceParts } from './invoice.js'
+import { billMachine, invoiceParts } from './invoice.js'
 import {
   accountMachine,
   editedAccountMachine,
@@ -51,6 +51,7 @@ export type Definitions = Record<
   | 'courier'
   | 'voucher'
   | 'invoice'
+  | 'bill'
   | 'parcel'
   | 'payroll',
   AnyDefinition
@@ -118,6 +119,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
       charge: chargeOf(asWorkflow, after('charge')),
       letter: letterOf(asWorkflow, { ...after('letter'), ...(kept && { retainMs: 1 }) }),
       invoice: asWorkflow({ ...after('invoice'), ...invoiceParts, type: 'invoice' }),
+      bill: asMachine({ ...after('bill'), ...migrate, machine: billMachine }),
       tally: tallyOf(asWorkflow, after('tally')),
       courier: courierOf(asWorkflow, after('courier')),
       payroll: payroll(outside.bank, settings, after('payroll')),

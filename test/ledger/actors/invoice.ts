@@ -1,5 +1,6 @@
 /** An invoice is overdue as soon as it exists, so only a payment that was stored before its start is in time. */
 import { activity, NonRetryableError } from 'perdure'
+import { assign, setup } from 'xstate'
 
 /** The keys of the invoices whose booking fails. */
 export const unbookable = new Set<string>()
@@ -25,3 +26,27 @@ export const invoiceParts = {
     return payments
   },
 }
+
+/** An invoice as a machine. Its input is a deadline that has passed, and each payment sets its negative delay anew. */
+export const billMachine = setup({
+  types: { context: {} as { payBy: number; payments: number }, input: 0 as number },
+  delays: { deadline: ({ context }) => context.payBy - Date.now() },
+}).createMachine({
+  id: 'bill',
+  context: ({ input }) => ({ payBy: input, payments: 0 }),
+  initial: 'open',
+  states: {
+    open: {
+      on: {
+        NOTE: {
+          target: 'open',
+          reenter: true,
+          actions: assign({ payments: ({ context }) => context.payments + 1 }),
+        },
+      },
+      after: { deadline: 'closed' },
+    },
+    closed: { type: 'final' },
+  },
+  output: ({ context }) => context.payments,
+})
