@@ -39,6 +39,13 @@ test('the API lists inherited options with their defaults, and leaves out omitte
   assert.match(section('defineMachine'), /^\| `executor\?` .*Default/m)
   assert.match(section('RuntimeOptions'), /^\| `authorize\?` /m)
   assert.match(section('StepOptions'), /^\| `attemptMs\?` .*Default/m)
-  assert.doesNotMatch(section('StepOptions'), /^\| `queue\?` /m)
-  assert.doesNotMatch(section('Exploration'), /^\| `skipTime\?` /m)
+  assert.doesNotMatch(section('StepOptions'), /`queue\?`/)
+  assert.doesNotMatch(section('Exploration'), /`skipTime\?`/)
+})
+
+test('an option that several types share is described once, and named by the others', () => {
+  const { text } = readPage('docs/reference/api.md')
+  assert.equal(text.match(/^\| `nkeySeed\?` /gm)?.length, 1)
+  const worker = text.split(/^### /m).find(section => section.startsWith('`WorkerOptions`'))
+  assert.match(worker ?? '', /As in \[`\w+`\]\(#\w+\): [^.]*`nkeySeed\?`/)
 })

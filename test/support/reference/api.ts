@@ -3,6 +3,7 @@ import { child, children } from '../syntax.js'
 import { type Declaration, Declarations, type Member, typeOf } from './declarations.js'
 import { code, commentParagraphs, exampleIn, paragraphs, table } from './markdown.js'
 import { plainType } from './plain-types.js'
+import { Repetitions } from './repetitions.js'
 
 const HANDLE = /^(\w+Handle|Schedule|ConsumerGroup)$/
 /** A type that includes one of these links to it, instead of repeating its members. */
@@ -22,6 +23,9 @@ export interface Example {
 export class ApiReference {
   readonly #all = new Declarations()
   readonly #shown = new Set<string>()
+  readonly #repetitions = new Repetitions()
+  /** Maps the description of a function or method to the first one that has it. */
+  readonly #described = new Map<string, string>()
 
   sections(names: readonly string[]): string {
     for (const name of names) this.#shown.add(name)
@@ -66,13 +70,16 @@ export class ApiReference {
       about,
       block('signature', `type ${name} =${isList ? ['', ...alternatives].join('\n  | ') : ` ${type}`}`),
       this.#table(
+        name,
         'Property',
         members.filter(({ comment, from }) => comment && !from),
       ),
     )
   }
 
-  #function(name: string, overloads: readonly Declaration[]): string {
+  /** `heading` is `sleep` or `ActorHandle.send`. */
+  #function(heading: string, overloads: readonly Declaration[]): string {
+    const name = heading.replace(/.*\./, '')
     const signatures = [...new Set(overloads.map(one => this.#signature(name, one)))].join('\n')
     // Options whose type has no name of its own are listed with their function.
     const options = overloads.flatMap(({ source, node }) =>
@@ -84,11 +91,18 @@ export class ApiReference {
     )
     return paragraphs(
       block('signature', signatures),
-      aboutOf(overloads),
-      this.#table('Option', options),
+      this.#describeOnce(heading, aboutOf(overloads)),
+      this.#table(heading, 'Option', options),
       includedIn(options),
       this.#linksIn(signatures),
     )
+  }
+
+  #describeOnce(heading: string, description: string): string {
+    const first = this.#described.get(description)
+    if (first !== undefined) return `Works like ${link(first)}.`
+    if (description.length > LINE_CHARS_MAX) this.#described.set(description, heading)
+    return description
   }
 
   #signature(name: string, { source, node }: Declaration, arrow = ':'): string {
@@ -102,24 +116,24 @@ export class ApiReference {
   #members(name: string, members: readonly Member[]): string {
     const listed = members.filter(isListed)
     if (/(Options|Settings|Exploration)$/.test(name))
-      return paragraphs(includedIn(members), this.#table('Option', listed))
-    if (name.endsWith('Logger')) return this.#table('Method', listed)
+      return paragraphs(includedIn(members), this.#table(name, 'Option', listed))
+    if (name.endsWith('Logger')) return this.#table(name, 'Method', listed)
     const methods = byName(listed.filter(isMethod))
     const index = methods.map(([method]) => `[${code(method)}](#${(name + method).toLowerCase()})`)
     const properties = listed.filter(member => !isMethod(member))
     return paragraphs(
       includedIn(members),
-      this.#table('Property', properties),
+      this.#table(name, 'Property', properties),
       methods.length > 4 && `Methods: ${index.join(', ')}.`,
       ...methods.flatMap(([method, overloads]) => [
         `#### ${code(`${name}.${method}`)}`,
-        this.#function(method, overloads),
+        this.#function(`${name}.${method}`, overloads),
       ]),
     )
   }
 
   /** Required members come first. */
-  #table(title: string, members: readonly Member[]): string {
+  #table(heading: string, title: string, members: readonly Member[]): string {
     const sorted = members.toSorted((a, b) => Number(a.isOptional) - Number(b.isOptional))
     const rows = byName(sorted.filter(isListed)).map(([name, same]) => {
       const member = same[0]!
@@ -131,13 +145,22 @@ export class ApiReference {
         [...same, ...members].find(one => one.name === name && one.comment)?.comment ?? '',
       )
       const isLink = this.#all.exports.has(type)
-      return [
-        code(member.isOptional ? `${name}?` : name),
+      const label = code(member.isOptional ? `${name}?` : name)
+      const cells = [
+        label,
         isLink ? link(type) : code(type),
         paragraphs(text, !isLink && this.#linksIn(type)).replace(/\bDefault:/g, '**$&**'),
       ].map(cell => cell.replaceAll('|', '\\|').replace(/\n+/g, ' '))
+      return {
+        name: label,
+        cells,
+        text: cells.join(' '),
+        isRequired: title === 'Option' && !member.isOptional,
+      }
     })
-    return rows.length === 0 ? '' : table([title, 'Type', 'Description'], rows)
+    const { written, references } = this.#repetitions.split(link(heading), rows)
+    const cells = written.map(row => row.cells)
+    return paragraphs(cells.length > 0 && table([title, 'Type', 'Description'], cells), references)
   }
 
   /** Markdown has no links within code, so they follow it. */
@@ -176,7 +199,7 @@ function isMethod({ node }: Member): boolean {
 function link(name: string): string {
   // The heading of the function with the same name comes first, and takes the plain anchor.
   const suffix = /^(Step|StreamSource|PostgresOutbox|ToolScope)$/.test(name) ? '-1' : ''
-  return `[${code(name)}](#${name.toLowerCase()}${suffix})`
+  return `[${code(name)}](#${name.replace('.', '').toLowerCase()}${suffix})`
 }
 
 function block(title: string, text: string): string {
