@@ -5,7 +5,8 @@ import type { Reason } from './fraud-scoring.js'
 /** Of the purchase and its customer: the bundled model's signals, a trained model's inputs, and the rules. */
 const words = new Map(
   Object.entries({
-    underpaid: 'The payments are less than the items cost',
+    underpaid:
+      'The payments are less than the items cost. If a coupon was used, the shop must list it as an item with a negative price',
     largeAmount: 'A person decides on every order of this amount',
     amount: 'The amount',
     dear: 'A high amount',

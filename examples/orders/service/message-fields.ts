@@ -32,7 +32,7 @@ export function isKey(text: string): boolean {
 }
 
 /** "1.000" is not read, since it is a thousand in much of the world. */
-const quotedNumber = /^\s*(?![1-9]\d{0,2}\.\d{3}\s*$)-?\d+(\.\d+)?\s*$/
+const quotedNumber = /^\s*(?!-?[1-9]\d{0,2}\.\d{3}\s*$)-?\d+(\.\d+)?\s*$/
 
 /** Also takes the number in quotes. */
 export const numeric = (schema: z.ZodNumber) =>
@@ -43,13 +43,12 @@ export const numeric = (schema: z.ZodNumber) =>
 
 /** Sums such as 0.1 + 0.2 are a little off, but by far less than a fourth decimal. */
 const isInCents = (amount: number): boolean => Math.abs(amount - cents(amount)) < 0.00005
-export const money = numeric(
-  z
-    .number('expected a number such as 1299.50, without a currency or a separator of thousands')
-    .min(0, 'expected an amount without a minus sign')
-    .max(1e9)
-    .refine(isInCents, 'expected at most two decimals'),
-).transform(cents)
+const amount = z
+  .number('expected a number such as 1299.50, without a currency or a separator of thousands')
+  .max(1e9)
+  .refine(isInCents, 'expected at most two decimals')
+export const money = numeric(amount.min(0, 'expected an amount without a minus sign')).transform(cents)
+export const signedMoney = numeric(amount.min(-1e9)).transform(cents)
 
 const timeParts =
   /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)?)?$/i

@@ -64,7 +64,22 @@ test('a bad message is refused with its cause', () => {
     [{ ...clean, ts: '2081-05-17' }, /^ts: .*future/],
     [{ ...clean, payments: [] }, /only the type PURCHASED/],
     [{ ...purchased, payments: [{ type: 'card', amount: 9 }] }, /^payments\.0\.value/],
-    [{ ...purchased, items: [{ sku: 'a', price: -9 }] }, /^items\.0\.price/],
+    [
+      { ...purchased, items: [{ sku: 'a', price: -9 }] },
+      /^items: the coupons take off 9 more than the items cost/,
+    ],
+    [
+      {
+        ...clean,
+        items: [
+          { sku: 'a', price: 9 },
+          { sku: 'b', seller: 's', price: -1 },
+        ],
+      },
+      /1 more than .* seller 's'/,
+    ],
+    [{ ...clean, items: [{ sku: 'a', price: -9, freight: 1 }] }, /^items\.0: .*no freight/],
+    [{ ...clean, items: [{ sku: 'a', price: '-1.000' }] }, /^items\.0\.price: .*thousands/],
     ...['APPROVE', 'REFUSE', 'RETRY_UNDO', 'SETTLED_BY_HAND', 'PURCHASE_CHECK'].map(
       (type): [object, RegExp] => [{ ...clean, type }, /^type: .*OrderCreated/],
     ),

@@ -1,0 +1,13 @@
+/** The event that the service makes of a purchase, with the given settings. */
+import assert from 'node:assert/strict'
+import type { Intake } from '#examples/orders/actors/order-events.js'
+import { intakeOptions, readMessage } from '#examples/orders/service/intake.js'
+import { readSettings } from '#examples/orders/service/settings.js'
+import { noon } from '../actors/order-life.js'
+
+export function readPurchase(message: object, env: NodeJS.ProcessEnv = {}, scorer?: Intake['scorer']) {
+  const bytes = Buffer.from(JSON.stringify({ orderId: 'o', customer: 'ann', ...message }))
+  const read = readMessage(bytes, noon, intakeOptions(readSettings(env), scorer, true))
+  assert.ok('event' in read && read.event.type === 'PURCHASED')
+  return read.event
+}
