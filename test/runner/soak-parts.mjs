@@ -16,7 +16,7 @@ export const PARTS = {
   layers: files(60, inSuite('layers')),
   integration: files(60, inServers(/^test\/integration\/(?!cluster\/)/)),
   cluster: files(60, inServers(/^test\/integration\/cluster\//)),
-  scenarios: files(90, inServers(/^test\/scenarios\//)),
+  scenarios: files(90, inServers(/^test\/(scenarios|released)\//)),
   takeovers: files(60, inSuite('takeovers')),
   leases: { ...files(30, path => inSuite('leases')(path) && path !== TROUBLES), isAlone: true },
   troubles: {

@@ -1,0 +1,27 @@
+/** Unpacks the data that releases have stored. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { sourceRoot } from '#test/support/source-root.js'
+
+/** This folder in the source tree. */
+export const RELEASED = join(sourceRoot(import.meta.dirname), 'test/released')
+
+/** @param archive its path within this folder */
+export function unpackInto(directory: string, archive: string): void {
+  execFileSync('tar', ['-xzf', join(RELEASED, archive), '-C', directory, '--no-same-owner'])
+}
+
+/** Returns a directory with the contents of the archive, which is removed after the test. */
+export function unpack(t: TestContext, archive: string): string {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  unpackInto(path, archive)
+  return path
+}
+
+export function readJson<Value = Record<string, string>>(file: string): Value {
+  return JSON.parse(readFileSync(file, 'utf8'))
+}
