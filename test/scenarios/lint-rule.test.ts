@@ -1,4 +1,4 @@
-/** Runs the workflow tutorial's lint rule, as the page has it, on the examples and against the package's `.d.ts` files. */
+/** Runs the manual's lint rule, as the page has it, on the examples and against the package's `.d.ts` files. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
@@ -52,6 +52,7 @@ test('the lint rule finds each forgotten yield*, and none in the examples', t =>
   t.after(() => rmSync(cwd, { recursive: true }))
   symlinkSync(join(findEslint()!, 'node_modules'), join(cwd, 'node_modules'), 'junction')
   saveFiles('docs/start/workflow.md', cwd)
+  saveFiles('docs/reference/tooling.md', cwd)
   saveFiles('docs/guides/payments.md', join(cwd, 'payments'))
   // Without their own settings the examples are one program, whose types are loaded once.
   const filter = (path: string) => !/(tsconfig\.json|package\.json|node_modules)$/.test(path)
