@@ -27,6 +27,7 @@ const Model = z
     bias: z.number(),
     curves: z.array(Curve),
     categories: z.array(Categories).optional(),
+    trainedOn: z.literal('file').optional().catch(undefined),
     trainedUntil: z.string().optional(),
   })
   .refine(

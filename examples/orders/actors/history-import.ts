@@ -1,0 +1,48 @@
+/** Remembers what `npm run import` has loaded, so that the next import can check its file. */
+import { defineStore } from 'perdure'
+
+/** Both ends belong to it. They are in milliseconds since 1970. */
+export interface Period {
+  readonly since: number
+  readonly until: number
+}
+
+export interface ImportedFile extends Period {
+  readonly hasChargebacks: boolean
+}
+
+export interface ImportRecord {
+  /** The file of the latest import, even if that was interrupted. */
+  readonly file?: ImportedFile
+  /** Whether any import has come to its end. */
+  readonly hasCompleted?: boolean
+  /** The period whose customers have all been imported. */
+  readonly covered?: Period
+}
+
+export const historyImportType = 'history-import'
+
+/** The `feed` whose `since` is the time of the earliest order that was erased. Members of 1.1 can store that too. */
+export const erasedOrdersFeed = 'erased-orders'
+
+/** A service has one, from its first import on. */
+export const historyImport = defineStore({
+  type: historyImportType,
+  version: '1',
+  create: () => undefined,
+  store: {
+    context: {} as ImportRecord,
+    on: {
+      BEGIN: (record: ImportRecord, { file }: { file: ImportedFile }): ImportRecord => ({ ...record, file }),
+      COMPLETE: (record: ImportRecord, { covered }: { covered?: Period }): ImportRecord => ({
+        ...record,
+        hasCompleted: true,
+        ...(covered && { covered: joinPeriods(covered, record.covered) }),
+      }),
+    },
+  },
+})
+
+function joinPeriods(one: Period, other: Period = one): Period {
+  return { since: Math.min(one.since, other.since), until: Math.max(one.until, other.until) }
+}
