@@ -17,6 +17,6 @@ ENV NODE_ENV=production PERDURE_PATH=/data/orders HOST=0.0.0.0 PORT=3000
 USER node
 VOLUME /data
 EXPOSE 3000
-HEALTHCHECK --interval=5s --start-period=60s CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.PORT}/readyz`).then(r => process.exit(r.ok ? 0 : 1))"]
+HEALTHCHECK --interval=5s --start-period=60s CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.PROBE_PORT || process.env.PORT}/readyz`).then(r => process.exit(r.ok ? 0 : 1))"]
 # Without a shell or npm in between, so that SIGTERM reaches the service.
 CMD ["node", "dist/main.js"]

@@ -1,0 +1,67 @@
+/** Finds out whether the service joins a cluster or creates one, since an empty cluster knows none of the orders. */
+import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream'
+import type { NatsConnection } from '@nats-io/transport-node'
+import type { Settings } from './settings.js'
+
+const defaultName = 'perdure'
+const defaultShards = 4
+
+export interface ClusterPlan {
+  /** Undefined takes the number of the existing cluster. */
+  readonly shards: number | undefined
+  /** What to log once the runtime has started. */
+  readonly warnings: readonly string[]
+}
+
+/** @throws if a new cluster would read and charge the orders of an earlier one again */
+export async function planCluster(
+  nats: NatsConnection,
+  { PERDURE_CLUSTER_NAME, SHARDS }: Settings,
+  published: readonly string[],
+): Promise<ClusterPlan> {
+  const manager = await jetstreamManager(nats, { timeout: 20_000 })
+  // Before the list of streams: a member that starts at the same time may create the cluster and publish in between.
+  const usedOutput = PERDURE_CLUSTER_NAME && (await findStreamWithEntries(manager, published))
+  const streams: string[] = []
+  for await (const stream of manager.streams.names()) streams.push(stream)
+  const hasStream = (cluster: string, kind: string) => streams.includes(`${cluster.toUpperCase()}_${kind}`)
+
+  const name = PERDURE_CLUSTER_NAME ?? defaultName
+  // The stream of commands has the number of shards in its settings.
+  const shards = SHARDS ?? (hasStream(name, 'COMMANDS') ? undefined : defaultShards)
+  if (hasStream(name, 'JOURNAL')) return { shards, warnings: [] }
+
+  const others = streams
+    .flatMap(stream => /^(.+)_JOURNAL$/.exec(stream)?.[1] ?? [])
+    .filter(other => hasStream(other, 'COMMANDS'))
+    .map(other => `'${other.toLowerCase()}'`)
+    .join(', ')
+  if (usedOutput)
+    throw new Error(
+      `NATS has no cluster '${name}', but the stream ${usedOutput} has entries of earlier orders, which a new ` +
+        `cluster could charge again. Correct PERDURE_CLUSTER_NAME (NATS has ${others || 'no cluster'}), or run ` +
+        `'perdure restore BACKUP --cluster-name ${name}' first. If those orders were only tests, purge that stream ` +
+        'and the stream of your messages',
+    )
+  const warnings = [
+    `The cluster '${name}' is new, and has no orders. To bring existing ones, see docs/orders/cluster.md.`,
+  ]
+  if (others)
+    warnings.push(
+      `NATS has other clusters: ${others}. If your orders are there, stop this service, set PERDURE_CLUSTER_NAME, ` +
+        'and start it with an empty PERDURE_PATH.',
+    )
+  return { shards, warnings }
+}
+
+/** Counts by subject, since one stream may hold both the shop's messages and the service's entries. */
+async function findStreamWithEntries(
+  { streams }: JetStreamManager,
+  subjects: readonly string[],
+): Promise<string | undefined> {
+  for (const subject of subjects) {
+    const { config, state } = await streams.info(await streams.find(subject), { subjects_filter: subject })
+    if (state.subjects?.[subject]) return config.name
+  }
+  return undefined
+}
