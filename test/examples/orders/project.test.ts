@@ -23,7 +23,9 @@ const sourcesIn = (folder: string) =>
 test('it has every source file of the service', () => {
   assert.deepEqual(
     sourcesIn(project),
-    sourcesIn(join(root, 'examples/orders')),
+    sourcesIn(join(root, 'examples/orders'))
+      .map(name => name.replace(/^project./, ''))
+      .sort(),
     "see 'files' in package.json",
   )
 })
@@ -43,10 +45,11 @@ test('it depends on the packages that it uses, in the versions that are tested h
 })
 
 test('.env.example lists every setting', () => {
+  const onlyForCompose = ['NATS_TOKEN']
   const notForShops = ['KUBERNETES_SERVICE_HOST', 'STRIPE_URL']
   assert.deepEqual(
     [...namesIn(read('.env.example'), /^#(\w+)=/gm), ...notForShops].sort(),
-    namesIn(read('service/settings.ts'), /^ +([A-Z_]+): /gm).sort(),
+    [...namesIn(read('service/settings.ts'), /^ +([A-Z_]+): /gm), ...onlyForCompose].sort(),
   )
 })
 
