@@ -32,6 +32,7 @@ export function payroll(
     retry: { initialMs: sleepMs, maxMs: sleepMs, pauseAfterMs: KEY_LIFE * sleepMs },
     attemptMs,
   }
+  const computed = { ...options.retry, pauseAfterMs: () => options.retry.pauseAfterMs }
   const transfer = ({ actor, input, idempotencyKey }: ActivityArguments<string>) =>
     bank.transfer(`${actor.key} ${input}`, idempotencyKey, 4 * sleepMs)
   const inline = (input: string) => step(input, transfer, { ...options, input })
@@ -40,7 +41,7 @@ export function payroll(
     type: 'payroll',
     actors: {
       tax: activity(transfer, { ...options, concurrency: 1 }),
-      bonus: each(activity(transfer, options), { concurrency: 1 }),
+      bonus: each(activity(transfer, { ...options, retry: computed }), { concurrency: 1 }),
     },
     *run({ tax, bonus, all }, { refunds, isParallel }: Payroll) {
       function* pay(name: string, call: () => Step<{ name: string }>): Step<string> {

@@ -8,6 +8,7 @@ import { behavior } from '#actors/model/definition.js'
 import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
 import { redactingApi } from '#runtime/core/views/redaction.js'
 import {
+  type ActivityArguments,
   type ActivityOptions,
   type ActorErrorReport,
   type AnyDefinition,
@@ -17,6 +18,7 @@ import {
   defineWorkflow,
   each,
   NonRetryableError,
+  type RetryOptions,
   step,
   undo,
   workflow,
@@ -600,4 +602,34 @@ test('a failed actor refuses a settlement with advice that does not repeat its c
   await rt.resume()
   assert.equal(await actor.output(), 'by hand')
   assert.equal(bank.keys.length, 1)
+})
+
+test('pauseAfterMs may depend on the input, and a function that fails pauses its call', async t => {
+  const bank = new Bank()
+  const transfer = (call: ActivityArguments<string>) => bank.pay(call)
+  const limits: Record<string, () => number> = {
+    keyed: () => HOUR_MS,
+    safe: () => Infinity,
+    invalid: () => -1,
+  }
+  const fixed: RetryOptions = KEYED.retry
+  const definition = defineWorkflow({
+    type: 'payout',
+    version: '1',
+    actors: {
+      pay: each(activity(transfer, { retry: { pauseAfterMs: input => limits[input]!() } })),
+      payFee: activity(transfer, { retry: fixed }),
+    },
+    *run({ pay, payFee }) {
+      yield* pay(['keyed', 'safe', 'invalid', 'throws'])
+      yield* payFee('fee')
+    },
+  })
+  const { rt } = await started(t, definition, { pauseAfterMs: '2h' })
+  await rt.advance('295m')
+  const attempts = [...new Set(bank.keys)].map(key => bank.keys.filter(one => one === key).length)
+  assert.deepEqual(
+    attempts.toSorted((a, b) => a - b),
+    [6, 30],
+  )
 })
