@@ -9,6 +9,7 @@ import { namesOf } from '#cluster/connection/names.js'
 import { openDatabase } from '#journal/files/database.js'
 import { hasEarlierSchema } from '#journal/index.js'
 import { SystemClock } from '#runtime/core/util/system-clock.js'
+import type { Sync } from '#runtime/features/consumer-groups/group-state.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { GroupHolds } from '#runtime/hosts/member/shards/group-holds.js'
@@ -120,6 +121,49 @@ for (const loss of ['none, embedded', 'expired', 'deleted'] as const)
     assert.deepEqual(await mailer.status(), { handled: 12, deadLettered: 0, pending: 0, retrying: 0 })
     await removed(runtime, bill)
   })
+
+test("a shard's owner holds a reader's page until it has a wanted event, and returns only those", async t => {
+  const runtime = (await (await open(t)).member('perdure', 1)) as ClusterMember
+  const request = { type: 'newsroom', after: '1.0:0', wanted: ['story'], signal: t.signal }
+  const pages: string[][] = []
+  let publishing: Promise<void> | undefined
+  const publishAll = async () => {
+    for (const n of numbers(20)) await publish(runtime, `${n}`, { type: 'rumour' })
+    await publish(runtime, 'a', { type: 'rumour' }, 1)
+  }
+  for await (const { events } of runtime.api.eventLog(request)) {
+    publishing ??= publishAll()
+    pages.push(events.map(({ event }) => event.type))
+    if (pages.flat().includes('story')) break
+  }
+  await publishing
+  assert.deepEqual(pages.flat(), ['story'])
+  // Two pages come at once, and one more whenever the owner has waited for 10 s.
+  assert.ok(pages.length < 15, `${pages.length} pages`)
+})
+
+test('a consumer that keeps up sends its results with its next report, or after 100 ms', async t => {
+  const runtime = (await (await open(t)).member('perdure', 1)) as ClusterMember
+  const group = await runtime.consumerGroup('readers', newsroom)
+  let deliveries = 0
+  await using _ = group.consume(() => deliveries++, steady)
+  for (const [index, key] of KEYS.entries()) {
+    await publish(runtime, key, 0)
+    await until(() => deliveries > index || undefined)
+  }
+  await handled(group, KEYS.length)
+  const history = await runtime.api.history({ address: 'perdure:group/readers' })
+  const syncs = history.flatMap(({ command }) =>
+    command?.kind === 'message' && command.event.type === 'SYNC'
+      ? (command.event as unknown as Sync & { at: number })
+      : [],
+  )
+  const pausesMs = syncs.flatMap(({ at, concurrency, ranges = [] }, index) =>
+    concurrency > 0 && ranges.length === 0 ? at - syncs[index - 1]!.at : [],
+  )
+  // A stall only lengthens a pause.
+  assert.ok(pausesMs.length > 0 && pausesMs.every(ms => ms >= 99), `${pausesMs}`)
+})
 
 test('through restores to other shapes, groups get exactly what they had not handled, under the same keys', async t => {
   const { fixture, url, streams, member, copied } = await open(t)
