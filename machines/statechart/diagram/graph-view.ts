@@ -4,7 +4,7 @@
  */
 import { alwaysOf, childrenOf, type ResolvedTransition, transitionsOn } from '../interpreter/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
-import { listOf, namedAction, namedGuard } from './names.js'
+import { guardLabel, listOf, namedAction } from './names.js'
 
 export interface GraphState {
   /** Unique within the machine. */
@@ -82,7 +82,7 @@ function transitionOf(event: string, trigger: string, definition: ResolvedTransi
     event,
     delay,
     trigger,
-    guard: guard === undefined ? undefined : namedGuard(guard).type,
+    guard: guard === undefined ? undefined : guardLabel(guard),
     actions: actions.map(action => namedAction(action).type),
     targets: (target ?? []).map(state => state.id),
   }

@@ -20,6 +20,21 @@ export function namedGuard(guard: unknown): Named {
   return named(guard, combinedName)
 }
 
+/** A guard as a chart shows it, with the parameters that are data: `isNext(refund)`, `exceeds(limit=5)`. */
+export function guardLabel(guard: unknown): string {
+  const { type, params } = namedGuard(guard)
+  return params === undefined ? type : `${type}(${paramsLabel(params)})`
+}
+
+function paramsLabel(params: unknown): string {
+  const show = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
+  if (typeof params !== 'object' || params === null) return show(params)
+  if (Array.isArray(params)) return params.map(show).join(', ')
+  return Object.entries(params)
+    .map(([name, value]) => `${name}=${show(value)}`)
+    .join(', ')
+}
+
 function named(part: unknown, ownName: (part: Fields) => string | undefined): Named {
   if (typeof part === 'string') return { type: part }
   if (typeof part === 'function') return { type: ownName(part as unknown as Fields) ?? functionName(part) }
@@ -74,7 +89,7 @@ function combinedName(guard: Fields): string | undefined {
     return `in ${typeof stateValue === 'string' ? stateValue : JSON.stringify(stateValue)}`
   if (!Array.isArray(guards)) return undefined
   const parts = guards.map(guard => {
-    const text = namedGuard(guard).type
+    const text = guardLabel(guard)
     return guards.length > 1 && / (&&|\|\|) /.test(text) ? `(${text})` : text
   })
   if (name === 'not') return / /.test(parts[0] ?? '') ? `!(${parts[0]})` : `!${parts[0]}`
