@@ -136,6 +136,17 @@ export class Deploys {
     return this.#report(verifyJournal, definition).differences.map(({ actor, what }) => `${actor}: ${what}`)
   }
 
+  /** What makes `perdure verify --strict` fail, and how many entries it has replayed. */
+  strict(definition = this.#definition) {
+    const {
+      differences,
+      replayedDifferently = [],
+      notReplayed = [],
+      entries,
+    } = this.#report(verifyJournal, definition)
+    return { differences, replayedDifferently, notReplayed, entries }
+  }
+
   /** What `perdure verify --waiting` finds. */
   waiting(definition = this.#definition) {
     const { differences, missed = [] } = this.#report(verifyWaiting, definition)

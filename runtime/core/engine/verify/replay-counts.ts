@@ -1,0 +1,33 @@
+/** Counts what the replay of an actor has compared. */
+
+import type { JournalEntry } from '#actors/model/commit.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import { coversEffects, coversState } from '../step/entry.js'
+import type { Applied } from '../step/step-result.js'
+
+export class ReplayCounts {
+  entries = 0
+  digests = 0
+  /** How many entries had effects, and how many of those had a hash to compare. */
+  effects = 0
+  effectsCompared = 0
+
+  add(entry: JournalEntry, step: Applied, before: ActorInstance | undefined): void {
+    this.entries++
+    if (coversState(entry)) this.digests++
+    if (!hasEffects(step, before)) return
+    this.effects++
+    if (coversEffects(entry)) this.effectsCompared++
+  }
+}
+
+/** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
+function hasEffects(
+  { instance: { record }, sends, published, deferred }: Applied,
+  before: ActorInstance | undefined,
+): boolean {
+  const { epoch, timer } = before?.record ?? { epoch: 0, timer: 0 }
+  return (
+    sends.length + published.length + deferred.length > 0 || record.epoch !== epoch || record.timer !== timer
+  )
+}

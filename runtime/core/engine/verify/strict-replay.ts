@@ -1,0 +1,99 @@
+/**
+ * Replays an actor with today's code across edits, and excuses no difference but context fields and substates that an
+ * edit has added. `verify` runs it wherever its own replay has skipped entries or allowed a change.
+ */
+
+import { toErrorValue } from '#actors/codec/codec.js'
+import { type Address, typeOf } from '#actors/model/address.js'
+import type { JournalEntry } from '#actors/model/commit.js'
+import type { ActorRecord } from '#actors/model/record.js'
+import { extendsValue } from '#machines/index.js'
+import { snapshotOf } from '../step/actor-instance.js'
+import { digestDifference, effectsDiffer } from '../step/entry.js'
+import { snapshotIn } from '../step/entry-snapshots.js'
+import { entriesOf, versionBegunBy } from '../step/history.js'
+import { ReplayAcrossCode, type ReplayDeps } from './recalled-states.js'
+import { ReplayCounts } from './replay-counts.js'
+
+const OTHER_STATE = 'its state differs'
+
+export interface Finding {
+  readonly actor: Address
+  readonly seq: number
+  readonly what: string
+}
+
+export class StrictReplay {
+  readonly counts = new ReplayCounts()
+  /** The first entry that has another result now. */
+  difference: Finding | undefined
+  /** The first entry that could not be replayed. The replay continues at the next stored record. */
+  skipped: Finding | undefined
+  readonly #deps: ReplayDeps
+  readonly #fold: ReplayAcrossCode
+  #previous: JournalEntry | undefined
+
+  constructor(deps: ReplayDeps) {
+    this.#deps = deps
+    this.#fold = new ReplayAcrossCode(deps)
+  }
+
+  /** Replays the retained entries that have led to this record, up to the first difference. */
+  takeAll(present: ActorRecord): this {
+    const { address: actor } = present
+    for (const entry of entriesOf(this.#deps.journal, actor, 0, this.#deps.limits, present.seq)) {
+      try {
+        const what = this.#take(entry, present)
+        if (what === undefined) continue
+        this.difference = { actor, seq: entry.seq, what }
+        break
+      } catch (error) {
+        this.skipped ??= { actor, seq: entry.seq, what: toErrorValue(error).message }
+        this.#fold.instance = undefined
+      }
+    }
+    return this
+  }
+
+  /** Describes how the entry's result differs. @throws if it cannot be replayed */
+  #take(entry: JournalEntry, present: ActorRecord): string | undefined {
+    const fold = this.#fold
+    const snapshot = snapshotIn(entry)
+    if (snapshot === undefined) this.#resumeBefore(entry)
+    else if (this.#hasOtherStateThan(snapshot)) return OTHER_STATE
+    this.#assertVersion(entry.address, versionBegunBy(entry))
+    const before = fold.instance
+    const step = fold.take(entry)
+    if (step === undefined) return `the outcome was '${entry.outcome}', and is another now`
+    this.#previous = entry
+    this.counts.add(entry, step, before)
+    if (snapshot !== undefined) return undefined
+    const { value } = snapshotOf(step.instance)
+    if (!extendsValue(value, fold.value))
+      return `it leads to state ${JSON.stringify(value)} now, and led to ${JSON.stringify(fold.value)}`
+    const inDigest = digestDifference(entry, step.entry)
+    if (inDigest && (effectsDiffer(entry, step.entry) || !fold.hasStateOf(entry))) return inDigest
+    // After a start or a reset, the fold continues from the stored record if there is one.
+    if (fold.instance !== step.instance && !fold.hasSameState(step.instance, entry)) return OTHER_STATE
+    return entry.seq === present.seq && this.#hasOtherStateThan(present) ? OTHER_STATE : undefined
+  }
+
+  /** Begins with the stored record before the entry, if the entries before it were pruned or skipped. */
+  #resumeBefore({ address, seq }: JournalEntry): void {
+    if (seq === (this.#fold.instance?.record.seq ?? 0) + 1) return
+    const base = this.#deps.journal.recordAt(address, seq - 1)
+    if (base?.seq !== seq - 1) throw new Error('the state before that entry is not kept')
+    this.#assertVersion(address, base.version)
+    this.#fold.begin(base)
+  }
+
+  #hasOtherStateThan(stored: ActorRecord): boolean {
+    const isComparable = this.#fold.instance?.record.version === stored.version
+    return isComparable && this.#previous !== undefined && !this.#fold.isAt(stored, this.#previous)
+  }
+
+  #assertVersion(address: Address, version: string | undefined): void {
+    if (version !== undefined && !this.#deps.bindings.hasVersion(typeOf(address), version))
+      throw new Error(`it ran ${typeOf(address)}@${version}, which the definitions do not include`)
+  }
+}
