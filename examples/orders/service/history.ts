@@ -1,0 +1,152 @@
+/** The service's side of `npm run import`: it stores the profiles that the command has computed. */
+import { isDeepStrictEqual } from 'node:util'
+import { type Context, Hono } from 'hono'
+import { type Client, PerdureError } from 'perdure'
+import { z } from 'zod'
+import { erasedOrdersFeed, historyImport, type ImportRecord } from '../actors/history-import.js'
+import { purchasesMax } from '../actors/risk-features.js'
+import { type CustomerImport, emptyProfile, mayBeErased, noHistory } from '../actors/risk-profile.js'
+import { customersMax, emptySignal, type SignalProfile } from '../actors/signal-features.js'
+import { bodyOf } from './body.js'
+import { feed, riskProfile, signalProfile } from './definitions.js'
+import { BadMessage, messageBytesMax } from './intake.js'
+import { issuesOf } from './issues.js'
+import { isKey } from './message-fields.js'
+import type { Settings } from './settings.js'
+import { fingerprintKey } from './signals.js'
+import { needs } from './tokens.js'
+import { readModel } from './trained-model.js'
+
+export interface HistoryStatus extends ImportRecord {
+  /** Absent without a SIGNAL_KEY. */
+  readonly keyFingerprint?: string
+  /** The time of the earliest order that was erased. */
+  readonly erasedSince?: number
+  /** Whether the retention may have deleted orders, which the profiles still count. */
+  readonly mayLackOrders: boolean
+}
+
+export interface SignalEntry {
+  readonly key: string
+  readonly imported: SignalProfile
+}
+
+/** What became of a profile. One that is `withheld` may belong to an erased customer. */
+export type ImportOutcome = 'written' | 'unchanged' | 'withheld'
+
+const number = z.number()
+const key = z.string().refine(isKey, 'expected the key of a profile')
+const Pairs = z.array(z.tuple([number, number]))
+const Count = z.object({ at: number, hour: number, day: number, week: number, month: number })
+const Period = z.object({ since: number, until: number })
+const Step = z.discriminatedUnion('type', [
+  z.object({ type: z.literal('BEGIN'), file: Period.extend({ hasChargebacks: z.boolean() }) }),
+  z.object({ type: z.literal('COMPLETE'), covered: Period.optional() }),
+])
+const Customers = z.array(
+  z.object({
+    customer: key,
+    imported: z.object({
+      purchases: Pairs.max(purchasesMax),
+      firstAt: number.optional(),
+      chargebacks: Count.optional(),
+    }),
+    knownAt: number.optional(),
+  }),
+)
+const Signals = z.array(
+  z.object({
+    key,
+    imported: z.object({ orders: Count, chargebacks: Count, customers: Pairs.max(customersMax) }),
+  }),
+)
+
+const recordKey = 'shop'
+
+/** Each write is a PUT: it can be repeated, and a page of another site cannot send it. */
+export function historyRoutes(client: Client, settings: Settings): Hono {
+  const app = new Hono().basePath('/history')
+  app.use(needs('STAFF_TOKEN', settings.STAFF_TOKEN))
+  app.get('/', async c => c.json(await readStatus(client, settings)))
+  app.put('/', async c => {
+    await client.actor(historyImport, recordKey).ask(await parseBody(c, Step))
+    return c.json({})
+  })
+  app.put('/customers', async c => {
+    const entries = await parseBody(c, Customers)
+    return c.json(await Promise.all(entries.map(entry => importCustomer(client, entry))))
+  })
+  app.put('/signals', async c => {
+    const entries = await parseBody(c, Signals)
+    return c.json(await Promise.all(entries.map(entry => importSignal(client, entry))))
+  })
+  return app
+}
+
+async function parseBody<Body>(c: Context, schema: z.ZodType<Body>): Promise<Body> {
+  const bytes = await bodyOf(c)
+  if (bytes === undefined) throw new BadMessage(`expected at most ${messageBytesMax} bytes`)
+  try {
+    return schema.parse(JSON.parse(new TextDecoder().decode(bytes)))
+  } catch (error) {
+    throw new BadMessage(error instanceof z.ZodError ? issuesOf(error) : 'expected JSON')
+  }
+}
+
+async function readStatus(client: Client, { SIGNAL_KEY, RETAIN_DAYS }: Settings): Promise<HistoryStatus> {
+  const hasOlderProfiles = async (days: number): Promise<boolean> => {
+    const query = { olderThanMs: `${days}d` } as const
+    return (await client.count(riskProfile, query)) + (await client.count(signalProfile, query)) > 0
+  }
+  return {
+    ...(await client.actor(historyImport, recordKey).getSnapshot())?.context,
+    keyFingerprint: SIGNAL_KEY && fingerprintKey(SIGNAL_KEY),
+    erasedSince: (await client.actor(feed, erasedOrdersFeed).getSnapshot())?.context.since,
+    mayLackOrders: RETAIN_DAYS !== undefined && (await hasOlderProfiles(RETAIN_DAYS)),
+  }
+}
+
+async function importCustomer(client: Client, entry: CustomerImport): Promise<ImportOutcome> {
+  const actor = client.actor(riskProfile, entry.customer)
+  const before = await actor.getSnapshot()
+  if (isDeepStrictEqual(before?.context.imported ?? noHistory, entry.imported)) return 'unchanged'
+  if (mayBeErased(before?.context ?? emptyProfile, entry)) return 'withheld'
+  if (before?.version === '1') await actor.upgrade()
+  const { handled, snapshot } = await actor.ask({ type: 'IMPORT', ...entry })
+  assertHandled(handled)
+  if (snapshot.context.imported) return 'written'
+  // The customer was erased after the read above, and the event has put their purchases into a new actor's history.
+  await actor.erase({ wait: true })
+  return 'withheld'
+}
+
+async function importSignal(client: Client, { key, imported }: SignalEntry): Promise<ImportOutcome> {
+  const actor = client.actor(signalProfile, key)
+  if (isDeepStrictEqual((await actor.getSnapshot())?.context.imported ?? emptySignal, imported))
+    return 'unchanged'
+  assertHandled((await actor.ask({ type: 'IMPORT', imported })).handled)
+  return 'written'
+}
+
+/** The command checks the members before it begins, but an old one may join later. */
+function assertHandled(handled: boolean): void {
+  if (!handled)
+    throw new PerdureError(
+      'NotHandled',
+      'a member of 1.1 or earlier has ignored a profile: upgrade all members',
+    )
+}
+
+/** It never rejects, since a shard that is away must not stop the service's start. */
+export async function warnOfMissingImport(client: Client, { FRAUD_MODEL }: Settings): Promise<void> {
+  try {
+    if (!FRAUD_MODEL || readModel(FRAUD_MODEL).trainedOn !== 'file') return
+    if ((await client.actor(historyImport, recordKey).getSnapshot())?.context.hasCompleted) return
+    console.warn(
+      'FRAUD_MODEL was trained on a file, but no history was imported. Regular customers may look new to it, ' +
+        'and be rejected. Load the file with: npm run import -- FILE --url URL',
+    )
+  } catch (error) {
+    console.warn(`Could not check whether the history for FRAUD_MODEL was imported: ${error}`)
+  }
+}
