@@ -139,7 +139,7 @@ async function feed(
 ): Promise<void> {
   const plan = new KillPlan(kills, seed, () => supervisor.kill())
   const progressNow = () => ({
-    progress: source.progress,
+    progress: supervisor.inFlight.applied / Math.max(1, source.expectedCommands),
     orders: source.counts.size,
     commands: supervisor.inFlight.applied,
     kills: supervisor.kills,

@@ -67,7 +67,7 @@ async function demo(given: ProgramOptions): Promise<boolean> {
     const shown = await run(given, {
       ...{ orders, seed, kills, faults, directory: directory.path, signal: interruption.signal },
       input,
-      speedFirst: kills > 0,
+      speedFirst: kills > 0 && !endsWithSummary(given),
       latency: given.latency,
     })
     console.log(shown.text)
@@ -89,13 +89,17 @@ async function run(given: ProgramOptions, options: DemoOptions): Promise<Shown> 
   const progress = showProgress(process.stdout)
   if (members === undefined) {
     const result = await runDemo(options, progress)
-    const report = given.summary && !given.table && !given.json ? demoSummary : demoTable
+    const report = endsWithSummary(given) ? demoSummary : demoTable
     return { text: report(result, inColour), json: demoJson(result), isFaultless: isFaultless(result) }
   }
   const servers = nats === undefined ? {} : { servers: nats }
   const result = await runClusterDemo({ ...options, members, ...servers }, progress)
   const [text, json] = [clusterDemoTable(result, inColour), clusterDemoJson(result)]
   return { text, json, isFaultless: isClusterFaultless(result) }
+}
+
+function endsWithSummary({ summary = false, table, json }: ProgramOptions): boolean {
+  return summary && !table && !json
 }
 
 /** Errors lose their fields when they are sent to another process. */

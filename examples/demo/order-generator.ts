@@ -22,15 +22,20 @@ interface Happening {
   readonly record: OrderRecord
 }
 
-/** The records of `orders` orders. */
-export function* generateOrders(orders: number, seed: number): Generator<OrderRecord> {
+/** The records of `orders` orders. `onPlanned` gets the number of each order's records, before the first of them. */
+export function* generateOrders(
+  orders: number,
+  seed: number,
+  onPlanned?: (records: number) => void,
+): Generator<OrderRecord> {
   const random = new Random(seed)
   const customers = new Customers(random)
   const coming = new EventHeap<Happening>()
   const place = (purchasedAt: number, customer: string, amount: number, nth: number) => {
     const orderId = `${random.hex(24)}${nth.toString(16).padStart(8, '0')}`
-    for (const happening of planOrder({ orderId, customer, purchasedAt, amount }, random))
-      coming.push(happening)
+    const plan = planOrder({ orderId, customer, purchasedAt, amount }, random)
+    for (const happening of plan) coming.push(happening)
+    onPlanned?.(plan.length)
   }
   let now = firstAt
   let placed = 0

@@ -12,8 +12,10 @@ import { commandOf, type OrderCommand } from './order-record.js'
 export interface OrderSource {
   /** In order of time. @throws InputError with the line of an invalid record. */
   commands(): AsyncGenerator<OrderCommand>
-  /** How much of the source has been read, from 0 to 1. */
+  /** How much of the source has been read, from 0 to 1. Of generated orders, only the purchases count. */
   readonly progress: number
+  /** The number of all commands, once reading has begun. It is an estimate until the last order is generated. */
+  readonly expectedCommands: number
   /** Number of records so far, by order. */
   readonly counts: ReadonlyMap<string, number>
   /** Description for people. */
@@ -25,6 +27,7 @@ export interface OrderSource {
 abstract class CountingSource implements OrderSource {
   readonly counts = new Map<string, number>()
   abstract readonly progress: number
+  abstract readonly expectedCommands: number
   abstract readonly title: string
 
   abstract again(): OrderSource
@@ -59,6 +62,10 @@ export class FileSource extends CountingSource {
     return this.#records.length === 0 ? 0 : this.#given / this.#records.length
   }
 
+  get expectedCommands(): number {
+    return this.#records.length
+  }
+
   again(): FileSource {
     return new FileSource(this.#path, this.#records)
   }
@@ -84,6 +91,7 @@ export class GeneratedSource extends CountingSource {
   readonly title: string
   readonly #orders: number
   readonly #seed: number
+  readonly #planned = { orders: 0, records: 0 }
 
   constructor(orders: number, seed: number) {
     super()
@@ -96,11 +104,19 @@ export class GeneratedSource extends CountingSource {
     return this.#orders === 0 ? 1 : this.counts.size / this.#orders
   }
 
+  get expectedCommands(): number {
+    const { orders, records } = this.#planned
+    return orders === 0 ? 0 : Math.round((records / orders) * this.#orders)
+  }
+
   again(): GeneratedSource {
     return new GeneratedSource(this.#orders, this.#seed)
   }
 
   protected records(): Generator<OrderRecord> {
-    return generateOrders(this.#orders, this.#seed)
+    return generateOrders(this.#orders, this.#seed, records => {
+      this.#planned.orders++
+      this.#planned.records += records
+    })
   }
 }

@@ -5,7 +5,7 @@ import { count, demoJson, demoTable } from './report.js'
 const NEXT = `Try next, in a checkout of Perdure:
   npm run shop             a shop in your browser, whose server you can kill
   npm run console          the console, while a payment gateway is failing
-  npm start -- --table     this demo again, with all its figures
+  npm start -- --table     this demo again, with its speed without kills and all figures
   npm start -- --latency   this demo again, and the time of a fraud verdict`
 
 /** A run that failed a check gets the whole table, which shows what went wrong. */
@@ -31,9 +31,9 @@ function checks({ commands, agreement, unresolved }: DemoResult): string[] {
 }
 
 function speed(result: DemoResult): string[] {
-  const { ordersPerSecond, commandsPerSecond } = result.speed ?? demoJson(result)
+  const { ordersPerSecond, commandsPerSecond } = demoJson(result)
   const rate = `${plural(ordersPerSecond, 'order')} (${plural(commandsPerSecond, 'command')}) a second`
-  const lines = [`Speed${result.speed === undefined ? '' : ' without kills'}: ${rate}.`]
+  const lines = [`Speed${result.kills === 0 ? '' : ', restarts included'}: ${rate}.`]
   if (result.verdictTime !== undefined) {
     const { p50, p99, perSecond } = result.verdictTime
     lines.push(`A fraud verdict took ${p50} ms (p99: ${p99} ms) at ${count(perSecond)} purchases a second.`)

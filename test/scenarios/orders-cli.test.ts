@@ -66,6 +66,14 @@ describe('perdure demo', () => {
     assert.match(nothing.stderr, /exports no actor definitions/)
   })
 
+  it('runs its orders only once for a summary, and shows 100 % when all commands are applied', () => {
+    const { status, stdout, stderr } = perdure('demo', '--orders', '100', '--kill', '1', '--summary')
+    assert.equal(status, 0, stdout + stderr)
+    assert.doesNotMatch(stdout, /without a kill/)
+    const commands = /(\d+) commands acknowledged/.exec(stdout)?.[1]
+    assert.match(stdout, new RegExp(`^100 %: 100 orders, ${commands} commands applied`, 'm'))
+  })
+
   it('reads a file of orders, ends with a summary or a table, and compares with the orders.csv beside it', () => {
     const input = join(directory, 'few.ndjson')
     const purchase = { customer: 'c', items: [], payments: [{ seq: 1, type: 'boleto', value: 9 }] }
