@@ -1,0 +1,169 @@
+/** Runs the shop of docs/orders/stripe.md, with Stripe's SDK, against the service and the stand-in. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { getRequestListener } from '@hono/node-server'
+import { Hono } from 'hono'
+import { importPage } from '#test/support/import-page.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { OrderService } from '#test/support/order-service.js'
+import { signedWebhook } from '#test/support/stripe-stand-in.js'
+import { until } from '#test/support/until.js'
+import { CheckoutSessions, type Method } from './checkout-sessions.js'
+import { StandIn } from './stand-in.js'
+
+interface PageShop {
+  readonly shop: Record<string, (orderId: string, id: string) => void>
+  startCheckout(customer: string, cart: object[]): Promise<{ orderId: string; url: string }>
+  onStripeEvent(request: Request): Promise<Response>
+  onOrderEntry(request: Request): Promise<Response>
+  onPickup(orderId: string): Promise<void>
+  onDelivery(orderId: string): Promise<void>
+}
+
+const CHECKOUT_WEBHOOK_SECRET = 'whsec_ofCheckout'
+
+/** Changes only where the code gets its settings from, and where it finds Stripe. */
+function importShop(env: object, port: number): Promise<PageShop> {
+  return importPage('docs/orders/stripe.md', code => {
+    const client = 'new Stripe(STRIPE_SECRET_KEY!'
+    assert.ok(code.includes(client), 'the code would call Stripe itself')
+    const local = code.replace(
+      client,
+      `$&, { host: '127.0.0.1', port: ${port}, protocol: 'http', telemetry: false }`,
+    )
+    return `${local.replace('process.env', JSON.stringify(env))}\nexport const shop = {}`
+  })
+}
+
+test("the manual's shop with Checkout", async t => {
+  const directory = temporaryDirectory()
+  t.after(directory.remove)
+  await using stripe = new StandIn()
+  const sessions = new CheckoutSessions(stripe)
+  const app = new Hono()
+  app.post('/v1/checkout/sessions', async c =>
+    c.json(sessions.create(new URLSearchParams(await c.req.text()))),
+  )
+  app.get('/v1/checkout/sessions/:id/line_items', c =>
+    c.json(sessions.listLineItems(c.req.param('id'), c.req.query('starting_after'))),
+  )
+  app.post('/order-entries', c => page.onOrderEntry(c.req.raw))
+  const server = createServer(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
+  server.keepAliveTimeout = 0
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close().closeAllConnections())
+  const { port } = server.address() as AddressInfo
+
+  await using service = new OrderService({
+    ...(await stripe.listen()),
+    PERDURE_PATH: directory.path,
+    CURRENCY: 'EUR',
+    MAIL: 'off',
+    CARRIER: 'off',
+    SHOP_TOKEN: 'shop',
+    STAFF_TOKEN: 'staff',
+    REVIEW_FROM_AMOUNT: '500',
+    SHOP_WEBHOOK_URL: `http://127.0.0.1:${port}/order-entries`,
+    SHOP_WEBHOOK_SECRET: `whsec_${'shop'.repeat(8)}`,
+  })
+  stripe.serviceUrl = () => service.url
+  await service.start()
+  const page = await importShop({ ...service.env, ORDERS_URL: service.url, CHECKOUT_WEBHOOK_SECRET }, port)
+
+  const calls = new Map<string, { orderId: string; name: string }>()
+  for (const name of ['confirmAndShip', 'stopParcel', 'mailCancellation', 'alertStaff'])
+    page.shop[name] = (orderId, id) => void calls.set(id, { orderId, name })
+  async function expectCalls(orderId: string, ...names: string[]): Promise<void> {
+    const made = () => [...calls.values()].flatMap(call => (call.orderId === orderId ? call.name : []))
+    await until(
+      () => made().length >= names.length || undefined,
+      () => `only ${made()}: ${service.output}`,
+    )
+    assert.deepEqual(made(), names)
+  }
+  async function postEventTwice(type: string, session: { id: string }): Promise<void> {
+    for (const _copy of [1, 2])
+      assert.ok(
+        (
+          await page.onStripeEvent(
+            signedWebhook(`checkout.session.${type}`, session, CHECKOUT_WEBHOOK_SECRET),
+          )
+        ).ok,
+      )
+  }
+  let customers = 0
+  async function buy(method: Method, { lines = 1, quantity = 5, percentOff = 0, shipping = 0 } = {}) {
+    const cart = Array.from({ length: lines }, (_, index) => ({ price: `price_${index}`, quantity }))
+    const { orderId, url } = await page.startCheckout(`customer-${++customers}`, cart)
+    const { session, intent } = sessions.complete(url, method, { percentOff, shipping })
+    await postEventTwice('completed', session)
+    return { orderId, session, intent }
+  }
+  const reach = (orderId: string, state: string) =>
+    until(
+      async () =>
+        JSON.stringify((await service.get(`/orders/${orderId}`)).state).includes(state) || undefined,
+    )
+
+  await t.test('captures a card with a coupon, ships, and reports the delivery', async () => {
+    const { orderId, intent } = await buy('card', { lines: 12, quantity: 2, percentOff: 10, shipping: 495 })
+    await expectCalls(orderId, 'confirmAndShip')
+    assert.equal(intent?.amount_received, 22_095)
+    assert.match(JSON.stringify(await service.get(`/actors/order/${orderId}`)), /"listed":220\.95,/)
+    await page.onPickup(orderId)
+    await reach(orderId, 'inTransit')
+    await page.onDelivery(orderId)
+    await reach(orderId, 'delivered')
+  })
+
+  for (const [method, captured] of [
+    ['card', 0],
+    ['ideal', 50_000],
+  ] as const)
+    await t.test(`keeps nothing of a refused order that was paid by ${method}`, async () => {
+      const { orderId, intent } = await buy(method, { quantity: 50 })
+      await expectCalls(orderId, 'alertStaff')
+      await service.post(
+        { type: 'REFUSE', by: 'kim', reason: 'doubtful' },
+        'staff',
+        `/actors/order/${orderId}/send`,
+      )
+      await expectCalls(orderId, 'alertStaff', 'mailCancellation')
+      await until(() => intent!.amount_capturable + stripe.balanceOf(intent!) === 0 || undefined)
+      assert.equal(intent?.amount_received, captured)
+    })
+
+  await t.test('stops the parcel of a canceled order', async () => {
+    const { orderId, intent } = await buy('ideal')
+    await expectCalls(orderId, 'confirmAndShip')
+    await service.post({ orderId, type: 'CANCEL' })
+    await expectCalls(orderId, 'confirmAndShip', 'stopParcel', 'mailCancellation')
+    assert.equal(stripe.refunded(intent!), 5_000)
+  })
+
+  await t.test('ships when a bank debit clears, and cancels when it fails', async () => {
+    const [cleared, failed] = [await buy('sepa_debit'), await buy('sepa_debit')]
+    await reach(cleared.orderId, 'awaitingPayment')
+    stripe.authorize(cleared.intent!)
+    stripe.decline(failed.intent!)
+    await postEventTwice('async_payment_failed', failed.session)
+    await expectCalls(cleared.orderId, 'confirmAndShip')
+    await expectCalls(failed.orderId, 'mailCancellation')
+  })
+
+  await t.test('ships a free order', async () => {
+    await expectCalls((await buy('card', { percentOff: 100 })).orderId, 'confirmAndShip')
+  })
+
+  await t.test('ignores other sessions, and refuses a wrong signature', async () => {
+    await postEventTwice('completed', { id: 'cs_ofAPaymentLink' })
+    const wronglySigned = () => signedWebhook('checkout.session.completed', { id: 'cs_1' })
+    await assert.rejects(page.onStripeEvent(wronglySigned()), /signature/)
+    await assert.rejects(page.onOrderEntry(wronglySigned()), /headers/)
+  })
+
+  assert.equal((await service.get('/reviews')).count, 0)
+})
