@@ -5,6 +5,7 @@ import {
   type AfterSale,
   type Chargeback,
   type Failure,
+  failedOfCancellation,
   firstRefund,
   isChargedBack,
   isLost,
@@ -142,6 +143,22 @@ export function withFailure(refund: Refund, failure: Failure, sale: Sale | undef
   return { ...failed, parts, paid: charged(parts) }
 }
 
+/** Whether so much has failed of the cancellation's refund of that payment, and was not paid again since. */
+export function fitsFailedCancellation(
+  { id, amount, reference }: Pick<Refund, 'id' | 'amount' | 'reference'>,
+  context: AfterSale,
+): boolean {
+  const isOfPayment = (one: Refund | Failure) => !reference || !one.reference || one.reference === reference
+  const failures = context.failures?.filter(one => isOfPayment(one) && one.refundId !== id)
+  const replaced = context.refunds.filter(
+    one => one.isReplacement && one.status === 'paid' && isOfPayment(one),
+  )
+  return (
+    cents(replaced.reduce((sum, one) => sum + one.amount, amount)) <=
+    failedOfCancellation({ ...context, failures })
+  )
+}
+
 /** The refunds, with the parts and doubts of the external ones that the order has yet to learn of. */
 export function placeExternal(context: AfterSale, sale: Sale): Refund[] {
   const refunds = context.refunds.map(one => (one.isUntold ? { ...one, parts: [] } : one))
@@ -150,18 +167,29 @@ export function placeExternal(context: AfterSale, sale: Sale): Refund[] {
   return refunds
 }
 
-function placeOne(refund: Refund, context: AfterSale, sale: Sale): Pick<Refund, 'parts' | 'doubt'> {
+function placeOne(
+  refund: Refund,
+  context: AfterSale,
+  sale: Sale,
+): Pick<Refund, 'parts' | 'doubt' | 'isReplacement'> {
   const named = (charges: readonly Charge[]) => namedBy(refund.reference, charges, sale)
   const [charges, left] = [named(chargesOf(sale)), named(refundable(context, sale))]
   if (charges.length === 0) return { parts: [], doubt: 'it belongs to no charge of this order' }
   if (!hasCurrencyOf(refund, sale))
     return { parts: [], doubt: `the order was charged in ${sale.purchase?.currency}, so it is not counted` }
+  // The refund that it replaces has freed nothing, and so still counts against the charge.
+  if (refund.isReplacement && refund.amount <= cents(charged(charges) - charged(named(sale.kept))))
+    return { parts: [] }
 
   // The money is gone even if it was promised to a cancellation or to another refund, which may yet fail.
   const parts: Charge[] = []
   for (const source of [left, less(charges, takenBy(context.refunds)), charges])
     parts.push(...spread(less(source, parts), cents(refund.amount - charged(parts))))
-  return { parts, doubt: doubtAbout(refund, context, sale, charged(left)) }
+  return {
+    parts,
+    doubt: doubtAbout(refund, context, sale, charged(left)),
+    ...(refund.isReplacement && { isReplacement: false }),
+  }
 }
 
 function doubtAbout({ amount }: Refund, context: AfterSale, sale: Sale, left: number): string | undefined {

@@ -23,6 +23,7 @@ import {
 import { isOrderBehind, judge, noteOf, placeExternal, questionOf, withFailure } from './after-sale-money.js'
 import type { CaseKind } from './cases.js'
 import type { Ending } from './ending.js'
+import { earlyPayments, incidentsWithNotices } from './gateway-notices.js'
 import type { AfterSaleNews, Counted } from './order-events.js'
 import { cents } from './order-facts.js'
 import { windows } from './risk-features.js'
@@ -42,19 +43,21 @@ export function entry({ orderId }: AfterSale, type: AfterSaleEntry['type'], agen
   return { type, orderId, agent, payload: { ...payload }, timestamp: Date.now() }
 }
 
-/** Whether it waits for a change that the order does not announce: its charge, or the end of one of version 3. */
+/** Whether it waits for a change that the order does not announce: its purchase, its charge, or in version 3 its end. */
 function isWatching(context: AfterSale): boolean {
   const { sale } = context
   const isUntold = sale?.hasEnded === false && standing(context).length > 0 && !sale.noted?.isChargedBack
   if (sale?.isCharged && context.refunds.some(one => one.isUntold)) return true
+  if (earlyPayments(context).length > 0) return true
   return isUntold || unmatched(context).length > 0 || firstRefund(context, 'waiting') !== undefined
 }
 
 /** Half as long as it has waited already, but in time for the case that an early message becomes. */
 function nextQuestionMs(context: AfterSale): number {
   if (!isWatching(context)) return keepOrderMs
-  const latest = Math.max(context.refunds.at(-1)?.at ?? 0, context.chargebacks.at(-1)?.at ?? 0)
-  const dueMs = unmatched(context).map(({ at }) => at + dayMs - Date.now())
+  const early = earlyPayments(context)
+  const latest = Math.max(...[context.refunds, context.chargebacks, early].map(list => list.at(-1)?.at ?? 0))
+  const dueMs = [...unmatched(context), ...early].map(({ at }) => at + dayMs - Date.now())
   return Math.min(
     Math.max(1_000, Math.round((Date.now() - latest) / 2)),
     dayMs,
@@ -96,7 +99,7 @@ export const afterSaleSetup = setup({
     isWatching: ({ context }) => isWatching(context),
     isAtRest: and([
       or([stateIn({ order: 'idle' }), stateIn({ order: 'waiting' }), stateIn({ order: 'rereading' })]),
-      ({ context }) => !hasOpenWork(context),
+      ({ context }) => !hasOpenWork(context) && earlyPayments(context).length === 0,
     ]),
     keepsOrder: ({ context }) =>
       openCases(context).length > 0 || firstRefund(context, 'paying') !== undefined,
@@ -168,6 +171,7 @@ export const afterSaleSetup = setup({
     takeEnding: enqueueActions(({ context, enqueue }, { holds, lateShipments }: Ending) => {
       if (holds.length > 0 && !context.releases)
         enqueue.assign({ releases: holds.map((hold): Release => ({ ...hold, status: 'releasing' })) })
+      if (holds.length > 0 && earlyPayments(context).length > 0) enqueue.assign({ hasNews: true })
       if (lateShipments.length > (context.lateShipments?.length ?? 0))
         enqueue.assign({ lateShipments, incidents: addIncident(context, 'shippedUnpaid'), hasNews: true })
     }),
@@ -208,7 +212,8 @@ export const afterSaleSetup = setup({
     /** Opens a case for each new cause, and closes those whose cause is gone. */
     updateCases: enqueueActions(({ context, enqueue }) => {
       const now = Date.now()
-      const causes = causesOf(context, now)
+      const noticed = context.notices && { incidents: incidentsWithNotices(context, now) }
+      const causes = causesOf({ ...context, ...noticed }, now)
       const gone = openCases(context).filter(({ id }) => !causes.includes(id))
       // A case that the staff has closed stays closed.
       const kept = context.cases.filter(({ id, closed }) => !causes.includes(id) || !closed || closed.by)
@@ -219,6 +224,7 @@ export const afterSaleSetup = setup({
       for (const { id, kind } of opened)
         enqueue.emit(entry(context, 'CASE_OPENED', 'shop', { case: id, kind }))
       enqueue.assign({
+        ...noticed,
         cases: [...kept.map(one => (gone.includes(one) ? { ...one, closed: { at: now } } : one)), ...opened],
       })
     }),

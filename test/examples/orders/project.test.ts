@@ -48,7 +48,7 @@ test('.env.example lists every setting', () => {
   const onlyForCompose = ['NATS_TOKEN']
   const notForShops = ['KUBERNETES_SERVICE_HOST', 'STRIPE_URL']
   assert.deepEqual(
-    [...namesIn(read('.env.example'), /^#(\w+)=/gm), ...notForShops].sort(),
+    [...namesIn(read('.env.example'), /^#?(\w+)=/gm), ...notForShops].sort(),
     [...namesIn(read('service/settings.ts'), /^ +([A-Z_]+): /gm), ...onlyForCompose].sort(),
   )
 })

@@ -9,6 +9,9 @@ export type Gateway = Pick<Services, 'charge' | 'refund' | 'refundPart' | 'relea
 /** A client secret begins with its intent's id, and must not be stored. */
 const isIntentId = (reference = ''): boolean => /^pi_\w+$/.test(reference) && !reference.includes('_secret_')
 
+export const isPaymentIntent = ({ reference }: { readonly reference?: string }): boolean =>
+  isIntentId(reference)
+
 /** Sends the calls for a PaymentIntent to Stripe, and the rest to the other gateway. */
 export function combineGateways(stripe: Required<Gateway>, other: Gateway | undefined): Required<Gateway> {
   function choose({ reference }: { readonly reference?: string }): Gateway {

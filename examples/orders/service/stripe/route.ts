@@ -3,7 +3,7 @@ import { Hono } from 'hono'
 import type Stripe from 'stripe'
 import { bodyOf } from '../body.js'
 import { messageBytesMax } from '../intake.js'
-import { rethrowWithoutSecrets } from './client.js'
+import { PaymentNotReady, rethrowWithoutSecrets } from './client.js'
 import { type EventTargets, handleEvent } from './events.js'
 
 const unsigned =
@@ -26,7 +26,13 @@ export function eventRoute(secret: string, targets: EventTargets): Hono {
       }
       return c.json({ error: unsigned }, 400)
     }
-    await handleEvent(event, targets).catch(rethrowWithoutSecrets)
+    try {
+      await handleEvent(event, targets)
+    } catch (error) {
+      // The event has only come too early, which is not worth an error in the log.
+      if (error instanceof PaymentNotReady) return c.json({ error: error.message }, 503)
+      rethrowWithoutSecrets(error)
+    }
     return c.json({ received: true })
   })
 }

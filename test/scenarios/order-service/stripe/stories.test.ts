@@ -393,7 +393,7 @@ describe('a wrong intent ships nothing, and is not refunded', together, () => {
 })
 
 describe('nothing changes', together, () => {
-  story('by another intent, with or without the mark', {}, async (order, { metadata }) => {
+  story('by another intent, but a captured one with the mark is a case', {}, async (order, { metadata }) => {
     await order.buy()
     const others = [metadata, metadata, {}].map(metadata =>
       stripe.createIntent({ amount: 10_000, metadata, ...captured }),
@@ -407,7 +407,7 @@ describe('nothing changes', together, () => {
     }
     for (const other of others) await order.deliverEvents(other)
     const { refunded, reason, cases } = await order.view()
-    assert.deepEqual([refunded, reason, cases], [0, undefined, []])
+    assert.deepEqual([refunded, reason, cases.map(({ kind }) => kind)], [0, undefined, ['gatewayNotice']])
   })
 
   story('by an event with a wrong or old signature', large, async (order, intent) => {
