@@ -20,6 +20,8 @@ export interface BenchOptions {
   readonly syncAlways?: boolean
   /** The cases of the loads bench. */
   readonly cases?: readonly string[]
+  /** The setups of the service bench; all if absent. */
+  readonly setups?: readonly string[]
   /** How often the loads bench measures each case. */
   readonly rounds?: number
   /** Multiplies the amount of work in the benches loads and peers. */

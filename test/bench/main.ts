@@ -36,7 +36,7 @@ import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
 import { retentionBench } from './retention.js'
 import { searchBench } from './search.js'
-import { serviceBench, signalsBench } from './service.js'
+import { SETUPS, serviceBench, signalsBench } from './service.js'
 import { sourceBench } from './source.js'
 import { workflowBench } from './workflow.js'
 
@@ -105,6 +105,7 @@ const program = new Command('bench')
   .option('--sync-always', 'NATS syncs each append (cluster, sizing, service, source, queues, groups)')
   .option('--no-sync-always', 'it does not: the default, except that cluster measures both')
   .addOption(new Option('--cases <name...>', 'what to measure (loads, against)').choices(Object.keys(CASES)))
+  .addOption(new Option('--setups <name...>', 'what to measure (service)').choices(Object.keys(SETUPS)))
   .option('--rounds <n>', 'measurements of each case (loads: 3)', positive)
   .option('--scale <n>', 'multiplies the amount of work (loads, against, peers)', positive)
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
