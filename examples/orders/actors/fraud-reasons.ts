@@ -1,6 +1,7 @@
 /** The reasons of a verdict, in words for the staff. */
 import { shopPrefix } from './fraud-curves.js'
-import type { Reason } from './fraud-scoring.js'
+import type { FraudVerdict, Reason } from './fraud-scoring.js'
+import { underpaid } from './fraud-verdict.js'
 
 /** Of the purchase and its customer: the bundled model's signals, a trained model's inputs, and the rules. */
 const words = new Map(
@@ -63,4 +64,10 @@ export function reasonInWords({ signal, value, category }: Reason): string {
   if (category !== undefined) return category === '' ? `${text} is missing` : `${text}: ${category}`
   if (value === undefined || signal === 'night' || signal === 'hastyNewcomer') return text
   return `${text}: ${Number(value.toFixed(ofSignal && value >= 1 ? 0 : 2))}`
+}
+
+/** Undefined unless the order was rejected as underpaid. A verdict cannot hold this text: stored ones must replay. */
+export function explainUnderpayment(verdict: FraudVerdict | undefined): string | undefined {
+  const isByRule = verdict?.model === underpaid.model && verdict.reasons[0]?.signal === 'underpaid'
+  return isByRule ? words.get('underpaid') : undefined
 }

@@ -17,11 +17,11 @@ export const signals = {
   ordersLastHour: ({ features }: FraudCase) => Math.log2(1 + features.ordersHour),
   /** Logarithm of the orders in the last day; a weaker signal. */
   ordersLastDay: ({ features }: FraudCase) => Math.log2(1 + features.ordersDay),
-  /** Decimal logarithm of the amount spent within a day, relative to 100 and including this order. */
+  /** Decimal logarithm of the amount spent within a day, relative to 100 euros and including this order. */
   spentLastDay: ({ features, purchase }: FraudCase) =>
-    Math.log10(1 + (features.amountDay + purchase.amount) / 100),
-  /** How far the amount exceeds 300: 1 at 800, 2 at 2,200, at most 3. */
-  dear: ({ purchase }: FraudCase) => between(0, Math.log(purchase.amount / 300), 3),
+    Math.log10(1 + inEuros(features.amountDay + purchase.amount, purchase) / 100),
+  /** How far the amount exceeds 300 euros: 1 at 800, 2 at 2,200, at most 3. */
+  dear: ({ purchase }: FraudCase) => between(0, Math.log(inEuros(purchase.amount, purchase) / 300), 3),
   /** How far the amount exceeds the customer's average of this month. */
   unlikeBefore: ({ features, purchase }: FraudCase) =>
     features.amountMonth === 0
@@ -43,6 +43,10 @@ export const signals = {
 
 function between(low: number, value: number, high: number): number {
   return Math.min(high, Math.max(low, value))
+}
+
+function inEuros(amount: number, { intake }: Purchase): number {
+  return amount / (intake?.amountScale ?? 1)
 }
 
 function hourOf(at: number): number {

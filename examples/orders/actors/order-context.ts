@@ -51,6 +51,8 @@ export interface OrderContext {
 /** A requested review and its answer. */
 export interface Review {
   readonly askedAt: number
+  /** Absent with the default term. */
+  readonly dueAt?: number
   readonly answer?: { readonly approved: boolean; readonly by: string; readonly reason?: string }
 }
 

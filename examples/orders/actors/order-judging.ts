@@ -23,6 +23,7 @@ import {
   type WithContext,
   waiting,
 } from './order-setup.js'
+import { needsOwnTimer } from './review-deadline.js'
 import { featuresAt } from './risk-features.js'
 import { profileKeysOf, useBy, withSignals } from './signal-features.js'
 
@@ -78,9 +79,11 @@ const riskQuestion = ({ context: { orderId, purchase } }: { context: OrderContex
   },
 })
 
-function answerIn(event: OrderEvent): Review['answer'] {
+function answerIn(event: OrderEvent, context: OrderContext): Review['answer'] {
   if (event.type === 'APPROVE') return { approved: true, by: `reviewer:${event.by}` }
   if (event.type === 'REFUSE') return { approved: false, by: `reviewer:${event.by}`, reason: event.reason }
+  // The default timer can fire before it is replaced, as after downtime while the request was being sent.
+  if (needsOwnTimer(context)) return undefined
   return { approved: false, by: 'clock', reason: 'no answer in time' }
 }
 
@@ -89,7 +92,7 @@ const onAnswer = {
   guard: isUnanswered,
   actions: [
     advanceTime,
-    update(({ review }, event) => ({ review: { ...review!, answer: answerIn(event) } })),
+    update((context, event) => ({ review: { ...context.review!, answer: answerIn(event, context) } })),
     'conclude',
   ],
 } as const

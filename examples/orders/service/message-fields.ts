@@ -50,6 +50,15 @@ const amount = z
 export const money = numeric(amount.min(0, 'expected an amount without a minus sign')).transform(cents)
 export const signedMoney = numeric(amount.min(-1e9)).transform(cents)
 
+/** The setting AMOUNT_SCALE, which the training reads too. */
+export const amountScale = numeric(
+  z
+    .number(
+      'expected the units that are worth about a euro, such as 160 for yen, without a separator of thousands',
+    )
+    .positive(),
+)
+
 const timeParts =
   /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)?)?$/i
 
