@@ -7,8 +7,10 @@ import { test } from 'node:test'
 import { Kvm } from '@nats-io/kv'
 import { Objm } from '@nats-io/obj'
 import { z } from 'zod'
+import { CURRENT_FORMAT } from '#actors/model/formats.js'
 import { LogFloors } from '#cluster/checkpoints/log-floor.js'
 import { namesOf } from '#cluster/connection/names.js'
+import { WRITTEN_FORMAT } from '#cluster/members/operator-settings.js'
 import type { ClusterMember } from '#runtime/hosts/member/cluster-member.js'
 import { defineStore, defineWorkflow, type Runtime } from '#runtime/index.js'
 import { perdure } from '#test/scenarios/cli/in-process.js'
@@ -249,4 +251,18 @@ test('a restore refuses a damaged backup and an existing cluster, and leaves not
     await (await fixture.start('b', { cluster })).actor(account, 'ann').select('balance'),
     OPENING + 1,
   )
+})
+
+test('a command line refuses to back up a cluster whose format it does not know', async t => {
+  const fixture = await BackupFixture.open(t, actors)
+  const server = await serverFor(t)
+  await (await fixture.start('a', { cluster: { servers: server.url, shards: 1 } })).stop()
+  const members = await new Kvm(jetstreamOf(await connectionTo(t, server.url))).open('perdure_members')
+  await members.put(WRITTEN_FORMAT, JSON.stringify({ written: CURRENT_FORMAT + 1, member: 'newer', at: 0 }))
+  const { code, stderr } = await perdure(undefined, 'backup', fixture.path('backup'), '--nats', server.url)
+  assert.match(
+    stderr,
+    new RegExp(`the cluster writes format ${CURRENT_FORMAT + 1}.*version that the members run`),
+  )
+  assert.ok(code !== 0 && !existsSync(fixture.path('backup')))
 })
