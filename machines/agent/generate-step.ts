@@ -6,6 +6,7 @@ import {
   isStepCount,
   type ModelMessage,
   type NoObjectGeneratedError,
+  type PrepareStepFunction,
   streamText,
   type ToolSet,
 } from 'ai'
@@ -43,6 +44,7 @@ export async function generateStep(
       Object.entries(tools).map(([name, tool]) => [name, { ...tool, execute: undefined }]),
     ) as ToolSet,
     messages,
+    prepareStep: allowingAnswerWithoutTools(settings),
     stopWhen: isStepCount(1),
     maxRetries: 0,
     abortSignal: signal,
@@ -68,6 +70,19 @@ export async function generateStep(
   const step = await result.finalStep
   if (step.finishReason === 'other' && step.rawFinishReason === undefined) throw new Error(INTERRUPTED)
   return generated(settings, earlier, step, result)
+}
+
+/** A step that offers no tool cannot call one, and with `toolChoice: 'required'` the SDK would refuse every answer. */
+function allowingAnswerWithoutTools(settings: Settings): PrepareStepFunction<ToolSet> {
+  // The caller's function adds the agent's scope to the options.
+  const prepareStep = settings.prepareStep as PrepareStepFunction<ToolSet> | undefined
+  return async options => {
+    const prepared = await prepareStep?.(options)
+    const offered = prepared?.activeTools ?? settings.activeTools ?? Object.keys(settings.tools ?? {})
+    const choice = prepared?.toolChoice ?? settings.toolChoice
+    const mustCall = choice === 'required' || typeof choice === 'object'
+    return mustCall && offered.length === 0 ? { ...prepared, toolChoice: 'auto' } : prepared
+  }
 }
 
 const INTERRUPTED = "the model's stream ended before the response was complete"

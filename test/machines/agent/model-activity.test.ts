@@ -1,7 +1,9 @@
 /** `modelActivity` in a machine, against a scripted server. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { createOpenAI } from '@ai-sdk/openai'
 import { type FilePart, Output, tool } from 'ai'
+import { Agent, fetch } from 'undici'
 import { assign, createActor, setup, toPromise } from 'xstate'
 import { z } from 'zod'
 import {
@@ -17,6 +19,7 @@ import {
 import { type ModelActivityOutput, modelActivity } from '#machines/agent/index.js'
 import { defineMachine, defineWorkflow } from '#runtime/index.js'
 import { createTestRuntime } from '#runtime/tools/testing/index.js'
+import { agentFixture } from '#test/support/agent-fixture.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
 import { TIMEOUT_MS } from '#test/support/timeouts.js'
 
@@ -97,6 +100,8 @@ test('it waits for Retry-After', async t => {
 })
 
 const output = Output.object({ schema: z.object({ risk: z.number() }) })
+const onlyReasons: Answer = response =>
+  response.end(JSON.stringify({ choices: [{ message: { content: '' }, finish_reason: 'length' }] }))
 
 for (const [trouble, answer, settings, expected] of [
   ['a bad request', status(400), {}, [1, 'ModelCallRejected']],
@@ -106,11 +111,52 @@ for (const [trouble, answer, settings, expected] of [
   ['a timeout without a limit', hangs, { maxRetries: Infinity }, [10, 'Timeout']],
   ['the end of its total time', hangs, { timeout: 5_000 }, [1, 'Timeout']],
   ['an answer in the wrong form', says('{}'), { output }, [3, 'ModelCallRejected']],
+  ['a response without the answer', onlyReasons, { output }, [3, 'ModelCallRejected']],
 ] as const)
   test(`${trouble} takes ${expected[0]} attempts`, async t => {
     const { attempts, error } = await run(t, [...Array(12).fill(answer), says('Hello')], settings)
     assert.deepEqual([attempts, error?.code], expected)
   })
+
+test('a response that fetch stops waiting for is no outage, so its attempts end', async t => {
+  await using server = await startModelServer([hangs])
+  const dispatcher = new Agent({ headersTimeout: 1 })
+  t.after(() => dispatcher.destroy())
+  // Each real timeout takes a second, so all attempts get the first one's error.
+  let timedOut: Promise<unknown>
+  const impatient = (url: unknown, init?: object) =>
+    (timedOut ??= fetch(String(url), { ...init, dispatcher }))
+  const model = createOpenAI({ apiKey: 'none', baseURL: server.url, fetch: impatient as never }).chat('slow')
+  const { attempts, error } = await run(t, [], { model, maxRetries: Infinity })
+  assert.equal(attempts, 10)
+  assert.match(error!.message, /longer headersTimeout/)
+})
+
+const row = { at: new Date(0), ratio: Number.NaN, gaps: [undefined], text: 'door 📦'.slice(0, -1) }
+const ROW_AS_SENT = '{"at":"1970-01-01T00:00:00.000Z","ratio":null,"gaps":[null],"text":"door \uFFFD"}'
+
+test("a last turn without tools gets a tool's result as JSON, and may answer despite toolChoice", async t => {
+  const call = { toolCallId: 'c-1', toolName: 'find' }
+  const earlier = [
+    { role: 'assistant', content: [{ type: 'tool-call', ...call, input: {} }] },
+    { role: 'tool', content: [{ type: 'tool-result', ...call, output: { type: 'json', value: row } }] },
+  ]
+  const input = { messages: [...messages, ...earlier], activeTools: [] }
+  const { result, requests } = await run(t, [says('ok')], { toolChoice: 'required' }, input)
+  assert.deepEqual([result?.text, requests[0]?.body.messages.at(-1)?.content], ['ok', ROW_AS_SENT])
+})
+
+test('so does the last turn of an agent', async () => {
+  const toModelOutput = () => ({ type: 'json', value: row }) as never
+  await using agent = await agentFixture([callsTools(['find', {}]), says('ok')], () => ({
+    tools: { find: tool({ inputSchema: z.object({}), execute: () => 'found', toModelOutput }) },
+    toolChoice: 'required',
+    prepareStep: ({ stepNumber }) => (stepNumber === 1 ? { activeTools: [] } : undefined),
+  }))
+  await agent.actor.start({ prompt: 'Hi' })
+  assert.equal((await agent.actor.output()).text, 'ok')
+  assert.equal(agent.server.requests[1]?.body.messages.at(-1)?.content, ROW_AS_SENT)
+})
 
 test('the usage includes failed attempts', async t => {
   const { result } = await run(t, [says('{}'), says('{"risk":1}')], { output })
