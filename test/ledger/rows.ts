@@ -14,6 +14,7 @@ import { flood, make, newRequest, publish, transact } from './clients.js'
 import { correctionRows } from './corrections.js'
 import { DROPPING, dropDebts } from './debts.js'
 import { earlyEventsRow } from './early-events.js'
+import { equalPaymentsRow } from './equal-payments.js'
 import type { ClusterHost, DirectoryHost, HostKind } from './hosts.js'
 import { sendLate } from './late-events.js'
 import { messageRows } from './messages.js'
@@ -670,6 +671,7 @@ const table = {
   pause,
   uploads,
   earlyEvents: earlyEventsRow(machine.crash.run),
+  equalPayments: equalPaymentsRow(machine.crash.run),
 }
 
 export type RowName = keyof typeof table

@@ -17,8 +17,14 @@ export function sourceOf({ servers }: Stream, definitions: Definitions): StreamS
     servers,
     stream: 'ORDERS',
     route(message, to) {
-      const { type, key, name, secret } = message.json<Actor & { name: string; secret: string }>()
-      to.actor(definitions[type], key).send({ type: 'NOTE', name, secret }, { id: name })
+      const {
+        type,
+        key,
+        name,
+        secret,
+        id = name,
+      } = message.json<Actor & { name: string; secret: string; id?: string }>()
+      to.actor(definitions[type], key).send({ type: 'NOTE', name, secret }, { id })
     },
   })
 }

@@ -4,6 +4,7 @@
  */
 
 import type { BatchOutcome } from '#actors/contract/views.js'
+import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
 import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
 import type { Address } from '#actors/model/address.js'
 import type { Caller } from '#actors/model/caller.js'
@@ -72,8 +73,10 @@ async function redrive(
   caller?: Caller,
 ): Promise<void> {
   let failure: PerdureError | undefined
-  for (const { letter } of letters)
+  for (const { letter, address } of letters)
     try {
+      if (service.journal.deadLetter(letter)?.error.name === DOUBLE_CLICK)
+        throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE, { actorId: address })
       await service.resolveDeadLetter({ type: 'redrive', letter }, caller)
     } catch (error) {
       if (!(error instanceof PerdureError) || error.retryable) throw error

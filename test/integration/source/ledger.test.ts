@@ -48,3 +48,13 @@ test('catching up keeps the promises under the deprecated names, with small limi
   if (result.findings.length > 0) assert.fail(report(plan, result))
   assert.match(result.lines.join(), /deadlines pass/)
 })
+
+for (const host of ['directory', 'cluster'] as const)
+  test(`equal payments each count once, through a backlog and a crash (${host})`, async t => {
+    const { url: servers } = await serverFor(t)
+    const moves = [0, 1].map((choice): Move => ({ row: 'equalPayments', key: 'a', step: 'a', choice }))
+    const plan = { ...drawPlan(1, host), hasNewNames: true, limits: {}, groups: [], moves }
+    const result = await play(plan, { stream: { servers, ...(await rawStream(t, servers)) } })
+    if (result.findings.length > 0) assert.fail(report(plan, result))
+    assert.equal(result.lines.filter(line => line.includes('gets 7 equal payments')).length, 2)
+  })

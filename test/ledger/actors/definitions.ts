@@ -128,6 +128,7 @@ export function definitions(outside: Outside, code: Code, settings: Settings): D
         ...migrate,
         machine: tabMachine,
         defer: ['NOTE', 'CLOSE'],
+        doubleClickMs: 0,
         internalEvents: ['OPENED'],
         cancelEvent: { type: 'CLOSE' },
       }),

@@ -8,6 +8,7 @@ import { setup } from 'xstate'
 import { activity, createRuntime, defineMachine } from '#runtime/index.js'
 import { type Fixture, serve } from '#test/support/console/fixture.js'
 import { Tab } from '#test/support/console/tab.js'
+import { bookingWith } from '#test/support/early-booking.js'
 import { listeningLogger } from '#test/support/engine-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { TIMEOUT_MS, testLimits } from '#test/support/timeouts.js'
@@ -44,12 +45,14 @@ const option = defineMachine({
   internalEvents: ['booking.*'],
 })
 
+const refunded = bookingWith({ type: 'refunded' }).booking
+
 export async function deferredTasks(t: TestContext, { browser, isCluster }: Fixture): Promise<void> {
   if (isCluster) return
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using runtime = await createRuntime({
-    actors: [booking, option],
+    actors: [booking, option, refunded],
     path,
     logger: listeningLogger(),
     limits: testLimits,
@@ -117,5 +120,14 @@ export async function deferredTasks(t: TestContext, { browser, isCluster }: Fixt
     await tab.fill('Reason', 'not needed')
     await tab.click('Cancel the actor')
     await runtime.actor(option, 'o-1').waitFor('canceled')
+  })
+
+  await t.test('double clicks have no "Retry all"', async t => {
+    const handle = runtime.actor(refunded, 'r-1')
+    await handle.send({ type: 'WAIT' }, { start: {} })
+    await Promise.all([5, 5].map(cents => handle.send({ type: 'REFUND', cents }, { delayMs: 1 })))
+    const tab = await Tab.open(t, context, url.replace('find?type=booking', 'problems?kind=deadLetter'))
+    await tab.shows(/ignored as a double click/)
+    assert.equal(await tab.page.getByRole('button', { name: 'Retry all' }).count(), 0)
   })
 }

@@ -5,18 +5,24 @@
  * Invariant: a dead letter is removed once, by the commit that records the outcome of its redrive or drop.
  */
 
-import { DeadLetterNotFoundError } from '#actors/errors/errors.js'
+import { toErrorValue } from '#actors/codec/codec.js'
+import { DOUBLE_CLICK } from '#actors/errors/double-click.js'
+import { DeadLetterNotFoundError, type PerdureError } from '#actors/errors/errors.js'
 import { stepFailed } from '#actors/errors/wire-error.js'
 import type { Command, DeadLetterOperation, InvocationToken, OperatorCommand } from '#actors/model/command.js'
 import type { CommandOutcome } from '#actors/ports/inbox.js'
 import { defined } from '#actors/util/defined.js'
+import type { ActorInstance } from '../step/actor-instance.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 import { awaits } from '../step/apply-result.js'
+import { Readiness } from '../step/busy-machine.js'
+import { isDoubleClick, markIfListed } from '../step/early-events.js'
 import { repetition } from '../step/recent-commands.js'
 import type { StepResult } from '../step/step-result.js'
+import { doubleClickError } from './double-clicks.js'
 import type { Extension, Steps } from './extension.js'
 import type { OpenCommit } from './open-commit.js'
-import { orHeld, refusedBy } from './unapplied.js'
+import { addDeadLetter, orHeld, refusedBy } from './unapplied.js'
 
 interface DeadLetterCommand extends OperatorCommand {
   readonly order: DeadLetterOperation
@@ -48,13 +54,23 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
   // A redriven command starts with a crash count of zero.
-  const { attempts: _, unheard: __, callerVersion: ___, ...original } = letter.command
+  const { attempts: _, unheard: __, callerVersion: ___, redriven: ____, ...original } = letter.command
   if (wasAppliedSince(original, open)) {
     open.resolvedLetters.set(id, { id, how: 'redriven' })
     stepper.tookEffect(request)
     return { ok: true, letter: { commandId, position: open.position, handled: true } }
   }
-  const command = stepper.observe({ ...original, redriven: letter.id })
+  // Both halves of a double click may have become dead letters for another reason, such as a bug.
+  const actor = original.kind === 'message' ? open.tryActor(target) : undefined
+  const marked = actor ? markIfListed(original, actor, open.stepDeps(), original.at ?? letter.at) : original
+  const error = actor && letter.error.name !== DOUBLE_CLICK && findDoubleClick(actor, marked, open.now)
+  if (error) {
+    open.resolvedLetters.set(id, { id, how: 'redriven' })
+    stepper.tookEffect(request)
+    addDeadLetter(open, marked, toErrorValue(error))
+    return { ok: false, error }
+  }
+  const command = stepper.observe({ ...marked, redriven: letter.id })
   const stepped = stepAgain(command, stepper)
   const stepResult = stepped.kind === 'refused' ? stepped : orHeld(open, stepped, command)
   if (stepResult.kind === 'refused') {
@@ -72,8 +88,16 @@ function resolveDeadLetter(request: DeadLetterCommand, stepper: Steps): CommandO
   return { ok: true, letter: { commandId, position: open.position, handled, ...(held && { held }) } }
 }
 
+function findDoubleClick(actor: ActorInstance, command: Command, now: number): PerdureError | undefined {
+  if (command.kind !== 'message' || !isDoubleClick(actor, command)) return undefined
+  const { event } = command
+  return new Readiness(actor, now).mustWait(event.type, event)
+    ? doubleClickError(command, event.type)
+    : undefined
+}
+
 /** A refused event leaves its id free, so its sender may have repeated it with success, or had it deferred. */
-function wasAppliedSince({ redriven: _, ...command }: Command, open: OpenCommit): boolean {
+function wasAppliedSince(command: Command, open: OpenCommit): boolean {
   const actor = command.kind === 'message' ? open.tryActor(command.target) : undefined
   const repeated = actor && repetition(actor, command, open.olderId)
   if (repeated?.kind !== 'repeated') return false

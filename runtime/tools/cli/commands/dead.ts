@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import type { Api } from '#actors/contract/contract.js'
 import type { DeadLetterView, ReceiptReply, SendReply } from '#actors/contract/views.js'
+import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
 import { DeadLetterNotFoundError, PerdureError } from '#actors/errors/errors.js'
 import { explained, nameOrCode } from '#actors/errors/wire-error.js'
 import { idOf } from '#actors/model/address.js'
@@ -38,6 +39,7 @@ export function deadCommand(): Command {
         {
           apply: (api, id, reason) => api.retryDeadLetter({ id, reason }),
           done: 'was sent again',
+          skipsDoubleClicks: true,
         },
       ).addOption(reasonOption()),
     )
@@ -179,6 +181,8 @@ async function show(id: string, flags: SourceFlags): Promise<void> {
 
 interface LetterAction {
   readonly done: string
+  /** Whether a double click is left out, unless it is the only letter that is named. */
+  readonly skipsDoubleClicks?: true
   apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | SendReply>
 }
 
@@ -198,7 +202,7 @@ function actionSubcommand(name: string, description: string, how: LetterAction):
         )
       await withApi(flags, async api => {
         if (isFiltered) await applyToMatching(api, flags, how)
-        else for (const id of ids) await applyToOne(api, id, flags, how)
+        else await applyToNamed(api, ids, flags, how)
       })
     })
   return withHelp(withFilter(command), [
@@ -223,25 +227,44 @@ async function applyToOne(
     )
 }
 
+async function applyToNamed(
+  api: Api,
+  ids: readonly string[],
+  flags: LetterActionFlags,
+  how: LetterAction,
+): Promise<void> {
+  for (const id of ids) {
+    const letter = how.skipsDoubleClicks && ids.length > 1 ? await api.deadLetter({ id }) : undefined
+    if (letter?.error.name === DOUBLE_CLICK)
+      printFailure(id, new PerdureError('NotHandled', RETRY_ONE_BY_ONE), flags)
+    else await applyToOne(api, id, flags, how)
+  }
+}
+
+function printFailure(id: string, { code, message }: PerdureError, flags: LetterActionFlags): void {
+  process.exitCode = exitCodes.no
+  if (flags.json) printJson({ letter: id, ok: false, error: { code, message } })
+  else printLine(`${id} failed: ${message}`)
+}
+
 /** One letter after the other, so that an actor gets its commands in their first order. A letter that fails does not stop the rest. */
 async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAction): Promise<void> {
   // All ids are read first: a retry that fails makes a new letter, which would match again.
-  const ids: string[] = []
-  for await (const { id } of lettersOf(api, flags)) ids.push(id)
+  const errorNames = new Map<string, string>()
+  for await (const { id, error } of lettersOf(api, flags)) errorNames.set(id, error.name)
   let failed = 0
-  for (const id of ids) {
+  for (const [id, name] of errorNames) {
     try {
+      if (how.skipsDoubleClicks && name === DOUBLE_CLICK)
+        throw new PerdureError('NotHandled', RETRY_ONE_BY_ONE)
       await applyToOne(api, id, flags, how)
     } catch (thrown) {
       const isOfLetter =
         thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)
       if (!isOfLetter) throw thrown
       failed++
-      process.exitCode = exitCodes.no
-      if (flags.json)
-        printJson({ letter: id, ok: false, error: { code: thrown.code, message: thrown.message } })
-      else printLine(`${id} failed: ${thrown.message}`)
+      printFailure(id, thrown, flags)
     }
   }
-  if (!flags.json) printLine(`${ids.length} matched, ${failed} failed`)
+  if (!flags.json) printLine(`${errorNames.size} matched, ${failed} failed`)
 }

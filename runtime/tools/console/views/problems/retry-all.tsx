@@ -1,6 +1,7 @@
 /** "Retry all" of a problem: what it would do, and its button. */
 import { signal } from '@preact/signals'
 import type { ProblemMember, ProblemView } from '#actors/contract/problems.js'
+import { DOUBLE_CLICK, RETRY_ONE_BY_ONE } from '#actors/errors/double-click.js'
 import { call, newId } from '../../api/client.js'
 import { positionOf } from '../../api/pages.js'
 import { useOwnTypes } from '../../api/runtime.js'
@@ -27,6 +28,7 @@ export function RetryEffect({
   harmless?: Harmless
 }) {
   const { id, type } = problem
+  if (isOfDoubleClicks(problem)) return <p class="muted">{RETRY_ONE_BY_ONE}</p>
   if (skipsTicks(problem)) return <p class="muted">{TICKS_EFFECT}</p>
   return (
     <>
@@ -44,11 +46,16 @@ export function RetryEffect({
 
 export function RetryAll({ problem }: { problem: ProblemView }) {
   const isBatch = useOwnTypes()?.includes('perdure:batch') ?? true
+  if (isOfDoubleClicks(problem)) return null
   return (
     <Button verb="retry" icon="retry" onClick={() => retryAll(problem, isBatch)}>
       Retry all
     </Button>
   )
+}
+
+function isOfDoubleClicks({ kind, name }: ProblemView): boolean {
+  return kind === 'deadLetter' && name === DOUBLE_CLICK
 }
 
 function retryAll(problem: ProblemView, isBatch: boolean): void {
