@@ -1,0 +1,76 @@
+/**
+ * Fails a call whose input is too large, if the result of another call has led to it. If the step failed instead, that
+ * other call would get the error, and a charge that has succeeded would count as declined.
+ *
+ * A replay ignores limits. So the step adds the call to the record as a replay will, but sends nothing for it. The error
+ * follows as the call's result, with an entry of its own, before an attempt can begin.
+ */
+
+import { toErrorValue } from '#actors/codec/codec.js'
+import { TooLargeError } from '#actors/errors/errors.js'
+import type { ResultCommand } from '#actors/model/command.js'
+import { FORMAT_OF } from '#actors/model/formats.js'
+import type { Effect } from '#actors/model/logic.js'
+import { carried } from '#actors/model/trace-context.js'
+import { activeEventTypes, isStatechart, listsEvent } from '#machines/index.js'
+import { type Draft, log, tokenOf } from './draft.js'
+
+/** Ends the loop of an `onError` that makes the same call again. */
+const FAILURES_IN_A_ROW_MAX = 32
+/** The id of such a result ends with the number of failures in a row. */
+const FAILURE_COUNT = /\.large(\d+)$/
+const NOT_CALLED = 'a call has failed without an attempt, since its input is too large'
+
+/**
+ * @param thrown by `apply`, which checks the input before it adds anything to the record
+ * @throws that error if it has another cause, or an error that suspends the actor if the call cannot take it
+ */
+export function failIfInputIsLarge(
+  draft: Draft,
+  call: Extract<Effect, { type: 'invoke' | 'spawn' }>,
+  thrown: unknown,
+  apply: (draft: Draft, effect: Effect) => void,
+): void {
+  const { command, deps, record, sends, deferred, outgoingBytes } = draft
+  const { id } = call
+  const isOfInput = thrown instanceof TooLargeError && thrown.details?.what === `the input of '${id}'`
+  if (!isOfInput || command.kind !== 'result' || deps.format < FORMAT_OF.failureHints) throw thrown
+
+  const bytes = Number(thrown.details?.bytes)
+  const limits = { ...deps.limits, payloadBytesMax: bytes, stepSendsBytesMax: outgoingBytes + 2 * bytes }
+  draft.deps = { ...deps, limits }
+  apply(draft, call)
+  Object.assign(draft, { deps, sends, deferred, outgoingBytes })
+
+  const count = Number(FAILURE_COUNT.exec(command.commandId)?.[1] ?? 0) + 1
+  if (count > FAILURES_IN_A_ROW_MAX || !handlesError(draft, id) || !draft.fits()) {
+    // Edition 1 has no suspension.
+    if (draft.decisions.edition() === 1) throw thrown
+    const message = `${thrown.message}. To resume the actor, shorten that input or raise limits.payloadBytesMax`
+    throw Object.assign(new Error(message), { name: thrown.name })
+  }
+  const { address, incarnation, seq } = record
+  const epoch = call.epoch ?? record.epoch
+  const error = toErrorValue(thrown)
+  const failure: ResultCommand = {
+    kind: 'result',
+    commandId: `${address}.${incarnation}.${seq}.${epoch}.large${count}`,
+    sender: address,
+    target: address,
+    ...carried(draft.trace),
+    token: tokenOf(draft, { id, epoch }),
+    outcome: { status: 'error', error, retry: false, ends: 'invocation' },
+  }
+  draft.released = [...draft.released, failure]
+  log(draft, { level: 'warn', fields: { call: id, error }, message: NOT_CALLED })
+}
+
+/** Whether it is the result of such a call, which was never made. */
+export function isOfLargeInput(result: ResultCommand | undefined): boolean {
+  return result !== undefined && FAILURE_COUNT.test(result.commandId)
+}
+
+/** In a workflow the call throws, so its compensations run even without a `catch`. */
+function handlesError({ binding: { logic }, state }: Draft, id: string): boolean {
+  return !isStatechart(logic) || listsEvent(activeEventTypes(logic, state), `xstate.error.actor.${id}`)
+}
