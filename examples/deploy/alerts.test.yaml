@@ -253,3 +253,43 @@ tests:
       - { series: "perdure_cluster_lease_losses_total", values: 0x20 1x10 }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [] }
+  - name: PerdureStandbyMissing
+    interval: 1m
+    input_series:
+      - { series: 'perdure_cluster_shards{job="alone",instance="a",role="owner"}', values: 1x30 }
+      - { series: 'perdure_cluster_shards{job="alone",instance="a",role="standby"}', values: 0x30 }
+      - { series: 'perdure_cluster_shards{job="pair",instance="b",role="owner"}', values: 1x30 }
+      - { series: 'perdure_cluster_shards{job="pair",instance="b",role="standby"}', values: 0x30 }
+      - { series: 'perdure_cluster_shards{job="pair",instance="c",role="standby"}', values: 1x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureStandbyMissing"}', value: 1 }],
+        }
+  - name: PerdureStreamReplicaMissing
+    interval: 1m
+    input_series:
+      - { series: 'perdure_cluster_missing_replicas{stream="PERDURE_JOURNAL"}', values: 1x30 }
+      - { series: 'perdure_cluster_missing_replicas{stream="PERDURE_EVENTS"}', values: 0x22 1x8 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureStreamReplicaMissing"}', value: 1 }],
+        }
+  - name: PerdureCommandsWaiting
+    interval: 1m
+    input_series:
+      - { series: 'perdure_cluster_inbox_messages{instance="behind"}', values: 5000x30 }
+      - { series: 'perdure_journal_position{instance="behind"}', values: 0+9x30 }
+      - { series: 'perdure_cluster_inbox_messages{instance="stuck"}', values: 3x30 }
+      - { series: 'perdure_journal_position{instance="stuck"}', values: 7x30 }
+      - { series: 'perdure_cluster_inbox_messages{instance="busy"}', values: 40x30 }
+      - { series: 'perdure_journal_position{instance="busy"}', values: 0+9x30 }
+    promql_expr_test:
+      - {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: 25m,
+          exp_samples: [{ labels: '{alertname="PerdureCommandsWaiting"}', value: 2 }],
+        }

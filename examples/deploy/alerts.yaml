@@ -132,3 +132,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The member keeps losing its shards. Check its CPU and its connection to NATS."
+      - alert: PerdureStandbyMissing
+        expr: sum by (job) (perdure_cluster_shards{role="owner"}) > sum by (job) (perdure_cluster_shards{role="standby"})
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A shard has no standby, so only one member has its history. Run 'perdure shards', and start the missing member."
+      - alert: PerdureStreamReplicaMissing
+        expr: max by (job, stream) (perdure_cluster_missing_replicas) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The stream {{ $labels.stream }} lacks a replica, so the loss of another NATS server may stop the cluster. Check the servers."
+      # A busy member always has a few commands on their way, so a few count only while it commits nothing.
+      - alert: PerdureCommandsWaiting
+        expr: perdure_cluster_inbox_messages > 1000 or (perdure_cluster_inbox_messages > 0 and changes(perdure_journal_position[5m]) == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Stored commands wait for this member. Run 'perdure shards', and check its CPU."

@@ -136,5 +136,5 @@ test("promtool accepts the alert rules, their tests and the dashboard's queries"
     }),
   )
   writeFileSync(join(path, 'panels.yaml'), JSON.stringify({ groups: [{ name: 'panels', rules }] }))
-  assert.match((await run(promtool, ['check', 'rules', join(path, 'panels.yaml')])).stdout, /14 rules found/)
+  assert.match((await run(promtool, ['check', 'rules', join(path, 'panels.yaml')])).stdout, /17 rules found/)
 })

@@ -1,7 +1,7 @@
 /** A member's metrics as text: those of the engine, over all its shards, and those of its part in the cluster. */
 import type { Clock } from '#actors/ports/clock.js'
 import { within } from '#actors/ports/timers.js'
-import type { ClusterCommitLog, ClusterNotes } from '#cluster/index.js'
+import type { ClusterCommitLog, ClusterNotes, StreamRow } from '#cluster/index.js'
 import { groupLags } from '#runtime/api/verbs/system/group-lags.js'
 import { LagCounter, type ReadEvents } from '#runtime/api/verbs/system/lag.js'
 import { stuckCounts } from '#runtime/api/verbs/system/stuck-counts.js'
@@ -26,6 +26,8 @@ interface MeasuredDeps {
 
 /** How long a scrape waits for the lag of consumer groups, which other members help to count. */
 const GROUP_LAGS_MS_MAX = 2_000
+/** How long it waits for the state of the streams, which do not answer without a leader. */
+const STREAMS_MS_MAX = 1_000
 
 export class MemberMetrics {
   readonly engine: EngineMetrics
@@ -35,6 +37,7 @@ export class MemberMetrics {
   readonly #clock: Clock
   readonly #failures: RepeatedFailures
   readonly #lags: LagCounter
+  readonly #readStreams: () => Promise<readonly StreamRow[]>
   #countingLags: Promise<void> | undefined
   #backupAt: number | undefined
 
@@ -45,7 +48,9 @@ export class MemberMetrics {
     clock: Clock,
     logger: HostLogger,
     readEvents: ReadEvents,
+    readStreams: () => Promise<readonly StreamRow[]>,
   ) {
+    this.#readStreams = readStreams
     this.#lags = new LagCounter(readEvents)
     this.#failures = new RepeatedFailures(logger)
     this.#notes = notes
@@ -55,8 +60,9 @@ export class MemberMetrics {
   }
 
   async text(member: MeasuredMember, deps: MeasuredDeps): Promise<string> {
-    const [state, backupAt] = await Promise.all([
+    const [state, missingReplicas, backupAt] = await Promise.all([
       stateOf(member, deps.log),
+      member.isConnected ? this.#countMissingReplicas() : new Map<string, number>(),
       member.isConnected
         ? this.#failures.watch('read the time of the last backup', lastClusterBackupAt(this.#notes))
         : undefined,
@@ -72,7 +78,13 @@ export class MemberMetrics {
     await within(this.#clock, GROUP_LAGS_MS_MAX, () => this.#countLags(owned))
     this.engine.paused.set(Number(member.membership.pause !== undefined))
     const load = this.#load.of(loadsOf(member))
-    return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`
+    return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text({ ...state, missingReplicas })}`
+  }
+
+  async #countMissingReplicas(): Promise<Map<string, number>> {
+    const reading = this.#failures.watch('read the replicas of the streams', this.#readStreams())
+    const streams = (await within(this.#clock, STREAMS_MS_MAX, () => reading)) ? await reading : []
+    return new Map(streams?.map(row => [row.stream, Math.max(0, row.replicas - row.replicasCurrent)]))
   }
 
   /** The last values stay while a shard does not respond. */
@@ -97,7 +109,10 @@ function loadsOf({ shards }: MeasuredMember): Map<string, Load> {
   return loads
 }
 
-async function stateOf(member: MeasuredMember, log: Pick<ClusterCommitLog, 'last'>): Promise<MemberState> {
+async function stateOf(
+  member: MeasuredMember,
+  log: Pick<ClusterCommitLog, 'last'>,
+): Promise<Omit<MemberState, 'missingReplicas'>> {
   const { membership, shards, broken, counts, isConnected } = member
   const owned = shards.filter(shard => shard.isOwned)
   const standbys = shards.filter(shard => !shard.isOwned)
