@@ -26,12 +26,17 @@ export function formatServers(flags: ClusterFlags): string | undefined {
 }
 
 export function clusterNameOption(): Option {
-  return new Option('--cluster-name <name>', 'name of the cluster').default('perdure')
+  return new Option('--cluster-name <name>', 'name of the cluster')
+    .default('perdure')
+    .env('PERDURE_CLUSTER_NAME')
+    .argParser(name => name || 'perdure')
 }
 
 /** Has no value unless it is given, since a member is checked more strictly if it names no cluster. */
 export function memberClusterNameOption(): Option {
   return new Option('--cluster-name <name>', 'name of the cluster (default: "perdure")')
+    .env('PERDURE_CLUSTER_NAME')
+    .argParser(name => name || 'perdure')
 }
 
 /** Adds the options of a command that needs a cluster. */
