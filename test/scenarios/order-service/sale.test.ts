@@ -1,0 +1,87 @@
+/** A sale: all purchases come at once, each on a connection of its own. test/bench/sale.ts measures a longer one. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { after, type TestContext, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { isSoak } from '#test/support/effort.js'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { serverFor } from '#test/support/nats/nats-fixture.js'
+import { OrderService } from '#test/support/order-service.js'
+import { until, untilCostly } from '#test/support/until.js'
+import { Providers } from './providers.js'
+
+const ids = Array.from({ length: isSoak ? 3_000 : 400 }, (_, number) => `o-${number}`)
+const { path, remove } = temporaryDirectory()
+after(remove)
+
+async function settingsFor(providers: Providers): Promise<NodeJS.ProcessEnv> {
+  const { GATEWAY_URL, SHOP_WEBHOOK_URL, SHOP_WEBHOOK_SECRET } = await providers.listenWithShop()
+  return { GATEWAY_URL, SHOP_WEBHOOK_URL, SHOP_WEBHOOK_SECRET }
+}
+
+/** Repeats a purchase until it is stored, and returns how often it was refused. Only a killed member may not answer. */
+async function buy(services: readonly OrderService[], orderId: string, turn: number): Promise<number> {
+  const body = JSON.stringify({ orderId, customer: orderId, amount: 20 })
+  for (let refusals = 0; ; ) {
+    const running = services.filter(({ url }) => url)
+    const service = running[turn % running.length]!
+    const response = await fetch(`${service.url}/orders`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body,
+    }).catch(error => {
+      if (service.url) throw error
+    })
+    await response?.body?.cancel().catch(() => {})
+    if (!response) continue
+    if (response.status === 202) return refusals
+    assert.deepEqual([response.status, response.headers.get('retry-after')], [503, '1'])
+    refusals++
+    await delay(1_000)
+  }
+}
+
+async function holdSale(
+  t: TestContext,
+  { ledger, webhooks }: Providers,
+  services: OrderService[],
+): Promise<void> {
+  await buy(services, 'first', 0)
+  await until(() => webhooks.size === 3 || undefined)
+  const refusals = await Promise.all(ids.map((id, turn) => buy(services, id, turn)))
+  t.diagnostic(
+    `${refusals.filter(Boolean).length} purchases were refused; ${ledger.size} charges and ${webhooks.size} webhooks came before the last was stored`,
+  )
+  assert.ok(webhooks.size > ids.length / 10, `only ${webhooks.size} webhooks have arrived during the sale`)
+  const expected = 3 * (ids.length + 1)
+  while (webhooks.size < expected) {
+    const { size } = webhooks
+    await until(() => webhooks.size > size || undefined)
+  }
+  assert.deepEqual(Array.from(ledger.values(), ({ orderId }) => orderId).sort(), ['first', ...ids].sort())
+}
+
+test('embedded, each purchase of a sale is charged once, and webhooks keep arriving', async t => {
+  await using providers = new Providers()
+  await using service = new OrderService({
+    ...(await settingsFor(providers)),
+    PERDURE_PATH: join(path, 'alone'),
+  })
+  await holdSale(t, providers, [await service.start()])
+})
+
+test('the same holds on two members, one of which is killed', async t => {
+  await using providers = new Providers()
+  const env = { ...(await settingsFor(providers)), NATS_URL: (await serverFor(t)).url }
+  await using a = new OrderService({ ...env, PERDURE_PATH: join(path, 'a') })
+  await using b = new OrderService({ ...env, PERDURE_PATH: join(path, 'b') })
+  await Promise.all([a.start(), b.start()])
+  assert.match(a.output + b.output, /The cluster 'perdure' is new/)
+  await untilCostly(
+    async () => /shards\{role="owner"\} 2/.exec(await (await fetch(`${a.url}/metrics`)).text())?.[0],
+  )
+  const killed = until(() => providers.ledger.size > ids.length / 4 || undefined).then(() =>
+    a.stop('SIGKILL'),
+  )
+  await Promise.all([holdSale(t, providers, [a, b]), killed])
+})
