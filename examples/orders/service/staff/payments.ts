@@ -1,8 +1,10 @@
 /** The table of an order's payments, refunds and chargebacks. */
 import { html } from 'hono/html'
-import { type AfterSale, isLost } from '../../actors/after-sale-context.js'
+import { type AfterSale, failedOfCancellation, isLost } from '../../actors/after-sale-context.js'
+import { cents } from '../../actors/order-facts.js'
 import { charged, type Payment, paymentAt } from '../../actors/order-money.js'
 import { amountText, type Html, table } from './layout.js'
+import type { Links } from './links.js'
 import type { OrderFile } from './open-cases.js'
 
 interface Row {
@@ -22,13 +24,13 @@ const releaseWords = {
   failed: 'not released',
 }
 
-export function paymentsTable(file: OrderFile): Html | undefined {
+export function paymentsTable(file: OrderFile, links: Links): Html | undefined {
   const { afterSale, purchase } = file
   const later = afterSale ? [...refundRows(afterSale), ...chargebackRows(afterSale)] : []
   return table(
     ['What', 'Amount', 'Status', 'Reason'],
     [...paymentRows(file), ...cancellationRows(file), ...later].map(row => [
-      html`${row.what}${row.reference && html`<small>${row.reference}</small>`}`,
+      html`${row.what}${row.reference && html`<small>${links.toPayment(row.reference)}</small>`}`,
       amountText(row.amount, row.currency ?? purchase?.currency),
       row.status,
       row.reason,
@@ -45,9 +47,14 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
   return payments.map(({ key, instrument, amount, reference }) => {
     const charge = charges.find(one => one.key === key)
     const release = releases.find(one => one.key === key)
-    const uncharged = release ? releaseWords[release.status] : 'not charged'
+    const uncharged = release
+      ? releaseWords[release.status]
+      : 'no charge recorded; the gateway may have the money'
+    // The intake stores every payment of an OrderCreated as a card, whatever it is.
+    const isTypeKnown =
+      instrument !== 'card' || (purchase !== undefined && !purchase.intake?.isPaymentApproved)
     return {
-      what: `Payment by ${instrument.replaceAll('_', ' ')}`,
+      what: isTypeKnown ? `Payment by ${instrument.replaceAll('_', ' ')}` : 'Payment',
       reference: reference ?? charge?.receiptId,
       amount,
       currency: release?.currency,
@@ -59,8 +66,10 @@ function paymentRows({ orderId, order, afterSale, purchase }: OrderFile): Row[] 
 function cancellationRows({ order, afterSale }: OrderFile): Row[] {
   const { refunded = 0, withheld = 0 } = order?.context ?? afterSale?.sale ?? {}
   const { shortfalls = [], reason } = order?.context ?? {}
+  // The part that has failed has a row of its own.
+  const paid = cents(refunded - (afterSale ? failedOfCancellation(afterSale) : 0))
   return [
-    { amount: refunded, status: 'paid' },
+    { amount: paid, status: 'paid' },
     { amount: withheld, status: 'withheld because of a chargeback' },
     { amount: charged(shortfalls), status: 'not paid: the gateway had less left' },
   ].flatMap(part => (part.amount > 0 ? { what: 'Refund by the cancellation', ...part, reason } : []))

@@ -14,6 +14,7 @@ import { needs } from '../tokens.js'
 import { answersTo, noteLengthMax } from './answers.js'
 import { addHistory } from './history.js'
 import { page, pageHeaders, type Visit } from './layout.js'
+import { createLinks } from './links.js'
 import { countCases, readOrderFile, recentOrders, waitingOrders } from './open-cases.js'
 import { orderPage } from './order-page.js'
 import { listPage, signInPage } from './pages.js'
@@ -26,6 +27,7 @@ type WithReviewer = { Variables: { reviewer: string } }
 
 export function reviewRoutes(client: Client, settings: Settings): Hono<WithReviewer> {
   const app = new Hono<WithReviewer>().basePath('/reviews')
+  const links = createLinks(settings)
   const visitOf = (c: Context<WithReviewer>, notice?: string): Visit => ({
     signedIn: settings.STAFF_TOKEN && c.var.reviewer,
     notice,
@@ -35,10 +37,7 @@ export function reviewRoutes(client: Client, settings: Settings): Hono<WithRevie
     const file = await readOrderFile(client, orderIdOf(c))
     if (!file.order && !file.afterSale) throw new HTTPException(404, { message: 'There is no such order.' })
     const others = await Promise.all((await recentOrders(client, file)).map(one => addHistory(client, one)))
-    return c.html(
-      orderPage(visitOf(c, notice), await addHistory(client, file), others, settings.ORDER_LINK),
-      status,
-    )
+    return c.html(orderPage(visitOf(c, notice), await addHistory(client, file), others, links), status)
   }
 
   async function takeAnswer(c: Context<WithReviewer>) {

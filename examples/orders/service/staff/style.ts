@@ -24,7 +24,7 @@ h1 { font-size: 1.375rem; letter-spacing: -.015em }
 h2 { font-size: 1rem }
 h1, h2, strong, header a { font-weight: 600 }
 a { color: var(--info); text-decoration: none }
-a:hover, p a { text-decoration: underline }
+a:hover, p a, li a, small a { text-decoration: underline }
 ul { padding-left: 1.25rem }
 small { display: block; color: var(--muted); font-size: .75rem }
 q { display: block; white-space: pre-line }

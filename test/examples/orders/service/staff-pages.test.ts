@@ -6,13 +6,18 @@ import { actors, afterSale, order } from '#examples/orders/service/definitions.j
 import { readSettings } from '#examples/orders/service/settings.js'
 import { reviewRoutes } from '#examples/orders/service/staff/review-routes.js'
 import { bought, chargeback, openShop, refund } from '../actors/shop-fixture.js'
+import { readPurchase } from './read-purchase.js'
 
 const refuse = () => Promise.reject(new NonRetryableError('the card account is closed'))
 const failed = { as: 'failed', reason: 'the gateway will not pay it' } as const
 
-async function pageOf({ runtime }: Awaited<ReturnType<typeof openShop>>, id: string): Promise<string> {
+async function pageOf(
+  { runtime }: Awaited<ReturnType<typeof openShop>>,
+  id: string,
+  env = {},
+): Promise<string> {
   return await (
-    await reviewRoutes(runtime as never, readSettings({})).request(`/reviews/order?id=${id}`)
+    await reviewRoutes(runtime as never, readSettings(env)).request(`/reviews/order?id=${id}`)
   ).text()
 }
 
@@ -78,4 +83,55 @@ test('each payment has a row, as have the facts of the gateway', async () => {
     'Case “Chargeback” closed by itself',
   ])
     assert.ok(text.includes(row), `${row} in ${text}`)
+})
+
+test('a review shows its deadline, risk inputs and coupon, and guesses nothing about the payment', async () => {
+  await using shop = await openShop()
+  const items = [
+    { sku: 'mug', price: 50 },
+    { sku: 'SPRING10', price: -5 },
+  ]
+  const message = { amount: 45, items, riskInputs: { age: 0, country: '<b>nl' } }
+  await shop.send('o', readPurchase(message, { REVIEW_FROM_AMOUNT: '1', REVIEW_HOURS: '72' }))
+  const text = (await pageOf(shop, 'o')).replace(/(<[^>]*>\s*)+/g, '|')
+  for (const shown of [
+    'Deadline: 2018-05-20 12:00 UTC',
+    'age|0|country|&lt;b&gt;nl',
+    'Coupon: SPRING10|shop|-5.00',
+  ])
+    assert.ok(text.includes(shown), `${shown} in ${text}`)
+  assert.doesNotMatch(text, /card|not charged|nothing is charged/i)
+})
+
+test('an underpaid order names the remedy, and no risk of fraud', async () => {
+  await using shop = await openShop()
+  await shop.send('o', readPurchase({ amount: 45, items: [{ sku: 'mug', price: 50 }] }))
+  const page = await pageOf(shop, 'o')
+  assert.match(page, /Rejected as underpaid.*an item with a negative price/)
+  assert.doesNotMatch(page, /Risk of fraud/)
+})
+
+test("a dispute has its deadline, and a link to the payment in the key's mode", async () => {
+  await using shop = await openShop()
+  await shop.send('o', readPurchase({ amount: 45, reference: 'pi_1' }), chargeback)
+  const notice = {
+    cause: 'dispute',
+    id: 'cb',
+    reference: 'pi_1',
+    revision: 0,
+    dueAt: Date.UTC(2018, 5, 1),
+  } as const
+  await shop.runtime.actor(afterSale, 'o').send({ type: 'GATEWAY_NOTICE', ...notice })
+  const withKey = (STRIPE_SECRET_KEY: string) => pageOf(shop, 'o', { GATEWAY: 'stripe', STRIPE_SECRET_KEY })
+  assert.match(await withKey('rk_live_1'), /stripe\.com\/payments\/pi_1".*Deadline: 2018-06-01 00:00 UTC/)
+  assert.match(await withKey('sk_test_1'), /stripe\.com\/test\/payments\/pi_1"/)
+  assert.doesNotMatch(await pageOf(shop, 'o'), /stripe/i)
+})
+
+test("a cancellation's refund that has failed is not shown as paid", async () => {
+  await using shop = await openShop()
+  await shop.send('o', readPurchase({ amount: 45 }), { type: 'CANCEL', reason: 'too late' })
+  assert.match(await pageOf(shop, 'o'), />paid</)
+  await shop.send('o', { type: 'REFUND_FAILED', id: 're_1', amount: 45, reason: 'closed' })
+  assert.doesNotMatch(await pageOf(shop, 'o'), />paid</)
 })
