@@ -16,7 +16,7 @@ import { readFingerprint } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import { Litestream, type LitestreamOptions, type ReplicaFile, SNAPSHOT_LEVEL } from './litestream.js'
 
-/** The type of the fingerprints that hold the marks. Backups and restores carry fingerprints along. */
+/** The scope of the metadata that holds the marks. Backups and restores carry metadata along. */
 const MARK = '$replica'
 
 const ADVICE =
@@ -68,11 +68,11 @@ export class ReplicaGuard {
   }
 
   /** Marks a journal that is new to the location. @throws SetupError `JournalMissing` unless that is empty; Litestream's errors */
-  async claim(journal: Pick<Journal, 'fingerprint'>, mark: string): Promise<void> {
+  async claim(journal: Pick<Journal, 'putMetadataOnce'>, mark: string): Promise<void> {
     if (this.#markIn(this.#db()) !== undefined) return
     if ((await this.#litestream.replica()).state !== 'empty')
       throw this.#refusal('was never replicated to this location, but its replica is not empty')
-    journal.fingerprint(MARK, this.#replicaId, mark)
+    journal.putMetadataOnce(MARK, this.#replicaId, mark)
     this.isPassed = true
   }
 

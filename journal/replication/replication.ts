@@ -134,7 +134,7 @@ export class Replication {
   }
 
   /** @throws SetupError `JournalMissing` if the journal would replace another's replica; `InvalidDefinition` if Litestream cannot start. */
-  begin(journal: Pick<Journal, 'fingerprint'>, uniqueId: string): Promise<void> {
+  begin(journal: Pick<Journal, 'putMetadataOnce'>, uniqueId: string): Promise<void> {
     return this.#inTurn(async () => {
       await this.#guard.claim(journal, uniqueId)
       await this.#checkAtStart()

@@ -448,9 +448,9 @@ export function journalContract(name: string, kind: JournalKind): void {
       })
 
     it('records the first fingerprint of a version and returns it from then on', () => {
-      assert.equal(journal.fingerprint('order', '1', 'aaa'), 'aaa')
-      assert.equal(journal.fingerprint('order', '1', 'bbb'), 'aaa')
-      assert.equal(journal.fingerprint('order', '2', 'bbb'), 'bbb')
+      assert.equal(journal.putMetadataOnce('order', '1', 'aaa'), 'aaa')
+      assert.equal(journal.putMetadataOnce('order', '1', 'bbb'), 'aaa')
+      assert.equal(journal.putMetadataOnce('order', '2', 'bbb'), 'bbb')
     })
   })
   keepingContract(name, kind)

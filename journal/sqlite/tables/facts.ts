@@ -1,6 +1,6 @@
 /**
  * Small tables beside commits and actors. `fact` is a key-value table; `fingerprint` has the fingerprint with which each
- * version of a type was first run.
+ * version of a type was first run, and all other values of `Journal.putMetadataOnce`.
  */
 
 import type { Address } from '#actors/model/address.js'

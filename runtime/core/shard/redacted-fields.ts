@@ -15,7 +15,7 @@ export function storeRedactedFields(
   names: readonly string[] = [],
 ): void {
   const { count, last } = rowsOf(journal)
-  if (last !== JSON.stringify(names)) journal.fingerprint(TYPE, String(count), JSON.stringify(names))
+  if (last !== JSON.stringify(names)) journal.putMetadataOnce(TYPE, String(count), JSON.stringify(names))
   rmSync(journalFiles(directory).legacyRedact, { force: true })
 }
 
@@ -28,7 +28,7 @@ export function storedRedactedFields(journal: Journal, directory: string): reado
 
 function rowsOf(journal: Journal): { readonly count: number; readonly last: string } {
   for (let count = 0, last = '[]'; ; count++) {
-    const next = journal.findFingerprint(TYPE, String(count))
+    const next = journal.getMetadata(TYPE, String(count))
     if (next === undefined) return { count, last }
     last = next
   }

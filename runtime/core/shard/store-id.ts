@@ -7,10 +7,10 @@ import type { Journal } from '#actors/ports/journal.js'
 const ROW = ['$store', 'identity'] as const
 
 export function findStoreId(journal: Journal): string | undefined {
-  return journal.findFingerprint(...ROW)
+  return journal.getMetadata(...ROW)
 }
 
 /** Gives the journal an identity, unless it has one. Returns the one that it has afterwards. */
 export function ensureStoreId(journal: Journal, create: () => string): string {
-  return findStoreId(journal) ?? journal.fingerprint(...ROW, create())
+  return findStoreId(journal) ?? journal.putMetadataOnce(...ROW, create())
 }

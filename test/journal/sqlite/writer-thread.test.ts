@@ -82,7 +82,7 @@ describe('rows that the writer thread has not reported yet', () => {
     assert.ok(journal.backlog().segments > 0, 'it has not been told')
     assertSameAsModel(journal, model, ADDRESSES)
     assert.deepEqual(journal.ended('order', T0 + 1_000, 10), model.ended('order', T0 + 1_000, 10))
-    journal.fingerprint('order', 'new', 'f')
+    journal.putMetadataOnce('order', 'new', 'f')
     assert.equal(journal.backlog().segments, 0)
     assertSameAsModel(journal, model, ADDRESSES)
   })
@@ -108,7 +108,7 @@ describe('a commit in flight', () => {
   it('completes before a synchronous call to the thread returns', async () => {
     const made = maker.make([{ address: 'order/1' }])
     const landed = journal.append(made)
-    assert.equal(journal.fingerprint('order', '1', 'f'), 'f')
+    assert.equal(journal.putMetadataOnce('order', '1', 'f'), 'f')
     assert.equal(journal.position, 1)
     await landed
     await model.append(made)
@@ -179,7 +179,7 @@ describe('a writer thread', () => {
     }, failed)
     await assert.rejects(journal.append(made), failed)
     await assert.rejects(journal.compact(), failed)
-    assert.throws(() => journal.fingerprint('order', 'new', 'f'), failed)
+    assert.throws(() => journal.putMetadataOnce('order', 'new', 'f'), failed)
     assertSameAsModel(journal, model, ADDRESSES)
   })
 
@@ -264,7 +264,7 @@ describe('a thread that writes several journals', () => {
           await Promise.all([side.journal.append(made), side.model.append(made)])
           if (round % 5 === index) side.journal.materialize()
           if (round % 7 === index)
-            assert.equal(side.journal.fingerprint('order', `${round}`, side.name), side.name)
+            assert.equal(side.journal.putMetadataOnce('order', `${round}`, side.name), side.name)
         }),
       )
     for (const side of sides) {

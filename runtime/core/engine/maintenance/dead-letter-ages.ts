@@ -42,13 +42,13 @@ export class DeadLetterAges {
   ) {
     const first = JSON.stringify({ position: journal.position, at: now })
     const since = runtime
-      ? journal.fingerprint(NOTES, 'limited since', first)
-      : journal.findFingerprint(NOTES, 'limited since')
+      ? journal.putMetadataOnce(NOTES, 'limited since', first)
+      : journal.getMetadata(NOTES, 'limited since')
     const noted = notedAge(journal)
     this.#journal = journal
     this.#since = JSON.parse(since ?? first)
     this.#ageMs = runtime?.ageMs ?? noted.ageMs
-    if (this.#ageMs !== noted.ageMs) journal.fingerprint(NOTES, `age ${noted.count}`, `${this.#ageMs}`)
+    if (this.#ageMs !== noted.ageMs) journal.putMetadataOnce(NOTES, `age ${noted.count}`, `${this.#ageMs}`)
     this.#periods = runtime?.isEventTime ? [{ from: -1, began: now, ended: now }] : undefined
   }
 
@@ -107,7 +107,7 @@ export function lettersExpireAt(journal: Journal, now: number): number | undefin
 function notedAge(journal: Journal): { readonly ageMs: number; readonly count: number } {
   let ageMs: number = limits.deadLetterAgeMsMax
   for (let count = 0; ; count++) {
-    const note = journal.findFingerprint(NOTES, `age ${count}`)
+    const note = journal.getMetadata(NOTES, `age ${count}`)
     if (note === undefined) return { ageMs, count }
     ageMs = Number(note)
   }

@@ -45,7 +45,7 @@ describe('a journal of an older schema', () => {
       ['order@v1 active 1', 'stock@v1 active 1'],
     )
     assert.equal(journal.pending().length, 1)
-    assert.equal(journal.fingerprint('order', 'v1', 'other'), 'f1')
+    assert.equal(journal.putMetadataOnce('order', 'v1', 'other'), 'f1')
     await journal.append(new CommitMaker(7).make([{ address: 'order/new' }]))
     journal.close()
     onDatabase(db => {
