@@ -7,6 +7,9 @@
  * - A refund takes at most what is left, and may fail or be canceled later. A charged-back payment takes none.
  * - An inquiry has the events of a dispute, but moves no money. A lost dispute can still be won.
  * - Funds are also reinstated for the refunded part of a lost dispute.
+ * - A review stops no capture. It ends with an approval, a refund, a dispute or a cancellation (`Reviews`).
+ * - An early fraud warning is actionable until a dispute or a full refund (`EarlyFraudWarnings`). No event is promised
+ *   for that change, so it sends none.
  */
 import type Stripe from 'stripe'
 import type { Reply } from '#test/support/stripe-stand-in.js'
@@ -14,11 +17,20 @@ import type { Reply } from '#test/support/stripe-stand-in.js'
 type Common = 'id' | 'object' | 'amount' | 'currency' | 'status'
 export type Intent = Pick<
   Stripe.PaymentIntent,
-  Common | 'amount_capturable' | 'amount_received' | 'capture_method' | 'client_secret' | 'metadata'
+  | Common
+  | 'amount_capturable'
+  | 'amount_received'
+  | 'capture_method'
+  | 'client_secret'
+  | 'metadata'
+  | 'review'
 > & { isOfCheckout?: boolean }
+type Review = Pick<Stripe.Review, 'id' | 'object' | 'open' | 'closed_reason' | 'payment_intent'>
+type FraudWarning = Pick<Stripe.Radar.EarlyFraudWarning, 'id' | 'object' | 'actionable' | 'payment_intent'>
 type Refund = Pick<Stripe.Refund, Common | 'payment_intent' | 'metadata' | 'reason' | 'failure_reason'>
 type Dispute = Pick<Stripe.Dispute, Common | 'payment_intent' | 'reason' | 'created'> & {
   balance_transactions: { amount: number }[]
+  evidence_details: Pick<Stripe.Dispute.EvidenceDetails, 'due_by'>
 }
 
 export const sumOf = (all: readonly { amount: number }[]) => all.reduce((sum, { amount }) => sum + amount, 0)
@@ -31,6 +43,9 @@ export class Account {
   readonly intents: Intent[] = []
   readonly refunds: Refund[] = []
   readonly disputes: Dispute[] = []
+  readonly reviews: Review[] = []
+  /** The intents whose refunds the account's balance does not cover. */
+  readonly uncovered = new Set<Intent>()
   onEvent: (type: Stripe.Event.Type, object: { id: string }) => void = () => {}
 
   /** It waits for the customer, as for 3-D Secure. */
@@ -46,6 +61,7 @@ export class Account {
       amount_received: 0,
       client_secret: `${id}_secret_ofTheBrowser`,
       metadata: {},
+      review: null,
       ...fields,
     })
     return this.intents.at(-1)!
@@ -75,6 +91,7 @@ export class Account {
     if (!intent.status.startsWith(intent.isOfCheckout ? 'requires_capture' : 'requires_'))
       return refusal('payment_intent_unexpected_state', intent)
     Object.assign(intent, { status: 'canceled', amount_capturable: 0 })
+    this.closeReview(intent, 'canceled')
     this.onEvent('payment_intent.canceled', intent)
     return [200, intent]
   }
@@ -87,6 +104,7 @@ export class Account {
     if (this.#withdrawn(intent) > 0) return refusal('charge_disputed')
     if (left === 0) return refusal('charge_already_refunded')
     if (amount > left) return refusal('amount_too_large')
+    if (this.uncovered.has(intent)) return refusal('balance_insufficient')
     const id = `re_${this.refunds.length + 1}`
     const refund: Refund = {
       id,
@@ -99,6 +117,7 @@ export class Account {
       status: 'succeeded',
     }
     this.refunds.push(refund)
+    this.closeReview(intent, 'refunded')
     this.onEvent('refund.created', refund)
     this.onEvent('refund.updated', refund)
     return [200, refund]
@@ -121,8 +140,10 @@ export class Account {
       status,
       created: Math.floor(Date.now() / 1_000),
       balance_transactions: [],
+      evidence_details: { due_by: Math.floor(Date.now() / 1_000) + 10 * 86_400 },
     }
     this.disputes.push(dispute)
+    this.closeReview(intent, 'disputed')
     if (status === 'needs_response') this.moveFunds(dispute, -dispute.amount)
     this.onEvent('charge.dispute.created', dispute)
     return dispute
@@ -145,6 +166,38 @@ export class Account {
   moveFunds(dispute: Dispute, amount: number): void {
     dispute.balance_transactions.push({ amount })
     this.onEvent(amount < 0 ? 'charge.dispute.funds_withdrawn' : 'charge.dispute.funds_reinstated', dispute)
+  }
+
+  openReview(intent: Intent): Review {
+    const id = `prv_${this.reviews.length + 1}`
+    const review: Review = {
+      id,
+      object: 'review',
+      open: true,
+      closed_reason: null,
+      payment_intent: intent.id,
+    }
+    this.reviews.push(review)
+    intent.review = id
+    this.onEvent('review.opened', review)
+    return review
+  }
+
+  closeReview(intent: Intent, closed_reason: Review['closed_reason'] = 'approved'): void {
+    const review = this.reviews.find(({ id }) => id === intent.review)
+    intent.review = null
+    if (review) this.onEvent('review.closed', Object.assign(review, { open: false, closed_reason }))
+  }
+
+  warnOfFraud(intent: Intent): FraudWarning {
+    const warning: FraudWarning = {
+      id: `issfr_${intent.id}`,
+      object: 'radar.early_fraud_warning',
+      actionable: this.balanceOf(intent) > 0,
+      payment_intent: intent.id,
+    }
+    this.onEvent('radar.early_fraud_warning.created', warning)
+    return warning
   }
 
   refundsOf({ id }: Intent): Refund[] {

@@ -17,6 +17,10 @@ import { Account, type Intent, refusal } from './account.js'
 
 export const SECRET_KEY = 'sk_test_ofTheStandIn'
 
+/** The events that the manual of 1.1 asks for. */
+export const EVENTS_OF_1_1 =
+  /^(payment_intent\.(amount_capturable_updated|succeeded|canceled)|refund\.|charge\.dispute\.)/
+
 interface Write {
   readonly request: string
   readonly key: string
@@ -38,6 +42,9 @@ export class StandIn extends Account implements AsyncDisposable {
   readonly muted = new Set<string>()
   /** The events that have not been acknowledged. */
   readonly undelivered = new Set<{ type: string; intent: string }>()
+  /** The events that the webhook endpoint gets. */
+  enabledEvents = /./
+  /** It is restricted to PaymentIntents and refunds. */
   secretKey = SECRET_KEY
   /** Empty while the service is down. */
   serviceUrl = () => ''
@@ -54,6 +61,7 @@ export class StandIn extends Account implements AsyncDisposable {
   })
 
   override onEvent = (type: string, object: { id: string }) => {
+    if (!this.enabledEvents.test(type)) return
     for (const _copy of [1, 2]) void this.#post(type, structuredClone(object))
   }
 
@@ -100,6 +108,8 @@ export class StandIn extends Account implements AsyncDisposable {
     // Stripe masks the middle of the key.
     if (headers.authorization !== `Bearer ${this.secretKey}`)
       return refusal(`Invalid API Key provided: ${headers.authorization?.slice(7)}`, undefined, 401)
+    if (!['payment_intents', 'refunds'].includes(resource!) || params.has('expand[0]'))
+      return refusal('the key does not have the required permissions', undefined, 403)
     if (!intent) return refusal('resource_missing', undefined, 404)
     if (method === 'GET') return [200, resource === 'refunds' ? this.#listRefunds(intent, params) : intent]
 

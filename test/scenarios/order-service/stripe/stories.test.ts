@@ -1,4 +1,7 @@
-/** What happens in a shop on Stripe, through the service's process and the official SDK. Each story is one order. */
+/**
+ * What happens in a shop on Stripe, through the service's process and the official SDK. Each story is one order. The
+ * shop has the settings, the events and the restricted key of 1.1.
+ */
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -9,11 +12,12 @@ import { until } from '#test/support/until.js'
 import { Providers } from '../providers.js'
 import type { Intent } from './account.js'
 import { type Cart, Checkout, LARGE, Shop } from './shop.js'
-import { SECRET_KEY } from './stand-in.js'
+import { EVENTS_OF_1_1, SECRET_KEY } from './stand-in.js'
 
 const shop = new Shop()
 const giftCards = new Providers()
 const { stripe, service } = shop
+stripe.enabledEvents = EVENTS_OF_1_1
 before(async () =>
   shop.open({ GATEWAY_URL: (await giftCards.listen()).GATEWAY_URL, GATEWAY_REFUND_PART: 'true' }),
 )
@@ -51,6 +55,14 @@ describe('a payment', together, () => {
     await order.decide('APPROVE')
     await order.reach('BOOKED')
     await order.assertBalance(LARGE)
+  })
+
+  story("in Radar's review is captured, and is a case until it is refunded", {}, async (order, intent) => {
+    const review = stripe.openReview(intent)
+    await order.buy()
+    await order.assertCases(`gatewayNotice:review:${review.id}`)
+    await order.cancel()
+    await order.assertCases()
   })
 
   story('waits for a second card, and for 3-D Secure', {}, async (order, intent) => {

@@ -8,11 +8,10 @@ import fc from 'fast-check'
 import { isSoak } from '#test/support/effort.js'
 import type { Fault } from '#test/support/stripe-stand-in.js'
 import { until, untilCostly } from '#test/support/until.js'
-import { sumOf } from './account.js'
 import { Checkout, LARGE, Shop } from './shop.js'
 import type { StandIn } from './stand-in.js'
 
-const [ORDERS, seed] = isSoak ? [400, 942_090] : [40, 1]
+const [ORDERS, seed] = isSoak ? [400, 942_090] : [50, 1]
 
 const finishRefunds = (order: Checkout) =>
   untilCostly(
@@ -22,6 +21,21 @@ const finishRefunds = (order: Checkout) =>
 /** What may follow a charge. None waits for the effect of the one before. */
 const steps = {
   refund: (order, _, n) => order.send('REFUND', { id: `r${n}`, amount: 35 }),
+  async lowBalance(order, stripe, n) {
+    await finishRefunds(order)
+    // A refund of all that is left would wait for the balance.
+    if (stripe.balanceOf(order.intent) <= 100) return
+    stripe.uncovered.add(order.intent)
+    await order.send('REFUND', { id: `uncovered${n}`, amount: 1 })
+    await finishRefunds(order)
+    stripe.uncovered.delete(order.intent)
+  },
+  payTwice({ intent: { amount, metadata } }, stripe, n) {
+    const second = stripe.createIntent({ amount, metadata, capture_method: 'automatic' })
+    stripe.authorize(second)
+    if (n % 2 === 1) stripe.refund(second)
+  },
+  warn: ({ intent }, stripe) => stripe.warnOfFraud(intent),
   cancel: order => order.send('CANCEL'),
   dashboard: ({ intent }, stripe) => stripe.refund(intent, 4_000),
   async bounce(order, stripe) {
@@ -39,8 +53,21 @@ const steps = {
 
 const plans = fc.sample(
   fc.record({
-    start: fc.constantFrom('paid', 'paid', 'paid', 'paid', 'refused', 'canceled at once', 'paid too late'),
-    capture_method: fc.constantFrom('manual', 'manual', 'automatic'),
+    start: fc.constantFrom(
+      'paid',
+      'paid',
+      'paid',
+      'paid',
+      'paid',
+      'untroubled',
+      'refused',
+      'canceled at once',
+      'paid too late',
+      'refunded in review',
+    ),
+    method: fc.constantFrom('hold', 'hold', 'captured', 'debit'),
+    hasCoupon: fc.boolean(),
+    isReviewed: fc.constantFrom(false, false, true),
     later: fc.array(fc.constantFrom('refund', ...(Object.keys(steps) as (keyof typeof steps)[])), {
       minLength: 2,
       maxLength: 5,
@@ -60,13 +87,50 @@ async function describeOrder({ service, stripe }: Shop, id: string): Promise<str
   return [...answers, ...writes].map(one => JSON.stringify(one)).join('\n')
 }
 
-async function follow(shop: Shop, id: string, { start, capture_method, later }: Plan) {
-  const intent = { capture_method, isOfCheckout: true }
-  const order = new Checkout(shop, id, { total: start === 'refused' ? LARGE : 100, intent })
-  if (start === 'paid') {
-    await order.buy()
-    for (const [n, step] of later.entries()) await steps[step](order, shop.stripe, n)
+const intents = {
+  hold: { capture_method: 'manual' },
+  captured: { capture_method: 'automatic' },
+  debit: { capture_method: 'automatic', status: 'processing' },
+} as const
+
+const isPaid = ({ start }: Plan) => start === 'paid' || start === 'untroubled'
+
+/** Approves the payment before it is due, and waits until its charge has begun. */
+async function beginCharge(order: Checkout): Promise<void> {
+  await order.place()
+  await order.send('PAYMENT_APPROVED')
+  await untilCostly(async () => /"charging"/.test(JSON.stringify(await order.view())) || undefined)
+}
+
+async function follow(shop: Shop, id: string, plan: Plan) {
+  const [{ start, method, hasCoupon, isReviewed, later }, { stripe }] = [plan, shop]
+  const total = start === 'refused' ? LARGE : 100
+  const items = [
+    { sku: 'a', price: total + 11.11 },
+    { sku: 'coupon', price: -11.11 },
+  ]
+  const cart = {
+    total,
+    intent: { ...intents[method], isOfCheckout: true },
+    message: hasCoupon ? { items } : {},
+  }
+  const order = new Checkout(shop, id, cart)
+  const { intent } = order
+  if (isPaid(plan)) {
+    if (method === 'debit') await beginCharge(order)
+    if (isReviewed) stripe.openReview(intent)
+    await order.buy(isReviewed ? 'CASE_OPENED' : 'BOOKED')
+    if (isReviewed) assert.equal((await untilCostly(() => order.view())).charged, 0)
+    stripe.closeReview(intent)
+    await order.reach('BOOKED')
+    if (start === 'paid') for (const [n, step] of later.entries()) await steps[step](order, stripe, n)
     await order.send('DELIVERED')
+  } else if (start === 'refunded in review') {
+    stripe.openReview(intent)
+    stripe.authorize(intent)
+    await beginCharge(order)
+    if (method === 'hold') stripe.cancel(intent)
+    else stripe.refund(intent)
   } else if (start === 'refused') {
     await order.buy()
     await order.decide('REFUSE')
@@ -74,7 +138,7 @@ async function follow(shop: Shop, id: string, { start, capture_method, later }: 
   else {
     await order.place()
     await order.cancel()
-    shop.stripe.authorize(order.intent)
+    stripe.authorize(intent)
   }
   await order.reach('SETTLED')
   if (!order.entries.some(({ type }) => type === 'CHARGED')) await order.reach('RELEASED')
@@ -82,9 +146,30 @@ async function follow(shop: Shop, id: string, { start, capture_method, later }: 
   return order
 }
 
-test(`Stripe's ledger equals the shop's entries, and no hold is left (seed ${seed})`, async t => {
+async function assertSettled(order: Checkout, plan: Plan, stripe: StandIn): Promise<void> {
+  const { id, intent } = order
+  await order.assertBalance(isPaid(plan) ? stripe.balanceOf(intent) / 100 : 0)
+  const { refunded, cases } = await order.view()
+  const [open, report] = [cases.map(one => one.id), JSON.stringify([plan, order.entries])]
+  if (isPaid(plan)) assert.equal(100 * refunded, stripe.refunded(intent), report)
+  if (plan.start !== 'paid') assert.deepEqual(open, [], report)
+  if (plan.start !== 'paid' && plan.start !== 'refunded in review' && !plan.isReviewed)
+    assert.ok(!order.entries.some(({ type }) => type === 'CASE_OPENED'), report)
+  for (const other of stripe.intents.filter(one => one !== intent && one.metadata.perdure_order === id))
+    assert.equal(
+      open.includes(`gatewayNotice:unnamedPayment:${other.id}`),
+      stripe.balanceOf(other) > 0,
+      report,
+    )
+  for (const [n, step] of plan.later.entries())
+    if (step === 'lowBalance' && order.entries.some(({ payload }) => payload.id === `uncovered${n}`))
+      assert.ok(open.includes(`unpaidRefund:uncovered${n}`), report)
+  assert.ok(!open.some(one => one.startsWith('gatewayNotice:review')), report)
+}
+
+test(`each cent at Stripe is in its order's entries or in an open case, and no hold is left (seed ${seed})`, async t => {
   await using shop = new Shop()
-  await shop.open()
+  await shop.open({ STRIPE_REVIEWS: 'wait' })
   const { stripe, service } = shop
   assert.equal(await service.post({ orderId: 'gift', amount: 10, currency: 'EUR' }), 400)
 
@@ -123,19 +208,19 @@ test(`Stripe's ledger equals the shop's entries, and no hold is left (seed ${see
   for (const arrive of stripe.delayed.splice(0)) arrive()
   await until(() => stripe.undelivered.size === 0 || undefined)
 
-  for (const [n, order] of orders.entries()) {
-    const isPaid = plans[n]!.start === 'paid'
-    await order.assertBalance(isPaid ? stripe.balanceOf(order.intent) / 100 : 0)
-    // A cancellation's refund that fails only opens a case, and stays in the order's `refunded`.
-    const counted = stripe
-      .refundsOf(order.intent)
-      .filter(({ status, metadata }) => status === 'succeeded' || metadata?.perdure_call === 'refund')
-    if (isPaid)
-      assert.equal(100 * (await order.view()).refunded, sumOf(counted), JSON.stringify(order.entries))
+  for (const [n, order] of orders.entries()) await assertSettled(order, plans[n]!, stripe)
+  const counts = {
+    coupons: plans.filter(plan => isPaid(plan) && plan.hasCoupon).length,
+    debits: plans.filter(plan => isPaid(plan) && plan.method === 'debit').length,
+    reviews: stripe.reviews.length,
+    secondPayments: stripe.intents.length - ORDERS,
+    refusedRefunds: stripe.writes.filter(one => JSON.stringify(one).includes('balance_insufficient')).length,
+    untroubled: plans.filter(({ start }) => start === 'untroubled').length,
   }
+  assert.ok(!Object.values(counts).includes(0), JSON.stringify(counts))
   assert.deepEqual([...unkilled], [])
   assert.deepEqual((await service.get('/dead-letters')).deadLetters, [])
   t.diagnostic(
-    `${ORDERS} orders, ${writes} writes, ${stripe.refunds.length} refunds, ${stripe.disputes.length} disputes`,
+    `${ORDERS} orders, ${writes} writes, ${stripe.refunds.length} refunds, ${stripe.disputes.length} disputes, ${JSON.stringify(counts)}`,
   )
 })
