@@ -5,8 +5,11 @@
  * Cockatiel's bulkhead does not fit: it keeps a canceled call in its queue, and then admits nobody in its place.
  */
 
-/** More places would store a burst sooner, and leave less of the thread to all other work. */
-const places = 32
+/** With so many, the webhooks keep up with the orders. With twice as many, less than half of them did. */
+const usualPlaces = 16
+/** More places store a burst sooner, at the cost of all other work. They are used only to avoid a first refusal. */
+const urgentPlaces = 128
+const urgentFromMs = 5_000
 /** A slower write probably waits for a shard without an owner, so it gives its place to the next purchase. */
 const placeMsMax = 1_000
 /** Writes that have not ended, with or without a place. */
@@ -21,13 +24,15 @@ const acceptMsMax = 500
 type EndTurn = () => void
 
 export class PurchaseQueue {
-  /** For each waiting purchase, in order of arrival, the function that admits it. */
-  readonly #waiting = new Set<() => void>()
+  /** For each waiting purchase, in order, the function that admits it and the time of its arrival. */
+  readonly #waiting = new Map<() => void, number>()
   /** Resolves once the purchases that have arrived for an order are stored or refused. */
   readonly #pendingByOrder = new Map<string, Promise<unknown>>()
   #waitingBytes = 0
   #placesTaken = 0
   #unfinished = 0
+  /** Whether the urgent places have failed to serve everybody, since the queue was last empty. */
+  #isOverloaded = false
   /** Set while each turn of the event loop accepts a connection. */
   #acceptingSince: number | undefined
   #endOfAccepting: NodeJS.Immediate | undefined
@@ -36,7 +41,10 @@ export class PurchaseQueue {
   async enter(orderId: string, bytes: number, caller: Pick<Request, 'signal'>): Promise<EndTurn | undefined> {
     if (this.#waiting.size >= waitingMax || this.#waitingBytes + bytes > waitingBytesMax) return undefined
     const endPending = this.#markPending(orderId)
-    const signal = this.#waiting.size + this.#placesTaken < places ? undefined : caller.signal
+    const arrivedAt = performance.now()
+    if (this.#waiting.size === 0) this.#isOverloaded = false
+    // A purchase that has a free place is stored, even if its caller does not wait for the answer.
+    const signal = this.#waiting.size + this.#placesTaken < usualPlaces ? undefined : caller.signal
     return await new Promise(resolve => {
       const leave = (endTurn: EndTurn | undefined) => {
         this.#waiting.delete(admit)
@@ -47,12 +55,13 @@ export class PurchaseQueue {
       }
       const admit = () => leave(this.#takePlace(endPending))
       const refuse = () => {
+        this.#isOverloaded ||= isUrgent(arrivedAt)
         leave(undefined)
         endPending()
       }
       const timer = setTimeout(refuse, waitMsMax)
       signal?.addEventListener('abort', refuse)
-      this.#waiting.add(admit)
+      this.#waiting.set(admit, arrivedAt)
       this.#waitingBytes += bytes
       if (signal?.aborted) refuse()
       else this.#admitWaiting()
@@ -85,7 +94,8 @@ export class PurchaseQueue {
       if (performance.now() - this.#acceptingSince < acceptMsMax) return
       this.#acceptingSince = performance.now()
     }
-    for (const admit of this.#waiting) {
+    for (const [admit, arrivedAt] of this.#waiting) {
+      const places = isUrgent(arrivedAt) && !this.#isOverloaded ? urgentPlaces : usualPlaces
       if (this.#placesTaken >= places || this.#unfinished >= unfinishedMax) return
       admit()
     }
@@ -124,4 +134,8 @@ export class PurchaseQueue {
     })
     return end
   }
+}
+
+function isUrgent(arrivedAt: number): boolean {
+  return performance.now() - arrivedAt >= urgentFromMs
 }

@@ -1,4 +1,4 @@
-/** A sale: all purchases come at once, each on a connection of its own. test/bench/sale.ts measures a longer one. */
+/** A sale: far more purchases come at once than are stored at a time. test/bench/sale.ts measures a longer one. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
@@ -10,7 +10,8 @@ import { OrderService } from '#test/support/order-service.js'
 import { until, untilCostly } from '#test/support/until.js'
 import { Providers } from './providers.js'
 
-const ids = Array.from({ length: isSoak ? 3_000 : 400 }, (_, number) => `o-${number}`)
+const ids = Array.from({ length: isSoak ? 3_000 : 240 }, (_, number) => `o-${number}`)
+const CALLERS = isSoak ? ids.length : 80
 const { path, remove } = temporaryDirectory()
 after(remove)
 
@@ -48,7 +49,12 @@ async function holdSale(
 ): Promise<void> {
   await buy(services, 'first', 0)
   await until(() => webhooks.size === 3 || undefined)
-  const refusals = await Promise.all(ids.map((id, turn) => buy(services, id, turn)))
+  const unsent = ids.entries()
+  const refusals: number[] = []
+  const keepBuying = async () => {
+    for (const [turn, id] of unsent) refusals.push(await buy(services, id, turn))
+  }
+  await Promise.all(Array.from({ length: CALLERS }, keepBuying))
   t.diagnostic(
     `${refusals.filter(Boolean).length} purchases were refused; ${ledger.size} charges and ${webhooks.size} webhooks came before the last was stored`,
   )

@@ -8,11 +8,12 @@ import { PurchaseQueue } from '#examples/orders/service/purchase-queue.js'
 import { routesOf } from '#examples/orders/service/routes.js'
 import { readSettings } from '#examples/orders/service/settings.js'
 
-const PLACES = 32
+const PLACES = 16
 
 /** A queue in mocked time, with purchases that are numbered from 0, and whose writes end only when a test says so. */
 function createQueue(t: TestContext) {
-  t.mock.timers.enable({ apis: ['setTimeout'] })
+  t.mock.timers.enable({ apis: ['setTimeout', 'Date'] })
+  t.mock.method(Object.getPrototypeOf(performance), 'now', () => Date.now())
   const queue = new PurchaseQueue()
   const admitted = new Map<number, () => void>()
   const refused: number[] = []
@@ -45,8 +46,10 @@ test('purchases wait in order of arrival, and leave when their caller does', asy
 test('writes that hang give up their places but stay bounded, and a purchase waits for 10 s', async t => {
   const { admitted, refused, arrive, passSeconds } = createQueue(t)
   await arrive(1_000)
-  await passSeconds(9)
-  assert.deepEqual([admitted.size, refused.length], [10 * PLACES, 0])
+  await passSeconds(4)
+  assert.equal(admitted.size, 5 * PLACES)
+  await passSeconds(5)
+  assert.deepEqual(refused, [])
   await passSeconds(1)
   assert.equal(admitted.size + refused.length, 1_000)
   for (let round = 0; round < 8; round++) await arrive(400).then(() => passSeconds(10))
@@ -55,6 +58,22 @@ test('writes that hang give up their places but stay bounded, and a purchase wai
   admitted.get(0)!()
   await nextTurn()
   assert.equal(admitted.size, 1_025)
+})
+
+test('a wait of 5 s opens more places, until a purchase is refused all the same', async t => {
+  const { admitted, arrive, passSeconds } = createQueue(t)
+  const admittedEachSecond: number[] = []
+  await arrive(1_000)
+  for (let second = 1; second <= 12; second++) {
+    const before = admitted.size
+    await passSeconds(1)
+    await arrive(200)
+    admittedEachSecond[second] = admitted.size - before
+  }
+  assert.deepEqual(
+    [4, 5, 9, 12].map(second => admittedEachSecond[second]),
+    [PLACES, 128, 128, PLACES],
+  )
 })
 
 test('the queue is full with 5,000 purchases, or with 64 MiB', async t => {
@@ -69,10 +88,9 @@ test('the queue is full with 5,000 purchases, or with 64 MiB', async t => {
 
 test('new connections are accepted first, but for at most half a second', async t => {
   const { queue, admitted, arrive } = createQueue(t)
-  let now = 0
-  t.mock.method(Object.getPrototypeOf(performance), 'now', () => now)
   const sizes: number[] = []
-  for (now of [0, 200, 400, 600, 800]) {
+  for (const now of [0, 200, 400, 600, 800]) {
+    t.mock.timers.setTime(now)
     queue.yieldToConnections()
     await arrive(1)
     sizes.push(admitted.size)
