@@ -1,22 +1,15 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime, defineActor } from '#runtime/index.js'
+import { clockFrom, unpack } from '#test/released/archives.js'
 import { gate } from '#test/support/engine-fixture.js'
-import { temporaryDirectory } from '#test/support/journal-files.js'
-import { clockFrom } from '#test/support/released-data.js'
-import { sourceRoot } from '#test/support/source-root.js'
 import { testLimits } from '#test/support/timeouts.js'
 
 // The archive is a data directory with 210 counters and two batches. One has ended; the other is in its second page.
 test('batches that were stored in format 4 end, and their histories replay', async t => {
-  const { path, remove } = temporaryDirectory()
-  t.after(remove)
-  const archive = join(sourceRoot(import.meta.dirname), 'test/support/released/batches-format-4.tar.gz')
-  execFileSync('tar', ['-xzf', archive, '-C', path])
+  const path = unpack(t, 'formats/batches-format-4.tar.gz')
   const changed = gate()
   // The second page waits until one of its actors has left the query.
   const validate = (value: unknown) => changed.opened.then(() => ({ value }))

@@ -1,8 +1,9 @@
 /** Unpacks the data that releases have stored. */
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { engineClock, SystemClock } from '#runtime/core/util/system-clock.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
 import { sourceRoot } from '#test/support/source-root.js'
 
@@ -24,4 +25,20 @@ export function unpack(t: TestContext, archive: string): string {
 
 export function readJson<Value = Record<string, string>>(file: string): Value {
   return JSON.parse(readFileSync(file, 'utf8'))
+}
+
+/** The versions whose folder has this file. */
+export function listVersionsWith(file: string): string[] {
+  return readdirSync(RELEASED).filter(version => existsSync(join(RELEASED, version, file)))
+}
+
+/** Options for `createRuntime` that start its clock at this date, for archives whose activities have expired since. */
+export function clockFrom(date: string): object {
+  const shiftMs = Date.parse(date) - Date.now()
+  class ShiftedClock extends SystemClock {
+    override now(): number {
+      return super.now() + shiftMs
+    }
+  }
+  return { [engineClock]: new ShiftedClock() }
 }

@@ -11,8 +11,8 @@ import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { HostLogger } from '#runtime/core/util/default-logger.js'
 import type { AnyDefinition, HistoryEntry } from '#runtime/index.js'
 import { VirtualTimeRuntime } from '#runtime/tools/testing/test-runtime.js'
+import { unpackInto } from '#test/released/archives.js'
 import { temporaryDirectory } from './journal-files.js'
-import { unpackReleased } from './released-data.js'
 
 /** Activities of these tests answer at once or hang. */
 const patienceMs = 100
@@ -26,7 +26,7 @@ export async function engineFixture(
   return new VirtualTimeRuntime({ actors, limits, patienceMs, logger })
 }
 
-/** The same on a data directory from an archive in `test/support/released`, with the clock `laterMs` after its usual start. */
+/** The same on a data directory from an archive in `test/released/formats`, with the clock `laterMs` after its usual start. */
 export async function releasedFixture(
   archive: string,
   actors: readonly AnyDefinition[],
@@ -34,7 +34,7 @@ export async function releasedFixture(
 ): Promise<VirtualTimeRuntime> {
   const runtime = await engineFixture(actors)
   const [empty, { path }] = [runtime.directory, temporaryDirectory()]
-  unpackReleased(archive, path)
+  unpackInto(path, `formats/${archive}`)
   Object.assign(runtime, { directory: path })
   await crashFor(runtime, laterMs)
   rmSync(empty, { recursive: true })

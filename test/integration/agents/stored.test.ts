@@ -1,8 +1,6 @@
 /** Stored data of agents: older formats, upgrades, erasure. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { join } from 'node:path'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { hasToolCall, isStepCount, tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '#actors/limits/limits.js'
@@ -13,22 +11,13 @@ import { Bindings } from '#runtime/core/engine/step/bindings.js'
 import { verifyJournal } from '#runtime/core/engine/verify/verify.js'
 import type { EmbeddedRuntime } from '#runtime/hosts/embedded/embedded-runtime.js'
 import { createRuntime } from '#runtime/index.js'
+import { clockFrom, unpack } from '#test/released/archives.js'
 import { agentFixture } from '#test/support/agent-fixture.js'
 import { temporaryDirectory } from '#test/support/journal-files.js'
-import { clockFrom } from '#test/support/released-data.js'
-import { sourceRoot } from '#test/support/source-root.js'
-
-function unpacked(t: TestContext, format: number, name = 'agents'): string {
-  const { path, remove } = temporaryDirectory()
-  t.after(remove)
-  const archive = `test/support/released/${name}-format-${format}.tar.gz`
-  execFileSync('tar', ['-xzf', join(sourceRoot(import.meta.dirname), archive), '-C', path])
-  return path
-}
 
 // The archive is a data directory with two agents of this definition: one has ended, one waits for the approval of 2 + 2.
 test('agents that were stored in format 3 finish, and their histories replay', async t => {
-  const path = unpacked(t, 3)
+  const path = unpack(t, 'formats/agents-format-3.tar.gz')
   await using server = await startModelServer([callsTools(['add', { a: 1, b: 4 }], ['add', {}]), says('5')])
   const clerk = agent({
     type: 'clerk',
@@ -75,7 +64,11 @@ test('conversations that were stored in format 4 continue, can be edited, and th
       ask: tool({ inputSchema: z.object({}) }),
     },
   })
-  const options = { actors: [clerk], path: unpacked(t, 4), ...clockFrom('2026-12-28') }
+  const options = {
+    actors: [clerk],
+    path: unpack(t, 'formats/agents-format-4.tar.gz'),
+    ...clockFrom('2026-12-28'),
+  }
   await using runtime = (await createRuntime(options)) as EmbeddedRuntime
   const chat = (key: string) => runtime.actor(clerk, key)
   const idle = { until: 'idle' }
@@ -126,7 +119,10 @@ test('conversations that were stored in format 5 continue by the present rules, 
     tools: { pay, ask: tool({ inputSchema: z.object({}) }) },
     actors: { ask: agent({ type: 'sub', version: '1', model, tools: { pay }, stopWhen: isStepCount(1) }) },
   })
-  await using runtime = (await createRuntime({ actors: [clerk], path: unpacked(t, 5) })) as EmbeddedRuntime
+  await using runtime = (await createRuntime({
+    actors: [clerk],
+    path: unpack(t, 'formats/agents-format-5.tar.gz'),
+  })) as EmbeddedRuntime
   const chat = (key: string) => runtime.actor(clerk, key)
   const paid = async (key: string) =>
     (await chatMessages(chat(key)))
@@ -164,7 +160,7 @@ test('the call of an answer tool that began to wait in format 5 gets its output'
     toolChoice: 'required',
     stopWhen: hasToolCall('done'),
   })
-  const path = unpacked(t, 5, 'answer-tool')
+  const path = unpack(t, 'formats/answer-tool-format-5.tar.gz')
   await using runtime = (await createRuntime({ actors: [solver], path })) as EmbeddedRuntime
   const actor = runtime.actor(solver, 'waiting')
   const { toolCallId } = (await actor.waitFor('#waiting')).context.waiting[0]!

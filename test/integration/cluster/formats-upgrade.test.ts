@@ -1,13 +1,13 @@
 /**
  * The first release and this version in one cluster: each continues from the other's data, whichever starts first.
  *
- * `support/released/bf38792.tar.gz` is that release without its dependencies, so that a checkout without history has
+ * `test/released/0.1/build.tar.gz` is that release without its dependencies, so that a checkout without history has
  * it. It was built from `git archive bf38792` by `esbuild runtime/index.ts journal/sqlite/writer/thread.ts
  * journal/checkpoint/worker.ts cluster/members/heartbeat-worker.ts --bundle --splitting --packages=external --platform=node
  * --format=esm --target=node20 --minify --keep-names '--entry-names=[name]'`.
  */
+
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -18,6 +18,7 @@ import type { JournalEntry } from '#actors/model/commit.js'
 import type { MemberRow } from '#cluster/index.js'
 import * as current from '#runtime/index.js'
 import { withCluster } from '#runtime/tools/cli/sources/source.js'
+import { unpackInto } from '#test/released/archives.js'
 import { ChildProgram } from '#test/support/child-program.js'
 import { KEYS, travelWith } from '#test/support/journey.js'
 import { serverFor } from '#test/support/nats/nats-fixture.js'
@@ -53,7 +54,7 @@ class Mixed {
       await Promise.all([...mixed.#members.values()].map(child => child.end()))
       rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
     })
-    execFileSync('tar', ['-xzf', join(root, 'test/support/released/bf38792.tar.gz'), '-C', directory])
+    unpackInto(directory, '0.1/build.tar.gz')
     return mixed
   }
 

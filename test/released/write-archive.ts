@@ -1,0 +1,56 @@
+/**
+ * `npm run release:archive` writes `stored.tar.gz` into the folder of the package's version. It holds what `begin` of
+ * that folder's begin.ts leaves on each kind of host, and what `storeOrders` of its orders.ts leaves.
+ */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { temporaryDirectory } from '#test/support/journal-files.js'
+import { sourceRoot } from '#test/support/source-root.js'
+import { RELEASED, readJson } from './archives.js'
+import { HOST_KINDS, type Host, runOnHost } from './hosts.js'
+
+const manifest = readJson<{ version: string }>(join(sourceRoot(import.meta.dirname), 'package.json'))
+const version = manifest.version.split('.', 2).join('.')
+const folder = join(RELEASED, version)
+const archive = join(folder, 'stored.tar.gz')
+const hasFile = (name: string) => existsSync(join(folder, name))
+
+if (existsSync(archive))
+  refuse(
+    `${archive} exists. Set the new version first, or delete the file if ${version} is not yet released.`,
+  )
+if (!hasFile('begin.ts') && !hasFile('orders.ts')) refuse(`${folder} needs a begin.ts or an orders.ts.`)
+
+const { path: directory, remove } = temporaryDirectory()
+try {
+  if (hasFile('begin.ts')) for (const kind of HOST_KINDS) await runOnHost(kind, directory, beginAndKill)
+  if (hasFile('orders.ts')) await (await import(`./${version}/orders.js`)).storeOrders(directory)
+  execFileSync('tar', [
+    '-czf',
+    archive,
+    '--numeric-owner',
+    '--exclude=*.csv',
+    '--exclude=*.html',
+    '-C',
+    directory,
+    '.',
+  ])
+  console.log(`Wrote ${archive}`)
+} finally {
+  remove()
+}
+
+async function beginAndKill(host: Host): Promise<void> {
+  const program = fileURLToPath(new URL('./begin-program.js', import.meta.url))
+  const { signal } = spawnSync(process.execPath, [program, version, JSON.stringify(host)], {
+    stdio: 'inherit',
+  })
+  if (signal !== 'SIGKILL') throw new Error(`${version}/begin.ts has failed, so no archive was written`)
+}
+
+function refuse(message: string): never {
+  console.error(message)
+  process.exit(1)
+}
