@@ -1,25 +1,15 @@
 /** Tests a new model, and collects what a person should know before deploying it. */
 import { scoreCurves, shopPrefix, type TrainedModel, weighInputs } from '../actors/fraud-curves.js'
 import { stricter } from '../actors/fraud-scoring.js'
+import { adviseDeploy } from './advice.js'
 import { compare, type Result } from './comparison.js'
 import { rankingOf } from './evaluation.js'
-import { daysOf, type Example, type Examples, labeled, lastWeekOf, type Score } from './examples.js'
-import type { Options } from './options.js'
+import { daysOf, type Example, labeled, lastWeekOf, type Score } from './examples.js'
 import { count, describeGain, describePart, describeSignals } from './report.js'
+import type { Training } from './training.js'
 
 /** With fewer frauds, a comparison would be chance. */
 const testFraudsMin = 10
-
-export interface Training {
-  readonly options: Options
-  readonly examples: Examples
-  readonly earlier: readonly Example[]
-  readonly later: readonly Example[]
-  readonly present: TrainedModel | undefined
-  readonly model: TrainedModel
-  /** The same, with the `reviewFrom` of the week before the test. */
-  readonly tested: TrainedModel
-}
 
 export interface Findings {
   /** The sentences before the table. */
@@ -29,6 +19,8 @@ export interface Findings {
   readonly conclusions: readonly string[]
   /** What makes the figures too good. */
   readonly warnings: readonly string[]
+  /** The settings to deploy, and what they give. */
+  readonly advice: readonly string[]
   /** The inputs that tell frauds from good orders, strongest first. */
   readonly importantInputs: readonly string[]
 }
@@ -71,8 +63,10 @@ export function examine(training: Training, warnings: readonly string[]): Findin
       `The new model asks a person from a probability of ${model.reviewFrom}, and rejects from ${model.rejectFrom}. ` +
         `In the latest week of orders, that gives ${count(reviews.length / days, 1)} reviews a day, of at most ${options['reviews-per-day']}.` +
         (isTested ? ` The test used ${tested.reviewFrom}, from the week before it.` : ''),
+      ...(isTested ? [compareThresholds(training, test)] : []),
     ],
     warnings: [...warnings, ...leaks],
+    advice: adviseDeploy(training, isTested ? test : []),
     importantInputs: inputs
       .filter(({ effect }) => effect >= 0.02)
       .slice(0, 12)
@@ -119,6 +113,19 @@ function runTest(training: Training, test: readonly Example[]): Pick<Findings, '
       ? 'FRAUD_BUNDLED=off turns it off.'
       : 'FRAUD_BUNDLED=off is set, so the table leaves it out.')
   return { results, conclusions: [describeGain(results[1]!.gain), bundled] }
+}
+
+/** The table's threshold for reviews is not the one that will be deployed. */
+function compareThresholds(training: Training, test: readonly Example[]): string {
+  const describe = (model: TrainedModel): string => {
+    const reviews = test.filter(example => score(training, model, example).decision === 'review')
+    const frauds = reviews.filter(({ isFraud }) => isFraud)
+    return `${count(frauds.length)} frauds in ${count(reviews.length / daysOf(test), 1)} reviews a day`
+  }
+  return (
+    `In the test, the new model alone finds ${describe(training.tested)} with the table's threshold, ` +
+    `and ${describe(training.model)} with that of its file. It rejects the same orders with both.`
+  )
 }
 
 function describeRejected(training: Training): string[] {

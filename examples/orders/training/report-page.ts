@@ -26,7 +26,7 @@ polyline + polyline { stroke: #d2691e; stroke-dasharray: 6 4 }
 .inputs th { overflow-wrap: anywhere }`
 
 export function renderPage(model: TrainedModel, findings: Findings, reviewsPerDay: number): string {
-  const { introduction, results, conclusions, warnings, importantInputs } = findings
+  const { introduction, results, conclusions, warnings, advice, importantInputs } = findings
   const weights = model.curves.filter(({ input }) => importantInputs.includes(input)).flatMap(({ y }) => y)
   const range = [Math.floor(Math.min(0, ...weights)), Math.ceil(Math.max(1, ...weights))] as const
   const inputs = importantInputs.map(signal => {
@@ -44,6 +44,8 @@ ${warnings.map(text => html`<p class="warning"><b>Warning:</b> ${text}</p>`)}
 ${introduction.map(text => html`<p>${text}</p>`)}
 ${results.length > 0 && tabulate(results)}
 ${conclusions.map(text => html`<p>${text}</p>`)}
+<h2>Deploy</h2>
+${advice.flatMap(text => text.split('\n')).map(text => html`<p>${text}</p>`)}
 ${results.length > 0 && drawCaught(results, reviewsPerDay)}
 <h2>Important inputs</h2>
 <p>The strongest come first. A weight of 0 is usual, and each 0.7 more doubles the odds of fraud.

@@ -59,6 +59,14 @@ test('the reviews fit the latest week, which has no labels, and those of the tes
     rowOf(output, 'reviews a day')[1]!.toFixed(1),
     (countReviews(1_805, 2_580, tested) / 12.9).toFixed(1),
   )
+  const deployed = (countReviews(1_805, 2_580, model.reviewFrom) / 12.9).toFixed(1)
+  assert.match(
+    output,
+    new RegExp(
+      `finds ${rowOf(output, 'reviewed: frauds')[1]} frauds .* in ${deployed} reviews a day with that of its file`,
+    ),
+  )
+  assert.equal(model.trainedOn, 'file')
   assert.match(output, /riskInputs: score \(number\)/)
   assert.match(output, /is better than the present one/)
   assert.equal(output.match(/^( +[\d.,]+ to [\d.,]+){3}$/gm)?.length, 9)
@@ -85,6 +93,30 @@ test("on random labels the new model is not clearly better, and the bundled mode
   assert.match(both, /NOT CLEARLY BETTER.*the bundled one asks for 6\.0 reviews a day/s)
   assert.deepEqual(rowOf(both, 'reviews a day'), [6, 0, 6])
   assert.deepEqual(rowOf(alone, 'reviews a day'), [6, 0, 0])
+  assert.match(
+    both,
+    /from 0\.0 to 6\.0 a day.*FRAUD_BUNDLED=off is recommended.*miss [1-9]\d* more of the test's/,
+  )
+  for (const output of [both, alone])
+    assert.match(output, /FRAUD_MODEL=model.json and FRAUD_BUNDLED=off\n.* 0\.0 reviews a day in total.*\n$/)
+})
+
+test('the bundled model stays if it alone stops much of the fraud, and the total has the reviews by amount', () => {
+  // The shared card appears only after the training part.
+  const output = train(
+    n => {
+      const isShared = n > 2_100 && n % 10 === 0
+      return {
+        card: isShared ? 'shared' : '',
+        amount: n % 60 === 1 ? 200 : 20,
+        fraud: isShared || random(n) < 0.05,
+      }
+    },
+    '--as-of 2025-06-01 --signals card --reviews-per-day 0',
+    { REVIEW_FROM_AMOUNT: '200' },
+  )
+  assert.match(output, /Keep it if/)
+  assert.match(output, /FRAUD_MODEL=model.json and REVIEW_FROM_AMOUNT=200\n.* 7\.0 reviews a day in total/)
 })
 
 test('the comparison names what gives labels away', () => {

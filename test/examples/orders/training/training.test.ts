@@ -235,6 +235,46 @@ test('a further name counts only in a file without the usual one', async () => {
     assert.deepEqual(await examplesOf(file.replace('card', name)), await examplesOf(clean), name)
 })
 
+test('a known column that is left out is named, with the option that reads it', async t => {
+  const warn = t.mock.method(console, 'warn', () => {})
+  const file = clean.replace('fraud,reported_at', 'is_fraud,chargeback_date')
+  await examplesOf(file)
+  await examplesOf(clean.replace('card', 'is_fraud'))
+  await examplesOf(clean.replace('card', 'account_id'), '--signals', 'account=account_id')
+  assert.deepEqual(
+    await examplesOf(file, '--columns', 'reported_at=chargeback_date'),
+    await examplesOf(clean),
+  )
+  assert.deepEqual(
+    warn.mock.calls.map(call => call.arguments[0]),
+    [
+      "The column 'chargeback_date' is left out. To read it, give --columns reported_at=chargeback_date",
+      "The column 'is_fraud' is left out. To read it, give --columns fraud=is_fraud",
+    ],
+  )
+})
+
+test('AMOUNT_SCALE counts for the bundled model alone', async () => {
+  const [euros] = (await examplesOf(clean)).list
+  const [unscaled] = (await examplesOf(clean.replace('1200.50', '120050'))).list
+  const options = readOptions([join(path, 'orders.csv')], { AMOUNT_SCALE: '100' })!
+  const yen = new Examples(false, options.amountScale)
+  for await (const order of ordersOfFile(options, () => () => {}, assert.fail)) yen.add(order)
+  assert.deepEqual(yen.list[0], { ...unscaled, bundled: euros!.bundled })
+  assert.notDeepEqual(unscaled!.bundled, euros!.bundled)
+  assert.throws(() => readOptions(['orders.csv'], { AMOUNT_SCALE: 'yen' }), /AMOUNT_SCALE: /)
+})
+
+test('a coupon in a file is no seller', async () => {
+  const items = [
+    { seller: 'a', price: 30, freight: 0 },
+    { price: -5, freight: 0 },
+  ]
+  const purchase = { type: 'PURCHASED', order_id: '1', ts: '2026-03-01', customer: 'ann', fraud: 0 }
+  const examples = await examplesOf(JSON.stringify({ ...purchase, items, payments: [{ value: 25 }] }))
+  assert.equal(examples.inputsOf(examples.list[0]!).sellerCount, 1)
+})
+
 test('a refusal shows the columns, and the option to use', async () => {
   for (const role of ['time', 'amount'])
     await assert.rejects(

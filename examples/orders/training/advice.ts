@@ -1,0 +1,69 @@
+/** The end of a training: the settings to deploy, and the reviews that the shop will get with them. */
+import { scoreCurves } from '../actors/fraud-curves.js'
+import { stricter } from '../actors/fraud-scoring.js'
+import { type Example, lastWeekOf, type Score } from './examples.js'
+import { count } from './report.js'
+import type { Training } from './training.js'
+
+/** The bundled model breaks the budget if it adds more than this share of it, and the total exceeds it. */
+const extraReviewsMax = 0.25
+/** If only the bundled model stops more than this share of the frauds, it is worth its reviews. */
+const missedFraudsMax = 0.25
+
+/**
+ * All figures are for the thresholds in the model's file.
+ * @param test empty if the model could not be tested
+ */
+export function adviseDeploy(training: Training, test: readonly Example[]): string[] {
+  const { options, examples, model, out } = training
+  const budget = options['reviews-per-day']
+  const { week, days } = lastWeekOf(examples.list)
+  const countReviews = (withBundled: boolean): number =>
+    week.filter(order => decide(training, order, withBundled) === 'review').length / days
+  const frauds = test.filter(({ isFraud }) => isFraud)
+  const countStopped = (withBundled: boolean): number =>
+    frauds.filter(order => decide(training, order, withBundled) !== 'accept').length
+
+  const [alone, both] = [countReviews(false), countReviews(true)]
+  const missed = countStopped(true) - countStopped(false)
+  const breaksBudget =
+    options.withBundled && both > budget && both - alone > Math.max(1, extraReviewsMax * budget)
+  const turnsOff = breaksBudget && frauds.length > 0 && missed <= missedFraudsMax * frauds.length
+  const withBundled = options.withBundled && !turnsOff
+  const advice: string[] = []
+  if (breaksBudget)
+    advice.push(
+      `The bundled model would raise the reviews from ${count(alone, 1)} to ${count(both, 1)} a day, and you asked for ${budget}. ` +
+        (turnsOff ? 'So FRAUD_BUNDLED=off is recommended. ' : 'Keep it if your staff has the time. ') +
+        (frauds.length > 0
+          ? `Without it you would miss ${count(missed)} more of the test's ${count(frauds.length)} frauds, and any bursts or shared cards that the new model has not learned.`
+          : 'Without a test, it is unknown what FRAUD_BUNDLED=off would miss.'),
+    )
+  if (model.trainedOn === 'file')
+    advice.push(
+      "This model needs the file's history, or it takes regular customers for new ones. Load it first, with the same " +
+        'options for its columns: npm run import -- FILE --url URL',
+    )
+  const settings = [
+    `To deploy it, set FRAUD_MODEL=${out}`,
+    !withBundled && 'FRAUD_BUNDLED=off',
+    withBundled && options.amountScale !== undefined && `AMOUNT_SCALE=${options.amountScale}`,
+    options.reviewFromAmount !== undefined && `REVIEW_FROM_AMOUNT=${options.reviewFromAmount}`,
+  ]
+  const stopped = ` In the test, it rejects or reviews ${count(countStopped(withBundled))} of ${count(frauds.length)} frauds.`
+  return [
+    ...advice,
+    `${settings.filter(Boolean).join(' and ')}\n` +
+      `At the latest week's volume, that makes ${count(withBundled ? both : alone, 1)} reviews a day in total.${frauds.length > 0 ? stopped : ''}`,
+  ]
+}
+
+function decide(
+  { options, examples, model }: Training,
+  order: Example,
+  withBundled: boolean,
+): Score['decision'] {
+  if (order.amount >= (options.reviewFromAmount ?? Number.POSITIVE_INFINITY)) return 'review'
+  const own: Score = scoreCurves(model, examples.inputsOf(order))
+  return (withBundled ? stricter(own, order.bundled) : own).decision
+}
