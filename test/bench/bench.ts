@@ -33,6 +33,8 @@ export interface BenchOptions {
   readonly floor?: boolean
   readonly shards?: number
   readonly profiles?: string
+  /** The file of payments for the fraud bench. */
+  readonly data?: string
   /** Where data directories are made; removed afterwards. */
   readonly directory: string
   /** Reports progress to the user. */

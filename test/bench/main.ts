@@ -18,6 +18,7 @@ import { commandsBench } from './commands.js'
 import { conversationBench } from './conversation.js'
 import { decisionBench } from './decision.js'
 import { executorBench } from './executor.js'
+import { fraudBench } from './fraud/fraud.js'
 import { goalsBench } from './goals.js'
 import { groupsBench } from './groups.js'
 import { growthBench } from './growth.js'
@@ -46,6 +47,7 @@ const benches: readonly Bench[] = [
   decisionBench,
   serviceBench,
   signalsBench,
+  fraudBench,
   idleBench,
   historyBench,
   idsBench,
@@ -111,6 +113,7 @@ const program = new Command('bench')
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)
   .option('--profiles <directory>', 'leave profiles of member and client there (cluster)')
+  .option('--data <file>', "the handbook's payments, from test/bench/fraud/prepare.py (fraud)")
   .action(runNamed)
 program
   .command('against')
@@ -149,7 +152,7 @@ async function run(chosen: readonly Bench[], flags: Flags): Promise<void> {
         lines.push(line)
         if (flags.json === true) console.log(jsonLine(line))
       }
-      if (flags.json !== true) console.log(`${table(bench.question, lines)}\n`)
+      if (flags.json !== true && lines.length > 0) console.log(`${table(bench.question, lines)}\n`)
     } finally {
       rmSync(directory, { recursive: true, force: true })
     }
